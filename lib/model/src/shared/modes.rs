@@ -22,6 +22,11 @@ impl Modes {
         }
     }
 
+    /// Returns true if a cluster-wide mode is set.
+    pub const fn has_cluster_default(&self) -> bool {
+        self.cluster.is_some()
+    }
+
     /// Sets or clears the default mode of a namespace. Returns true if the value changed.
     pub fn set(&mut self, namespace: &str, mode: Option<String>) -> bool {
         match mode {

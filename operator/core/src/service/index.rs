@@ -21,7 +21,7 @@ pub enum ServicePlan {
     Keep,
     /// Create or update the Service with this content.
     Apply(Box<Service>),
-    /// Delete the Service. An owner still exists but no longer needs the Service.
+    /// Delete the Service. An owner still exists, but its pods no longer need the Service.
     Delete {
         /// UID of the Service, used as a precondition so that a newer Service with the same name is
         /// not deleted.
@@ -79,7 +79,8 @@ fn has_label(service: &Service, key: &str) -> bool {
 
 impl ServiceIndex {
     /// Creates an empty index. `mtls` is true if sidecar-to-sidecar traffic uses mTLS. `modes`
-    /// holds the cluster's default for `trilby.dev/mode`.
+    /// holds the cluster's default for `trilby.dev/mode`, which is set only if shared instances are
+    /// enabled.
     pub fn new(mtls: bool, modes: Modes) -> Self {
         Self {
             mtls,
@@ -138,20 +139,45 @@ impl ServiceIndex {
             self.delete_workload(&uid);
         }
         for workload in workloads {
-            self.apply_workload(workload);
+            self.insert_workload(workload);
         }
         self.keys()
     }
 
     /// Adds or replaces a workload. Returns the keys of the affected Services.
     pub fn apply_workload(&mut self, workload: Workload) -> BTreeSet<ServiceKey> {
+        let uid = workload.uid();
+        let was_updating = self
+            .workloads
+            .get(uid)
+            .is_some_and(|known| known.may_have_old_pods);
+        let mut keys: BTreeSet<_> = self.delete_workload(uid).into_iter().collect();
+        keys.extend(workload.service_key());
+        if was_updating && !workload.may_have_old_pods {
+            keys.extend(self.owned_by(&workload).cloned());
+        }
+        self.insert_workload(workload);
+        keys
+    }
+
+    fn insert_workload(&mut self, workload: Workload) {
         let uid = workload.uid().to_owned();
-        let before = self.delete_workload(&uid);
-        let now = workload.service_key();
-        self.candidates
-            .extend(now.clone().map(|key| (key, uid.clone())));
+        let key = workload.service_key();
+        self.candidates.extend(key.map(|key| (key, uid.clone())));
         self.workloads.insert(uid, workload);
-        before.into_iter().chain(now).collect()
+    }
+
+    /// Returns the keys of the Services that list the workload as an owner.
+    fn owned_by(&self, workload: &Workload) -> impl Iterator<Item = &ServiceKey> {
+        let first = ServiceKey {
+            namespace: workload.namespace.clone(),
+            name: Box::default(),
+        };
+        self.services
+            .range(first..)
+            .take_while(|(key, _)| key.namespace == workload.namespace)
+            .filter(|(_, service)| owner_uids(service).any(|uid| uid == workload.uid()))
+            .map(|(key, _)| key)
     }
 
     /// Removes a workload by UID. Returns the key of the affected Service.
@@ -201,7 +227,7 @@ impl ServiceIndex {
             (_, Some(existing)) if !is_operator_managed(existing) => ServicePlan::Keep,
             (Some(desired), _) if self.is_settled(key, &desired) => ServicePlan::Keep,
             (Some(desired), _) => ServicePlan::Apply(Box::new(desired)),
-            (None, Some(existing)) => self.plan_unneeded(existing),
+            (None, Some(existing)) => self.plan_unneeded(key, existing),
             (None, None) => ServicePlan::Keep,
         }
     }
@@ -214,16 +240,25 @@ impl ServiceIndex {
         })
     }
 
-    /// Returns the action for a Service that no workload needs. If all its owners are gone, the
+    /// Returns the action for a Service that no pod template needs. If all its owners are gone, the
     /// Kubernetes garbage collector deletes the Service.
-    fn plan_unneeded(&self, existing: &Service) -> ServicePlan {
+    ///
+    /// The Service stays until the old pods of its owners are gone. An owner that moves to a shared
+    /// instance is the exception, because its new pods cannot start until the instance has taken
+    /// over the Service's name.
+    fn plan_unneeded(&self, key: &ServiceKey, existing: &Service) -> ServicePlan {
         let metadata = &existing.metadata;
-        let owners = metadata.owner_references.iter().flatten();
-        let is_owned = owners
-            .filter_map(|owner| self.workloads.get(&owner.uid))
-            .any(|owner| metadata.namespace.as_deref() == Some(&*owner.namespace));
+        let owners: Vec<&Workload> = owner_uids(existing)
+            .filter_map(|uid| self.workloads.get(uid))
+            .filter(|owner| owner.namespace == key.namespace)
+            .collect();
+        let is_finished = |owner: &&Workload| {
+            !owner.may_have_old_pods
+                || (self.uses_shared_instance(owner) && owner.service_key().as_ref() == Some(key))
+        };
+        let is_unused = !owners.is_empty() && owners.iter().all(is_finished);
         match (&metadata.uid, &metadata.annotations) {
-            (Some(uid), Some(annotations)) if is_owned => ServicePlan::Delete {
+            (Some(uid), Some(annotations)) if is_unused => ServicePlan::Delete {
                 uid: uid.clone(),
                 app_id: annotations.get(APP_ID).cloned().unwrap_or_default(),
             },
@@ -249,16 +284,20 @@ impl ServiceIndex {
         Some(App { primary, others })
     }
 
-    /// Returns the workloads in sidecar mode that need the Service. Workloads that use a shared
-    /// instance are excluded, because the shared instance controller creates their Service.
-    /// Workloads with an unknown mode are excluded, because they have no pods.
+    /// Returns the workloads that need the Service. Workloads that use a shared instance are
+    /// excluded, because the shared instance controller creates their Service.
     fn candidates(&self, key: &ServiceKey) -> impl Iterator<Item = &Workload> {
         let uids = self.candidates.range((key.clone(), String::new())..);
         uids.take_while(move |(other, _)| other == key)
             .filter_map(|(_, uid)| self.workloads.get(uid))
-            .filter(|workload| {
-                self.modes.of(&workload.namespace, workload.mode.as_deref()) == Ok(Mode::Sidecar)
-            })
+            .filter(|workload| !self.uses_shared_instance(workload))
+    }
+
+    /// Returns false if the workload's mode is unknown or shared instances are disabled. The
+    /// injector then rejects the new pods, so the old pods keep serving with their sidecars.
+    fn uses_shared_instance(&self, workload: &Workload) -> bool {
+        let mode = self.modes.of(&workload.namespace, workload.mode.as_deref());
+        self.modes.has_cluster_default() && mode.is_ok_and(|mode| mode != Mode::Sidecar)
     }
 
     /// Returns a warning for each workload that the Service is not meant to select. Either the
@@ -320,6 +359,11 @@ fn key(service: &Service) -> Option<ServiceKey> {
         namespace: metadata.namespace.as_deref()?.into(),
         name: metadata.name.as_deref()?.into(),
     })
+}
+
+fn owner_uids(service: &Service) -> impl Iterator<Item = &str> {
+    let owners = service.metadata.owner_references.iter().flatten();
+    owners.map(|owner| owner.uid.as_str())
 }
 
 /// Returns the UID of the Service's controlling owner.

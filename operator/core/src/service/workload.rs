@@ -53,6 +53,9 @@ pub struct Workload {
     pub(super) has_expressions: bool,
     /// True if the pods have the labels `dapr.io/app-id` and `dapr.io/sidecar-injected`.
     pub(super) has_sidecar_labels: bool,
+    /// True if pods from an earlier pod template may be running. Also true while the workload is
+    /// being deleted, because its pods may be orphaned.
+    pub(super) may_have_old_pods: bool,
 }
 
 impl fmt::Display for ServiceKey {
@@ -114,6 +117,8 @@ impl Workload {
             spec,
             has_expressions: object["spec"]["selector"]["matchExpressions"][0].is_object(),
             has_sidecar_labels,
+            may_have_old_pods: !metadata["deletionTimestamp"].is_null()
+                || is_updating(kind, object),
         })
     }
 
@@ -147,6 +152,22 @@ impl Workload {
             )
         })
     }
+}
+
+/// Returns true unless the workload's status shows that all pods have the current pod template.
+fn is_updating(kind: WorkloadKind, object: &Value) -> bool {
+    // An Argo Rollout reports its observed generation as a string.
+    let number = |value: &Value| {
+        let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+        number.unwrap_or_default()
+    };
+    let (all, updated) = match kind {
+        WorkloadKind::DaemonSet => ("currentNumberScheduled", "updatedNumberScheduled"),
+        _ => ("replicas", "updatedReplicas"),
+    };
+    let status = &object["status"];
+    number(&status["observedGeneration"]) < number(&object["metadata"]["generation"])
+        || number(&status[updated]) < number(&status[all])
 }
 
 /// Returns true if the pods of a template get the labels that Dapr's and Trilby's injectors set. A

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
+mod old_pods;
 mod sharing;
 
 /// Builds a Deployment in the namespace `shop` with the given pod annotations and labels.
@@ -46,7 +47,7 @@ fn keys() -> BTreeSet<ServiceKey> {
 }
 
 fn empty() -> ServiceIndex {
-    ServiceIndex::new(true, Modes::default())
+    ServiceIndex::new(true, Modes::new(Some("sidecar".to_owned())))
 }
 
 /// Returns an index with a Deployment whose Service has been applied and observed.
@@ -212,9 +213,6 @@ fn reapplies_service_that_may_have_drifted(#[case] change: fn(&mut ServiceIndex)
 #[case::uses_shared_instance(
     json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout", "trilby.dev/mode": "shared-deployment"}),
     json!({})
-)]
-#[case::unknown_mode(
-    json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout", "trilby.dev/mode": "unknown"}), json!({})
 )]
 fn deletes_service_that_owner_no_longer_needs(#[case] annotations: Value, #[case] labels: Value) {
     let workload = || deployment("web", "2026-01-01T00:00:00Z", &annotations, &labels);
