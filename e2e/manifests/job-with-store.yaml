@@ -17,6 +17,7 @@ metadata:
 spec:
   template:
     metadata:
+      labels: {app: with-store}
       annotations:
         dapr.io/enabled: "true"
         dapr.io/app-id: with-store

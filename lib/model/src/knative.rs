@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 /// Label that Knative sets on the pods of a revision (Knative: `pkg/apis/serving/register.go`).
 pub const REVISION: &str = "serving.knative.dev/revision";
 
+/// Name of the container that Knative adds to each pod of a revision.
+pub const QUEUE_PROXY: &str = "queue-proxy";
+
 /// Port of the cluster-local address of a Knative Service, for HTTP/1.1 and HTTP/2.
 pub const SERVICE_PORT: u16 = 80;
 

@@ -249,7 +249,7 @@ impl Candidate {
             namespace: defaults,
             cluster: &config.defaults,
         };
-        let (options, warnings) = Options::read(sources, config);
+        let (options, warnings) = Options::read(sources, &config.for_pod(&pod));
         Ok(Self {
             annotations,
             source,
@@ -269,7 +269,8 @@ impl Candidate {
             namespace,
             cluster: &config.defaults,
         };
-        Options::settings(sources, config, (Mode::Sidecar, self.source))
+        let config = config.for_pod(&self.pod);
+        Options::settings(sources, &config, (Mode::Sidecar, self.source))
     }
 
     /// Returns true if injection needs the Components in the pod's namespace.

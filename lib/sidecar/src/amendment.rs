@@ -29,11 +29,12 @@ pub(crate) fn amend(pod: &Pod) -> Option<Injection> {
 }
 
 /// Returns the operation that removes the startup probe of a native sidecar, if the probe would
-/// cause a deadlock. See [`Pod::has_late_proxy`].
+/// cause a deadlock. See [`Pod::has_late_proxy`] and [`Pod::has_companion`].
 fn remove_startup_probe(pod: &Pod, name: &str) -> Option<PatchOperation> {
     let mut init_containers = pod.spec.init_containers.iter().enumerate();
     let (index, sidecar) = init_containers.find(|(_, container)| container.name == name)?;
-    (sidecar.startup_probe.is_some() && pod.has_late_proxy()).then(|| {
+    let may_deadlock = pod.has_late_proxy() || (name == DAPRD && pod.has_companion());
+    (sidecar.startup_probe.is_some() && may_deadlock).then(|| {
         let path = ["spec", "initContainers", &index.to_string(), "startupProbe"];
         let path = PointerBuf::from_tokens(path);
         PatchOperation::Remove(RemoveOperation { path })
@@ -119,7 +120,8 @@ mod tests {
     #[case::classic_linkerd("containers", 0, "linkerd-proxy", false)]
     #[case::native_after_daprd("initContainers", 1, "istio-proxy", false)]
     #[case::native_before_daprd("initContainers", 0, "istio-proxy", true)]
-    #[case::not_a_mesh("containers", 1, "vault-agent", true)]
+    #[case::database_proxy("containers", 1, "cloud-sql-proxy", false)]
+    #[case::knative("containers", 1, "queue-proxy", true)]
     fn native_daprd_does_not_wait_for_a_proxy_that_starts_later(
         #[case] list: &str,
         #[case] index: usize,

@@ -140,10 +140,12 @@ impl Candidate {
     }
 
     /// Returns true if the app containers should wait for daprd to start. They can wait only if
-    /// daprd is a native sidecar. They must not wait if daprd itself waits for a component
-    /// container, a mesh proxy or a debugger client.
+    /// daprd is a native sidecar. They must not wait if daprd itself may wait for one of
+    /// them, for a mesh proxy or for a debugger client.
     fn blocks_app_start(&self) -> bool {
-        let waits = self.containers(true).next().is_some() || self.pod.has_late_proxy();
+        let waits = self.containers(true).next().is_some()
+            || self.pod.has_companion()
+            || self.pod.has_late_proxy();
         self.is_native() && !waits && self.options.listen.debug_port.is_none()
     }
 

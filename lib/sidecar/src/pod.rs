@@ -315,6 +315,19 @@ impl Pod {
         later.any(|container| Mesh::of_proxy(&container.name).is_some())
     }
 
+    /// Returns true if the pod has a regular container besides the app, such as a database proxy.
+    /// A Component may connect to that container, so the container must not wait for daprd. The
+    /// proxies of Knative and of meshes do not count.
+    pub(crate) fn has_companion(&self) -> bool {
+        let is_platform =
+            |name: &str| name == knative::QUEUE_PROXY || Mesh::of_proxy(name).is_some();
+        let containers = self.spec.containers.iter();
+        containers
+            .filter(|container| !is_platform(&container.name))
+            .count()
+            > 1
+    }
+
     /// Derives the app ID from the `OpenFunction` context variable in the pod's containers.
     pub(crate) fn function_app_id(&self, namespace: &str) -> Option<String> {
         let variables = self

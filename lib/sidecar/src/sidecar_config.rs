@@ -5,7 +5,10 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use trilby_model::rollout::{Images, REVISION};
 
-use crate::{Defaults, Toleration, pod::Metadata};
+use crate::{
+    Defaults, Toleration,
+    pod::{Metadata, Pod},
+};
 
 /// Service name of the operator's API. The constants below hold the other service names and the
 /// default port of the control plane (Dapr: `pkg/injector/patcher/services.go`).
@@ -150,6 +153,22 @@ impl SidecarConfig {
                 ..self.clone()
             })
         })
+    }
+
+    /// Returns the settings that apply to a pod.
+    ///
+    /// A pod with [a companion container](Pod::has_companion) gets a native sidecar only on request.
+    /// daprd exits within 100 ms if a Component cannot connect to that container. The kubelet starts
+    /// no regular container until it has seen a native sidecar running, which can then take minutes.
+    pub(crate) fn for_pod(&self, pod: &Pod) -> Cow<'_, Self> {
+        if self.native == Native::WhereNeeded && pod.has_companion() {
+            Cow::Owned(Self {
+                native: Native::None,
+                ..self.clone()
+            })
+        } else {
+            Cow::Borrowed(self)
+        }
     }
 
     /// Returns the daprd image for a pod that does not name an image itself.

@@ -471,7 +471,7 @@ intended:
   - name: the pod's containers wait for a native sidecar
     reason: with Dapr, the containers start before daprd responds, so their first calls fail
     cases: ['enable-native-sidecar="true"', 'enable-native-sidecar="1"', "pod with init containers, native",
-            native sidecar with two containers and volumes, "pod with hooks and a grace period, native", "pod of a Job, native",
+            "pod with hooks and a grace period, native", "pod of a Job, native",
             components with a native sidecar, 'native by default: app-port="80"', 'native by default: enable-native-sidecar="true"']
     at: [spec.initContainers.daprd.startupProbe]
   - name: component containers with a native sidecar

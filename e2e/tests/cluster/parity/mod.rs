@@ -21,7 +21,7 @@ const WRONG_IMAGE: &str = "docker.io/local/mistyped:1";
 
 type Scenario = (&'static str, fn(&Apps<'_>) -> Vec<Measure>);
 
-const SCENARIOS: [Scenario; 8] = [
+const SCENARIOS: [Scenario; 9] = [
     (
         "An app that needs 6 s to stop is deleted with a grace period of 15 s",
         shutdown::short_grace_period,
@@ -42,6 +42,10 @@ const SCENARIOS: [Scenario; 8] = [
     (
         "A Job's Component needs another container of its pod",
         injection::job_with_local_store,
+    ),
+    (
+        "A Job's sidecar exits at once without another container of its pod",
+        injection::job_with_exiting_sidecar,
     ),
     (
         "A pod template gets a typo in `trilby.dev/mode`",

@@ -343,6 +343,25 @@ fn omits_startup_probe_if_it_could_block_forever(#[case] annotations: &[(&str, &
     assert!(!injected.patch.to_string().contains("startupProbe"));
 }
 
+#[rstest]
+#[case::database_proxy(&[], "cloud-sql-proxy", false)]
+#[case::annotated(&[("enable-native-sidecar", "true")], "cloud-sql-proxy", true)]
+#[case::mesh(&[], "istio-proxy", true)]
+fn second_container_of_a_job_does_not_wait_for_the_sidecar(
+    #[case] annotations: &[(&str, &str)],
+    #[case] second: &str,
+    #[case] is_native: bool,
+) {
+    let mut pod = pod_of_job(annotations);
+    pod["spec"]["containers"] = json!([{"name": "main"}, {"name": second}]);
+    let injected = inject(&pod);
+    assert_eq!(
+        injected.names("initContainers") == ["prepare", "daprd"],
+        is_native
+    );
+    assert!(!injected.patch.to_string().contains("startupProbe"));
+}
+
 #[test]
 fn job_component_containers_are_native_sidecars_before_daprd() {
     let component = serde_json::from_value(json!({"metadata": {"name": "store",
