@@ -45,13 +45,12 @@ global:
   # to set none. The containers always run with a read-only root filesystem, no capabilities and no
   # privilege escalation.
   seccompProfile: RuntimeDefault
-  # User ID of the control plane containers. Set it to `""` to let the platform assign one, as
-  # OpenShift does. On OpenShift, also set `dapr_placement.fsGroup` and
-  # `dapr_scheduler.securityContext.fsGroup` to `null`.
-  runAsUser: 65532
-  # Group ID of the control plane containers. Set it to `""` to let the platform assign one, as
-  # OpenShift does.
-  runAsGroup: 65532
+  # User ID of the control plane containers. If empty, the platform assigns one, as OpenShift does,
+  # or the images run as user 65532.
+  runAsUser: ""
+  # Group ID of the control plane containers. If empty, the platform assigns one, or the images run
+  # as group 65532.
+  runAsGroup: ""
 
   # IP family policy of the control plane Services: `SingleStack`, `PreferDualStack` or
   # `RequireDualStack`. If empty, the cluster default applies.
@@ -206,7 +205,8 @@ global:
   sidecarRollouts:
     # Restart workloads automatically when the sidecar image changes, with a canary and automatic
     # rollback. Also restart workloads whose root certificates expire soon. Requires Kubernetes 1.30.
-    # See docs/guides/sidecar-rollouts.md.
+    # You must also set `dapr_sidecar_injector.shutdownDelaySeconds`. See
+    # docs/guides/sidecar-rollouts.md.
     enabled: false
     # Maintenance window of namespaces without the `trilby.dev/restart-window` annotation: `always`,
     # `never`, or a value such as `Sat,Sun 22:00-03:00 Europe/Berlin`.
@@ -329,8 +329,12 @@ dapr_sentry:
     root: {certPEM: ""}
   rotation:
     # Rotate the CA automatically when it reaches the age in `dapr_sentry.rotation.interval`. Sentry
-    # rotates only a generated CA, never one that you supply.
+    # rotates only a CA that sentry or the Dapr CLI generated.
     enabled: true
+    # Also rotate such a CA if it comes from `dapr_sentry.tls`, or is valid for longer than
+    # `dapr_sentry.rotation.rootLifetime`. Other clusters and hosts that trust only that CA then
+    # reject this cluster's certificates.
+    suppliedCA: false
     # Lifetime of each root certificate that sentry generates.
     rootLifetime: 8760h
     # Age at which sentry replaces the signing CA with a new one. It can be at most half of
@@ -338,7 +342,8 @@ dapr_sentry:
     interval: 2920h
     # Restart workloads whose sidecars trust only root certificates that expire soon, in namespaces
     # that have the `trilby.dev/restart-window` annotation. The rollout controller does this, and
-    # `global.sidecarRollouts.enabled` includes it. Requires Kubernetes 1.30.
+    # `global.sidecarRollouts.enabled` includes it. Requires Kubernetes 1.30. You must also set
+    # `dapr_sidecar_injector.shutdownDelaySeconds`.
     restarts: false
   # Create a PrometheusRule (Prometheus Operator) that alerts when sentry is down, certificates are
   # about to expire or signing fails. Set `labels` to match the rule selector of your Prometheus.
@@ -437,6 +442,10 @@ dapr_operator:
   # Let the operator upgrade the CRDs to the versions in this release. Helm creates CRDs but never
   # upgrades them.
   crdUpdates: {enabled: true}
+  # Send a changed Component to one sidecar of each app first, and to the others 12 seconds later. If
+  # a sidecar exits after a resource has changed, the others keep the previous version. See
+  # docs/concepts/resources.md#canary-rollouts.
+  canary: {enabled: false}
   # Create a PrometheusRule (Prometheus Operator) that alerts when the operator is down, or when it
   # and another controller keep overwriting the same Service. Set `labels` to match the rule
   # selector of your Prometheus.
@@ -812,7 +821,7 @@ dapr_sidecar_injector:
   logLevel: info
   # Image of the daprd sidecar. The default is a full reference, so `global.registry` and
   # `global.tag` do not affect it. A name without a slash uses both.
-  image: {name: "ghcr.io/dapr/daprd:1.18.9"}
+  image: {name: "ghcr.io/dapr/daprd:1.18.11"}
   # Image of the injector itself. A name without a slash uses `global.registry` and `global.tag`.
   injectorImage: {name: injector}
   # Number of injector replicas. In HA mode, `global.ha.replicaCount` applies instead.
@@ -821,9 +830,8 @@ dapr_sidecar_injector:
   # unavailable. `Ignore` lets them start without a sidecar. Before Kubernetes 1.28, `Ignore` is
   # always used.
   webhookFailurePolicy: Fail
-  # Label selector that restricts sidecar injection to matching namespaces. `kube-system` and the
-  # release namespace are always excluded, except that `global.rbac.namespaced` restricts injection
-  # to the release namespace.
+  # Label selector that restricts sidecar injection to matching namespaces. `global.rbac.namespaced`
+  # also restricts injection, to the release namespace.
   namespaceSelector: {}
   # Label selector that restricts sidecar injection to matching pods.
   objectSelector: {}
@@ -868,15 +876,15 @@ dapr_sidecar_injector:
   nativeSidecar: false
   # Inject daprd as a native sidecar (a restartable init container) into the pods of Jobs and
   # CronJobs, so that they can complete. The value also applies to the pods of Knative Services, so
-  # that daprd runs whenever they serve requests. It has no effect before Kubernetes 1.29.
+  # that daprd runs whenever they serve requests. It has no effect on pods with several containers,
+  # or before Kubernetes 1.29.
   nativeSidecarInJobs: true
   # Number of seconds for which the containers of a pod with a sidecar keep running after the pod is
-  # deleted. daprd stops one second earlier. 0 disables the delay. The delay is needed because other
-  # sidecars cache the pod's address for 20 seconds, and DNS may cache it too. Pods of StatefulSets
-  # and DaemonSets wait at most 5 seconds, because their replacements cannot start until they exit.
-  # Pods with a `preStop` hook or the `dapr.io/block-shutdown-duration` annotation get no delay.
-  # Requires Kubernetes 1.30.
-  shutdownDelaySeconds: 25
+  # deleted. `null` and 0 add no delay, as with Dapr. With 25, no calls fail in a rolling update,
+  # because other sidecars cache a pod's address for 20 seconds. The delay also postpones restarts
+  # after a failed liveness probe, and uses up a shortened grace period, as on spot nodes. Requires
+  # Kubernetes 1.30. See docs/concepts/injection.md#shutdown.
+  shutdownDelaySeconds: null
   # Cluster-wide defaults for Dapr annotations, such as `{dapr.io/log-level: debug}`. A default
   # applies if neither the pod nor its namespace has the annotation.
   sidecarDefaults: {}

@@ -29,8 +29,8 @@ pub struct TestApp<'a> {
     pub workflows: bool,
     /// Time that the app takes to handle an event, in milliseconds.
     pub event_delay_ms: u64,
-    /// Termination grace period, in seconds. Below Kubernetes' default of 30, the pods get no
-    /// shutdown delay.
+    /// Termination grace period, in seconds. A pod gets a shutdown delay only if the delay is
+    /// shorter.
     pub grace_period: u8,
 }
 

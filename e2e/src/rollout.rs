@@ -10,6 +10,10 @@ use crate::{Apps, Images, Install, modes::describe_namespace};
 
 const TIMEOUT: Duration = Duration::from_mins(10);
 
+/// The chart value with which a restart fails no calls. It applies only to pods that are created
+/// after it is set.
+pub const SHUTDOWN_DELAY: &str = "dapr_sidecar_injector.shutdownDelaySeconds=25";
+
 /// Upgrades the release, so that it rolls out `image`. `values` are further chart values.
 ///
 /// # Errors
@@ -26,6 +30,7 @@ pub fn start(install: &Install<'_>, image: &str, values: &[&str]) -> Result<()> 
     let enable = [
         "global.sidecarRollouts.enabled=true",
         "global.sidecarRollouts.soakTime=5s",
+        SHUTDOWN_DELAY,
         &previous,
     ];
     Install { images, ..*install }.up_with(&[&enable, values].concat())

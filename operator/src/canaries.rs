@@ -6,38 +6,37 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryStreamExt;
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
-use kube::{Api, Client};
-use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use kube::Client;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 use trilby_identity_core::Workload;
-use trilby_k8s::{Events, list};
-use trilby_model::APP_ID;
-use trilby_operator_core::{
-    canary::{Namespace, SidecarStatus},
-    resource::Resource,
-};
-use trilby_runtime::{chain, now};
+use trilby_k8s::Events;
+use trilby_operator_core::{canary::Namespace, resource::Resource};
+use trilby_runtime::now;
+
+use crate::sidecars;
 
 /// How long the canary state of a namespace is kept without any request from its sidecars. Running
 /// sidecars make a request every minute.
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
-
-/// Timeout for listing pods. Listing all pods of a large namespace takes several seconds.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Canary rollout state of all namespaces.
 pub(crate) struct Canaries {
     client: Client,
     events: Events,
     /// Canary state by namespace name.
-    namespaces: parking_lot::Mutex<HashMap<String, Entry>>,
+    namespaces: Mutex<HashMap<String, Entry>>,
 }
 
-/// A pair for one namespace: the time of the last request, and the canary state.
-type Entry = (Instant, Arc<Mutex<Namespace>>);
+/// The canary state of one namespace.
+struct Entry {
+    last_used: Instant,
+    namespace: Arc<Mutex<Namespace>>,
+    /// The latest pod list request, which updates `namespace` when it completes.
+    read: Option<Shared<BoxFuture<'static, ()>>>,
+}
 
 // === impl Canaries ===
 
@@ -46,13 +45,14 @@ impl Canaries {
         Self {
             events: Events::new(client.clone(), "dapr-operator"),
             client,
-            namespaces: parking_lot::Mutex::default(),
+            namespaces: Mutex::default(),
         }
     }
 
     /// Returns the first resource that the sidecar at the given address is not allowed to load yet.
     ///
-    /// Publishes an Event if one of the resources has made a sidecar of the app fail.
+    /// Publishes an Event if a failed sidecar holds back that resource. Waits for a pod list only
+    /// if the app has not loaded one of the resources yet.
     pub(crate) async fn first_withheld<'r, R: Borrow<Resource>>(
         &self,
         app: &Workload,
@@ -60,32 +60,31 @@ impl Canaries {
         resources: &'r [R],
     ) -> Option<&'r Resource> {
         let namespace = self.namespace(&app.namespace);
-        let (mut namespace, now) = (namespace.lock().await, now());
-        let (mut withheld, mut failures) = (None, Vec::new());
-        for resource in resources {
-            let resource = resource.borrow();
-            if namespace.has_loaded(&app.app_id, resource) {
-                continue;
-            }
-            if namespace.is_outdated(resource, now) {
-                // Boxed to keep the futures small for the thousands of streams that never take this
-                // branch.
-                Box::pin(self.read(&app.namespace, &mut namespace)).await;
-            }
-            let failure = namespace.failure(&app.app_id, resource);
-            failures.extend(failure.map(|failure| (resource, failure)));
-            if !namespace.may_load(&app.app_id, address, resource) {
-                withheld = Some(resource);
-                break;
+        let mut changed: Vec<&Resource> = resources.iter().map(Borrow::borrow).collect();
+        changed.retain(|resource| !namespace.lock().has_loaded(&app.app_id, resource));
+        let newest = changed
+            .iter()
+            .max_by_key(|resource| resource.available_since())?;
+        if let Some(read) = self.read(&app.namespace, newest) {
+            read.await;
+        }
+        let withheld = changed
+            .into_iter()
+            .find(|resource| !namespace.lock().may_load(&app.app_id, address, resource))?;
+        let hold = namespace.lock().hold(&app.app_id, withheld);
+        if let Some(note) = hold {
+            let about = withheld.object_ref();
+            // Boxed to keep the futures small for the thousands of streams that never get here.
+            if Box::pin(
+                self.events
+                    .warn_once(&about, "Rollout", "ChangeHeld", &note),
+            )
+            .await
+            {
+                tracing::warn!("withholding {withheld:?} from some sidecars: {note}");
             }
         }
-        drop(namespace);
-        for (resource, (reason, note)) in failures {
-            tracing::warn!("withholding {resource:?} from some sidecars: {note}");
-            let about = resource.object_ref();
-            Box::pin(self.events.warn(&about, "Rollout", reason, &note)).await;
-        }
-        withheld
+        Some(withheld)
     }
 
     /// Returns the canary state of a namespace. Removes idle namespaces before adding a new
@@ -93,25 +92,35 @@ impl Canaries {
     fn namespace(&self, name: &str) -> Arc<Mutex<Namespace>> {
         let mut namespaces = self.namespaces.lock();
         if namespaces.len() == namespaces.capacity() {
-            namespaces.retain(|_, (last_used, _)| last_used.elapsed() < IDLE_TIMEOUT);
+            namespaces.retain(|_, entry| entry.last_used.elapsed() < IDLE_TIMEOUT);
         }
-        let entry = namespaces.entry(name.to_owned());
-        let (last_used, namespace) = entry.or_insert_with(|| (Instant::now(), Arc::default()));
-        *last_used = Instant::now();
-        Arc::clone(namespace)
+        let entry = namespaces.entry(name.to_owned()).or_insert_with(|| Entry {
+            last_used: Instant::now(),
+            namespace: Arc::default(),
+            read: None,
+        });
+        entry.last_used = Instant::now();
+        Arc::clone(&entry.namespace)
     }
 
-    /// Lists the pods of a namespace and updates its state. On failure, the previous state is kept.
-    async fn read(&self, name: &str, namespace: &mut Namespace) {
-        let (read, api) = (now(), Api::<Pod>::namespaced(self.client.clone(), name));
-        let pods = list(api, ListParams::default().labels(APP_ID));
-        let sidecars = pods.try_filter_map(async |pod| Ok(SidecarStatus::read(&pod)));
-        let error = match timeout(READ_TIMEOUT, sidecars.try_collect()).await {
-            Ok(Ok(sidecars)) => return namespace.update(sidecars, read),
-            Ok(Err(error)) => chain(&error),
-            Err(error) => chain(&error),
-        };
-        tracing::warn!(error, namespace = name, "failed to list pods with sidecars");
+    /// Returns the pod list request that a decision about `resource` must wait for. Starts a request
+    /// if none is in flight and the known pods are outdated. A failed request keeps the known pods.
+    fn read(&self, name: &str, resource: &Resource) -> Option<Shared<BoxFuture<'static, ()>>> {
+        let mut namespaces = self.namespaces.lock();
+        let entry = namespaces.get_mut(name)?;
+        entry.read.take_if(|read| read.peek().is_some());
+        let started = now();
+        if entry.read.is_none() && entry.namespace.lock().is_outdated(resource, started) {
+            let listing = sidecars::list(self.client.clone(), name.into());
+            let namespace = Arc::clone(&entry.namespace);
+            let updating = listing.map(move |sidecars| {
+                if let Some(sidecars) = sidecars {
+                    namespace.lock().update(sidecars, started);
+                }
+            });
+            entry.read = Some(updating.boxed().shared());
+        }
+        entry.read.clone()
     }
 }
 

@@ -41,6 +41,10 @@ pub struct Flags {
     /// missing sidecars
     #[arg(long)]
     pub disable_resource_status: bool,
+    /// Send a changed Component to one sidecar of each app first, and withhold a changed resource
+    /// from the other sidecars if that sidecar exits
+    #[arg(long)]
+    pub enable_canary: bool,
     /// Default mode if neither a workload nor its namespace has the trilby.dev/mode annotation. Set
     /// this flag only if shared instances are enabled
     #[arg(long)]

@@ -22,6 +22,7 @@ mod object;
 mod operator_replicas;
 mod secrets;
 mod services;
+mod sidecars;
 mod start;
 mod status;
 pub mod store;

@@ -17,7 +17,7 @@ use crate::metrics::Metrics;
 use crate::store::Stores;
 use crate::system::{self, System};
 use crate::watch::follow;
-use crate::{Flags, api, crd_update, services, status, watchdog, webhook};
+use crate::{Flags, api, crd_update, services, sidecars, status, watchdog, webhook};
 
 /// Name of the leader election Lease. Dapr's operator uses the same name.
 const LEASE: &str = "operator.dapr.io";
@@ -160,7 +160,10 @@ impl Operator {
     ) -> Result<()> {
         let (watched, stopping) = (self.watched(), self.process.stopping());
         let (client, namespace) = (&self.client, &self.namespace);
-        let api = Api::new(stores, client, namespace, watched, stopping.clone());
+        let mut api = Api::new(stores, client, namespace, watched, stopping.clone());
+        if self.flags.enable_canary {
+            api = api.with_canaries(client);
+        }
         let addresses = addresses(&self.flags.listen_address, self.flags.port)?;
         let ready = self.process.health().target("operator-api-server");
         let (identity, anchors) = (identity.clone(), anchors.clone());
@@ -210,6 +213,9 @@ impl Operator {
         let configurations = Arc::clone(stores.of(Kind::Configuration));
         let checking = status::check_templates(client.clone(), watched.clone(), configurations);
         self.spawn("templates", leadership.then(checking));
+        let components = Arc::clone(stores.of(Kind::Component));
+        let reporting = sidecars::report_crashes(client.clone(), components);
+        self.spawn("crashes", leadership.then(reporting));
         let writing = status::run(client.clone(), watched.clone(), stores);
         self.spawn("status", leadership.then(writing));
     }

@@ -190,6 +190,14 @@ impl Store {
         self.state.lock().index.list(namespace).cloned().collect()
     }
 
+    /// Returns the resources of all namespaces that were written at or after `time`.
+    pub fn written_since(&self, time: Timestamp) -> Vec<Arc<Resource>> {
+        let state = self.state.lock();
+        let all = state.index.all();
+        let written = all.filter(|resource| resource.written() >= Some(time));
+        written.cloned().collect()
+    }
+
     /// Returns the names of all resources.
     pub fn names(&self) -> Vec<ResourceName> {
         let state = self.state.lock();

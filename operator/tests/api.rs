@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status};
 use trilby_identity_core::SpiffeId;
-use trilby_k8s::testing::scripted_api;
+use trilby_k8s::testing::{Script, scripted_api};
 use trilby_model::Kind;
 use trilby_net::Peer;
 use trilby_operator::{
@@ -38,6 +38,7 @@ struct Fixture {
     stopping: CancellationToken,
     /// The pods in the cluster. If the value is a JSON string, listing the pods fails.
     pods: Arc<Mutex<Value>>,
+    api_server: Script,
 }
 
 /// Calls an RPC as an app in the namespace `shop` and returns the resources in the response.
@@ -55,7 +56,7 @@ impl Fixture {
     fn new(pods: Value) -> Self {
         let pods = Arc::new(Mutex::new(pods));
         let known = Arc::clone(&pods);
-        let client = scripted_api(move |_, path| match path {
+        let api_server = scripted_api(move |_, path| match path {
             "/api/v1/pods" | "/api/v1/namespaces/shop/pods" => {
                 let pods = known.lock().unwrap().clone();
                 let code = if pods.is_string() { 500 } else { 200 };
@@ -71,8 +72,8 @@ impl Fixture {
             "/api/v1/namespaces/shop/secrets/broken" => (500, json!({"code": 500})),
             path if path.contains("/secrets/") => (404, json!({"code": 404, "reason": "NotFound"})),
             _ => (200, json!({"items": []})),
-        })
-        .client();
+        });
+        let client = api_server.client();
         let stores = Stores::default();
         for store in stores.all() {
             store.reset(Vec::new());
@@ -85,6 +86,14 @@ impl Fixture {
             stores,
             stopping,
             pods,
+            api_server,
+        }
+    }
+
+    fn with_canaries(self) -> Self {
+        Self {
+            api: self.api.with_canaries(&self.api_server.client()),
+            ..self
         }
     }
 
@@ -534,11 +543,8 @@ async fn replicas_restart_one_after_the_other() {
     assert_eq!(resiliency["spec"], "newer");
 }
 
-/// Checks that a Component goes to the canary (replica 0) first, even if the Component was written
-/// while the operator was down. Replica 1 lists Components twice: once while running and once while
-/// restarting.
-#[tokio::test(start_paused = true)]
-async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_first() {
+/// Returns two pods of `app` with ready sidecars. They have the addresses of replicas 0 and 1.
+fn ready_replicas() -> Value {
     let pod = |replica: u8| {
         let sidecar =
             json!({"name": "daprd", "ready": true, "image": "", "imageID": "", "restartCount": 0});
@@ -548,7 +554,45 @@ async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_firs
             "status": {"podIP": format!("10.0.0.{replica}"), "containerStatuses": [sidecar]},
         })
     };
-    let fixture = Fixture::new(json!([pod(0), pod(1)]));
+    json!([pod(0), pod(1)])
+}
+
+fn written_now() -> Value {
+    json!({"metadata": {"creationTimestamp": trilby_runtime::now().to_string()}})
+}
+
+#[tokio::test(start_paused = true)]
+async fn by_default_all_replicas_get_a_component_at_once_and_no_pods_are_listed() {
+    let fixture = Fixture::new(ready_replicas());
+    let mut first = fixture.watch(Kind::Component, 0).await.unwrap();
+    let mut second = fixture.watch(Kind::Component, 1).await.unwrap();
+    fixture.add(Kind::Component, "c", written_now());
+    for stream in [&mut first, &mut second] {
+        assert!(!is_quiet_for(stream, Duration::from_millis(1)).await);
+    }
+    assert_eq!(fixture.components().await.unwrap().len(), 1);
+    assert!(fixture.api_server.calls().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unchanged_recreated_component_skips_the_canary() {
+    let fixture = Fixture::new(ready_replicas()).with_canaries();
+    let mut other = fixture.watch(Kind::Component, 1).await.unwrap();
+    fixture.add(Kind::Component, "c", written_now());
+    next(&mut other).await;
+    let deleted = resource(Kind::Component, "c", json!({}));
+    fixture.stores.of(Kind::Component).delete(&deleted);
+    next(&mut other).await;
+    fixture.add(Kind::Component, "c", written_now());
+    assert!(!is_quiet_for(&mut other, Duration::from_millis(1)).await);
+}
+
+/// Checks that a Component goes to the canary (replica 0) first, even if the Component was written
+/// while the operator was down. Replica 1 lists Components twice: once while running and once while
+/// restarting.
+#[tokio::test(start_paused = true)]
+async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_first() {
+    let fixture = Fixture::new(ready_replicas()).with_canaries();
     let mut canary = fixture.watch(Kind::Component, 0).await.unwrap();
     let mut other = fixture.watch(Kind::Component, 1).await.unwrap();
     let written = trilby_runtime::now() - Duration::from_hours(1);
@@ -562,15 +606,19 @@ async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_firs
     assert_eq!(fixture.components().await.unwrap().len(), 1);
 }
 
+#[rstest]
+#[case::all_at_once(Fixture::new(json!([])), 11)]
+#[case::canary_first(Fixture::new(json!([])).with_canaries(), 23)]
 #[tokio::test(start_paused = true)]
-async fn no_replica_restarts_while_it_may_be_loading_a_component() {
-    let fixture = Fixture::new(json!([]));
+async fn no_replica_restarts_while_it_may_be_loading_a_component(
+    #[case] fixture: Fixture,
+    #[case] seconds: u64,
+) {
     let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
     fixture.add(Kind::Resiliency, "r", json!({}));
-    let written = json!({"metadata": {"creationTimestamp": trilby_runtime::now().to_string()}});
-    fixture.add(Kind::Component, "c", written);
-    assert!(is_quiet_for(&mut events, Duration::from_secs(20)).await);
-    next(&mut events).await;
+    fixture.add(Kind::Component, "c", written_now());
+    assert!(is_quiet_for(&mut events, Duration::from_secs(seconds)).await);
+    assert!(!is_quiet_for(&mut events, Duration::from_secs(5)).await);
 }
 
 #[rstest]

@@ -79,15 +79,30 @@ pub struct Flags {
 /// CA rotation options, which apply in Kubernetes mode.
 #[derive(Args, Clone, Debug)]
 pub struct RotationFlags {
-    /// Rotate the CA automatically, if sentry or the Dapr CLI generated it
+    /// Rotate the CA automatically, if sentry or the Dapr CLI generated it and it does not count as
+    /// supplied
     #[arg(long, default_value_t = true)]
     pub root_rotation: bool,
+    /// Treat the CA as supplied by the user. A CA that is valid for longer than --root-lifetime
+    /// always counts as supplied
+    #[arg(long)]
+    pub supplied_ca: bool,
+    /// Apply --root-rotation also to a supplied CA. Clients outside the cluster that trust only
+    /// that CA then reject the cluster's certificates
+    #[arg(long)]
+    pub rotate_supplied_ca: bool,
     /// Lifetime of generated root certificates
     #[arg(long, default_value = "8760h")]
     pub root_lifetime: GoDuration,
     /// Time between automatic CA rotations; at most half of --root-lifetime
     #[arg(long, default_value = "2920h")]
     pub root_rotation_interval: GoDuration,
+}
+
+impl RotationFlags {
+    const fn is_automatic(&self) -> bool {
+        self.root_rotation && (!self.supplied_ca || self.rotate_supplied_ca)
+    }
 }
 
 /// Options for the JWT SVIDs that sentry issues alongside certificates.
@@ -228,7 +243,8 @@ impl Flags {
                 skew: validity.skew,
                 lifetime: self.rotation.root_lifetime,
             },
-            rotates_by_age: self.rotation.root_rotation,
+            rotates_by_age: self.rotation.is_automatic(),
+            rotates_long_lived: self.rotation.rotate_supplied_ca,
             rotation_interval: duration(self.rotation.root_rotation_interval),
             workload_ttl: duration(validity.ttl),
             tokens: self.tokens(validity.skew),

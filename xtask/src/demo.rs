@@ -33,7 +33,7 @@ pub(crate) struct Demo {
 /// Registry prefix of images that are loaded into the nodes instead of pulled.
 const LOCAL: &str = "docker.io/local";
 /// Sidecar image for clusters that pull their images.
-const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.9";
+const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.11";
 
 /// Runs the demo, or cleans up after it.
 pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {

@@ -15,6 +15,8 @@ dapr_operator:
   apiService:
     annotations: ["object",{}]
     type: ["other","ClusterIP"]
+  canary:
+    enabled: ["boolean",false]
   component: ["other","operator"]
   crdUpdates:
     enabled: ["boolean",true]
@@ -294,6 +296,7 @@ dapr_sentry:
     interval: ["other","2920h"]
     restarts: ["boolean",false]
     rootLifetime: ["other","8760h"]
+    suppliedCA: ["boolean",false]
   runAsNonRoot: ["boolean",true]
   service:
     annotations: ["object",{}]
@@ -369,7 +372,7 @@ dapr_sidecar_injector:
   hostNetwork: ["boolean",false]
   ignoreEntrypointTolerations: ["other","[{\"effect\":\"NoSchedule\",\"key\":\"alibabacloud.com/eci\"},{\"effect\":\"NoSchedule\",\"key\":\"azure.com/aci\"},{\"effect\":\"NoSchedule\",\"key\":\"aws\"},{\"effect\":\"NoSchedule\",\"key\":\"huawei.com/cci\"}]"]
   image:
-    name: ["other","ghcr.io/dapr/daprd:1.18.9"]
+    name: ["other","ghcr.io/dapr/daprd:1.18.11"]
   injectorImage:
     name: ["other","injector"]
   kubeClusterDomain: ["other",""]
@@ -400,7 +403,7 @@ dapr_sidecar_injector:
   service:
     annotations: ["object",{}]
     type: ["other","ClusterIP"]
-  shutdownDelaySeconds: ["integer",25]
+  shutdownDelaySeconds: ["integer",null]
   sidecarDefaults: ["object",{}]
   sidecarDropALLCapabilities: ["boolean",true]
   sidecarImagePullPolicy: ["other","IfNotPresent"]

@@ -31,6 +31,9 @@
 {{- if semverCompare "<1.30-0" .Capabilities.KubeVersion.Version }}
 {{- fail "global.sidecarRollouts.enabled and dapr_sentry.rotation.restarts require Kubernetes 1.30, because an admission policy must confine the rollout controller: set both to false" }}
 {{- end }}
+{{- if kindIs "invalid" $sidecar.shutdownDelaySeconds }}
+{{- fail "global.sidecarRollouts.enabled and dapr_sentry.rotation.restarts restart workloads, which can fail calls to pods without a shutdown delay: set dapr_sidecar_injector.shutdownDelaySeconds to 25, or to 0 to accept such failures" }}
+{{- end }}
 {{- end }}
 {{- if .Values.global.sidecarRollouts.enabled }}
 {{- if .Values.global.rbac.namespaced }}

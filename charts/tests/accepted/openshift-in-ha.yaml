@@ -1,6 +1,4 @@
 global:
-  runAsUser: ""
-  runAsGroup: ""
   ha: {enabled: true, topologyKey: kubernetes.io/hostname}
   scheduler: {enabled: true}
 dapr_placement: {fsGroup: null}

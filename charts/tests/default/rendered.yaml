@@ -972,8 +972,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1098,8 +1096,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1216,12 +1212,10 @@ spec:
               value: "true"
             - name: SHARED_INSTANCES_ENABLED
               value: "false"
-            - name: SHUTDOWN_DELAY_SECONDS
-              value: "25"
             - name: SIDECAR_DROP_ALL_CAPABILITIES
               value: "true"
             - name: SIDECAR_IMAGE
-              value: "ghcr.io/dapr/daprd:1.18.9"
+              value: "ghcr.io/dapr/daprd:1.18.11"
             - name: SIDECAR_IMAGE_PULL_POLICY
               value: "IfNotPresent"
             - name: SIDECAR_READ_ONLY_ROOT_FILESYSTEM
@@ -1245,8 +1239,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1393,8 +1385,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1581,8 +1571,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1663,11 +1651,6 @@ webhooks:
           || 'openfunction.io/dapr-service-mode' in object.metadata.annotations)
     namespaceSelector:
       matchExpressions:
-      - key: kubernetes.io/metadata.name
-        operator: NotIn
-        values:
-        - kube-system
-        - dapr-system
       - key: trilby.dev/revision
         operator: DoesNotExist
     failurePolicy: Fail

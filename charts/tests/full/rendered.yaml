@@ -1094,6 +1094,7 @@ spec:
             - --watch-namespace
             - "apps"
             - --disable-service-reconciler
+            - --enable-canary
           env:
             - name: NAMESPACE
               valueFrom:
@@ -1113,8 +1114,8 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
+            runAsUser: 2000
+            runAsGroup: 2000
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1239,6 +1240,7 @@ spec:
             - --trust-domain
             - "cluster.local"
             - "--root-rotation=false"
+            - "--rotate-supplied-ca=true"
             - "--root-lifetime=1000h"
             - "--root-rotation-interval=100h"
           env:
@@ -1260,8 +1262,8 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
+            runAsUser: 2000
+            runAsGroup: 2000
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1434,8 +1436,8 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
+            runAsUser: 2000
+            runAsGroup: 2000
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1561,8 +1563,8 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
+            runAsUser: 2000
+            runAsGroup: 2000
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1702,8 +1704,8 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
+            runAsUser: 2000
+            runAsGroup: 2000
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1897,8 +1899,8 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
+            runAsUser: 2000
+            runAsGroup: 2000
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1981,11 +1983,6 @@ webhooks:
       matchExpressions:
       - key: tier
         operator: Exists
-      - key: kubernetes.io/metadata.name
-        operator: NotIn
-        values:
-        - kube-system
-        - dapr-system
       - key: trilby.dev/revision
         operator: DoesNotExist
       matchLabels:

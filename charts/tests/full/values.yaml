@@ -2,6 +2,8 @@
 global:
   registry: registry.example/trilby
   labels: {team: platform}
+  runAsUser: 2000
+  runAsGroup: 2000
   nodeSelector: {pool: system, tier: "1"}
   tolerations: [{key: system, operator: Exists}]
   reminders: {serviceName: reminders, serviceAddress: "reminders:50007"}
@@ -18,12 +20,13 @@ dapr_rbac:
     sentry: {annotations: {role: arn}}
 dapr_sentry:
   alerts: {enabled: true, labels: {release: prometheus}}
-  rotation: {enabled: false, rootLifetime: 1000h, interval: 100h, restarts: true}
+  rotation: {enabled: false, rootLifetime: 1000h, interval: 100h, restarts: true, suppliedCA: true}
   nodeSelector: {tier: "2"}
   priorityClassName: high
   service: {type: NodePort, annotations: {"123": 456, prometheus.io/scrape: "false"}}
 dapr_operator:
   watchInterval: once
+  canary: {enabled: true}
   watchNamespace: apps
   serviceReconciler: {enabled: false}
   ports: {port: 80, targetPort: 6501}
@@ -46,6 +49,7 @@ dapr_sidecar_injector:
   sidecarRunAsGroup: 1000
   sidecarDropALLCapabilities: true
   nativeSidecar: true
+  shutdownDelaySeconds: 25
   sidecarDefaults: {dapr.io/log-level: debug, dapr.io/env: "A=1,B=x\"y"}
   hostNetwork: true
   healthzPort: 8081

@@ -1079,8 +1079,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1215,8 +1213,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1343,12 +1339,10 @@ spec:
               value: "true"
             - name: SHARED_INSTANCES_ENABLED
               value: "false"
-            - name: SHUTDOWN_DELAY_SECONDS
-              value: "25"
             - name: SIDECAR_DROP_ALL_CAPABILITIES
               value: "true"
             - name: SIDECAR_IMAGE
-              value: "ghcr.io/dapr/daprd:1.18.9"
+              value: "ghcr.io/dapr/daprd:1.18.11"
             - name: SIDECAR_IMAGE_PULL_POLICY
               value: "IfNotPresent"
             - name: SIDECAR_READ_ONLY_ROOT_FILESYSTEM
@@ -1372,8 +1366,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1532,8 +1524,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1720,8 +1710,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1802,11 +1790,6 @@ webhooks:
           || 'openfunction.io/dapr-service-mode' in object.metadata.annotations)
     namespaceSelector:
       matchExpressions:
-      - key: kubernetes.io/metadata.name
-        operator: NotIn
-        values:
-        - kube-system
-        - dapr-system
       - key: trilby.dev/revision
         operator: DoesNotExist
     failurePolicy: Fail

@@ -1237,12 +1237,10 @@ spec:
               value: "true"
             - name: SHARED_INSTANCES_ENABLED
               value: "false"
-            - name: SHUTDOWN_DELAY_SECONDS
-              value: "25"
             - name: SIDECAR_DROP_ALL_CAPABILITIES
               value: "true"
             - name: SIDECAR_IMAGE
-              value: "ghcr.io/dapr/daprd:1.18.9"
+              value: "ghcr.io/dapr/daprd:1.18.11"
             - name: SIDECAR_IMAGE_PULL_POLICY
               value: "IfNotPresent"
             - name: SIDECAR_READ_ONLY_ROOT_FILESYSTEM
@@ -1682,11 +1680,6 @@ webhooks:
           || 'openfunction.io/dapr-service-mode' in object.metadata.annotations)
     namespaceSelector:
       matchExpressions:
-      - key: kubernetes.io/metadata.name
-        operator: NotIn
-        values:
-        - kube-system
-        - dapr-system
       - key: trilby.dev/revision
         operator: DoesNotExist
     failurePolicy: Fail

@@ -1,7 +1,5 @@
 # OpenShift, where the platform assigns user and group IDs.
 global:
-  runAsUser: ""
-  runAsGroup: ""
   ipFamilyPolicy: PreferDualStack
   ipFamilies: [IPv6, IPv4]
   imagePullSecrets: [{name: pull}, other]

@@ -980,8 +980,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1093,6 +1091,7 @@ spec:
             - "tls.key"
             - "--root-lifetime=8760h"
             - "--root-rotation-interval=2920h"
+            - --supplied-ca
             - "--jwt-enabled=true"
             - "--jwt-key-filename=/keys/jwt.key"
             - "--jwks-filename=/keys/jwks.json"
@@ -1128,8 +1127,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1246,12 +1243,10 @@ spec:
               value: "true"
             - name: SHARED_INSTANCES_ENABLED
               value: "false"
-            - name: SHUTDOWN_DELAY_SECONDS
-              value: "25"
             - name: SIDECAR_DROP_ALL_CAPABILITIES
               value: "true"
             - name: SIDECAR_IMAGE
-              value: "ghcr.io/dapr/daprd:1.18.9"
+              value: "ghcr.io/dapr/daprd:1.18.11"
             - name: SIDECAR_IMAGE_PULL_POLICY
               value: "IfNotPresent"
             - name: SIDECAR_READ_ONLY_ROOT_FILESYSTEM
@@ -1275,8 +1270,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1423,8 +1416,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1611,8 +1602,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1693,11 +1682,6 @@ webhooks:
           || 'openfunction.io/dapr-service-mode' in object.metadata.annotations)
     namespaceSelector:
       matchExpressions:
-      - key: kubernetes.io/metadata.name
-        operator: NotIn
-        values:
-        - kube-system
-        - dapr-system
       - key: trilby.dev/revision
         operator: DoesNotExist
     failurePolicy: Fail

@@ -976,8 +976,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1106,8 +1104,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1230,12 +1226,10 @@ spec:
               value: "true"
             - name: SHARED_INSTANCES_ENABLED
               value: "false"
-            - name: SHUTDOWN_DELAY_SECONDS
-              value: "25"
             - name: SIDECAR_DROP_ALL_CAPABILITIES
               value: "true"
             - name: SIDECAR_IMAGE
-              value: "ghcr.io/dapr/daprd:1.18.9"
+              value: "ghcr.io/dapr/daprd:1.18.11"
             - name: SIDECAR_IMAGE_PULL_POLICY
               value: "IfNotPresent"
             - name: SIDECAR_READ_ONLY_ROOT_FILESYSTEM
@@ -1259,8 +1253,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1411,8 +1403,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1603,8 +1593,6 @@ spec:
               drop: [ALL]
             readOnlyRootFilesystem: true
             runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             seccompProfile:
               type: RuntimeDefault
           livenessProbe:
@@ -1685,11 +1673,6 @@ webhooks:
           || 'openfunction.io/dapr-service-mode' in object.metadata.annotations)
     namespaceSelector:
       matchExpressions:
-      - key: kubernetes.io/metadata.name
-        operator: NotIn
-        values:
-        - kube-system
-        - dapr-system
       - key: trilby.dev/revision
         operator: DoesNotExist
     failurePolicy: Ignore

@@ -19,6 +19,7 @@ use crate::{
     Apps, Install,
     load::{self, DAPR, Outcome},
     modes::rolled_out,
+    rollout::SHUTDOWN_DELAY,
 };
 use changes::CHANGES;
 use job::Job;
@@ -33,8 +34,13 @@ const CALLER: &str = "caller";
 /// calls.
 const RETRIES: &str = include_str!("../../manifests/retries.yaml");
 
-/// Chart values that run several replicas of each service.
-const VALUES: [&str; 1] = ["global.ha.enabled=true"];
+/// Chart values that run several replicas of each service, and enable the opt-in features that
+/// protect calls.
+const VALUES: [&str; 3] = [
+    "global.ha.enabled=true",
+    "dapr_operator.canary.enabled=true",
+    SHUTDOWN_DELAY,
+];
 /// Calls per second to each URL.
 const RATE: u32 = 10;
 /// Duration of one batch of calls, in seconds.

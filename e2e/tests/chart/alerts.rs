@@ -12,10 +12,11 @@ use crate::{objects, of_kind, renderings::templates, workspace};
 const UNIT_TESTS: &str = include_str!("alerts.test.yaml");
 
 /// Values that enable every alert of the chart.
-const ALL_ALERTS: [&str; 9] = [
+const ALL_ALERTS: [&str; 10] = [
     "global.prometheus.appAlerts.enabled=true",
     "global.sharedInstances.enabled=true",
     "global.sidecarRollouts.enabled=true",
+    "dapr_sidecar_injector.shutdownDelaySeconds=25",
     "dapr_operator.alerts.enabled=true",
     "dapr_placement.alerts.enabled=true",
     "dapr_rollouts.alerts.enabled=true",

@@ -44,14 +44,31 @@ fn unknown_keys_and_nulls_change_nothing(#[case] values: &str) {
     assert_eq!(render(&["--set", values]).unwrap(), render(&[]).unwrap());
 }
 
+fn notes(values: &str) -> String {
+    let mut helm = helm();
+    helm.args(["install", "dapr", "--dry-run=client", "--set", values]);
+    let printed = output(helm.arg(workspace().join("charts/dapr"))).unwrap();
+    printed.rsplit_once("\nNOTES:\n").unwrap().1.to_owned()
+}
+
+#[rstest]
+#[case("global.logAsJson=true", false)]
+#[case("global.registry=mirror.example", true)]
+#[case(
+    "global.registry=mirror.example,dapr_sidecar_injector.image.name=mirror.example/daprd:1",
+    false
+)]
+fn notes_warn_if_a_mirror_omits_the_sidecar_image(#[case] values: &str, #[case] warns: bool) {
+    let notes = notes(values);
+    assert_eq!(
+        notes.contains("global.registry does not apply"),
+        warns,
+        "{notes}"
+    );
+}
+
 #[test]
 fn notes_list_the_values_without_effect() {
-    let notes = |values| {
-        let mut helm = helm();
-        helm.args(["install", "dapr", "--dry-run=client", "--set", values]);
-        let printed = output(helm.arg(workspace().join("charts/dapr"))).unwrap();
-        printed.rsplit_once("\nNOTES:\n").unwrap().1.to_owned()
-    };
     let listed = notes("dapr_scheduler.ha=true,global.logLevel=warn,global.labels.team=a");
     let expected = "no effect:\n\n  dapr_scheduler.ha\n  global.logLevel\n\n";
     assert!(listed.contains(expected), "{listed}");

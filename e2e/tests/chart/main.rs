@@ -6,6 +6,7 @@ mod alerts;
 mod compatibility;
 mod dashboard;
 mod dry_run;
+mod injection;
 mod known_values;
 mod messages;
 mod network_policies;

@@ -217,7 +217,7 @@ fn dapr_dashboard_uses_metrics_that_trilby_exports() {
 }
 
 /// Source files that define Event reasons and condition reasons.
-const REASON_FILES: [&str; 27] = [
+const REASON_FILES: [&str; 28] = [
     "crds/src/api_key/status.rs",
     "injector/src/events.rs",
     "lib/sidecar/src/conflicts.rs",
@@ -225,8 +225,9 @@ const REASON_FILES: [&str; 27] = [
     "operator/core/src/status/conditions.rs",
     "operator/core/src/status/references.rs",
     "operator/core/src/template.rs",
-    "operator/core/src/canary.rs",
     "operator/core/src/service/index.rs",
+    "operator/src/canaries.rs",
+    "operator/src/sidecars.rs",
     "operator/src/watchdog/mod.rs",
     "placement/src/events.rs",
     "rollouts/core/src/gates.rs",
@@ -247,11 +248,10 @@ const REASON_FILES: [&str; 27] = [
     "shared-instances/core/src/status.rs",
 ];
 /// Strings in [`REASON_FILES`] that look like Event or condition reasons, but are not reasons.
-const NOT_REASONS: [&str; 10] = [
+const NOT_REASONS: [&str; 9] = [
     "ClusterFirst",
     "ResolvedRefs",
     "KUBECONFIG",
-    "ContainersReady",
     "CronJob",
     "DaemonSet",
     "ReplicaSet",

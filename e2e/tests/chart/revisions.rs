@@ -23,6 +23,7 @@ fn cluster_scoped(objects: &[Value]) -> BTreeSet<String> {
 fn revisions_share_no_cluster_scoped_object() {
     let values = [
         "dapr_sentry.rotation.restarts=true",
+        "dapr_sidecar_injector.shutdownDelaySeconds=25",
         "global.sharedInstances.enabled=true",
     ];
     let (default, canary) = (

@@ -7,7 +7,7 @@ use trilby_e2e::Apps;
 
 use crate::{
     load::{self, DAPR},
-    stage::{wait_for_terminations, with_apps},
+    stage::{wait_for_terminations, with_shutdown_delay},
 };
 
 /// Calls per second.
@@ -20,7 +20,7 @@ const RESTART: Duration = Duration::from_secs(45);
 
 #[test]
 fn a_rolling_restart_fails_no_call() {
-    with_apps(|_, apps| {
+    with_shutdown_delay(|_, apps| {
         scale(apps, 2);
         wait_for_terminations(apps);
         let urls = [

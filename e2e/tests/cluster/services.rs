@@ -9,12 +9,12 @@ use trilby_e2e::{Kube, load::Outcome, steps::pod};
 use crate::{
     late::DISCOVERY_TIMEOUT,
     load::{self, DAPR},
-    stage::with_apps,
+    stage::{with_apps, with_shutdown_delay},
 };
 
 #[test]
 fn service_reaches_every_workload_of_an_app() {
-    with_apps(|_, apps| {
+    with_shutdown_delay(|_, apps| {
         let kube = apps.kube;
         let labels = |name: &str| json!({"matchLabels": {"app": name}});
         let expression = json!({"key": "app", "operator": "In", "values": ["expr"]});

@@ -1,5 +1,5 @@
-//! Tests the impact of a Component that fails to load. The failure must stop only one replica of an
-//! app, not all replicas.
+//! Tests the impact of a Component that fails to load. With canary rollouts, the failure must stop
+//! only one replica of an app, not all replicas.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use trilby_e2e::Apps;
 use crate::{
     load::{self, DAPR},
     rolling_restart::scale,
-    stage::{wait_for_terminations, with_apps},
+    stage::{wait_for_terminations, with_own_control_plane},
 };
 
 const COMPONENT: &str = include_str!("../../manifests/unreachable.yaml");
@@ -22,12 +22,13 @@ const SECONDS: u64 = 75;
 
 #[test]
 fn unloadable_component_crashes_only_one_sidecar() {
-    with_apps(|_, apps| {
+    with_own_control_plane(&["dapr_operator.canary.enabled=true"], |_, apps| {
         scale(apps, 3);
         wait_for_terminations(apps);
         apps.kube.apply(COMPONENT).unwrap();
         wait_for_ready_sidecars(apps, 2);
-        wait_for_crash_event(apps);
+        wait_for_event(apps, "ChangeHeld");
+        wait_for_event(apps, "SidecarCrashing");
         let url = [format!("{DAPR}/invoke/back/method/hello")];
         let outcome = load::call(apps, "front", &url, RATE, SECONDS);
         assert_eq!(outcome["failed"], 0, "{outcome}");
@@ -50,13 +51,10 @@ fn wait_for_ready_sidecars(apps: &Apps<'_>, expected: usize) {
     .unwrap();
 }
 
-fn wait_for_crash_event(apps: &Apps<'_>) {
-    let (kind, reason) = (
-        "--field-selector=involvedObject.kind=Component",
-        "SidecarCrashing",
-    );
+fn wait_for_event(apps: &Apps<'_>, reason: &str) {
+    let kind = "--field-selector=involvedObject.kind=Component";
     until(
-        "an Event reports the crashing sidecar",
+        &format!("the Component has the Event {reason}"),
         Duration::from_mins(2),
         || {
             let events = apps.kube.run(&["get", "events", kind])?;

@@ -193,7 +193,7 @@ async fn deployed(kubernetes: Option<&Kubernetes>, namespace: &str) -> BTreeMap<
 fn chart_default(name: &str) -> Option<&'static str> {
     match name {
         "NAMESPACE" => Some(NAMESPACE),
-        "SIDECAR_IMAGE" => Some("ghcr.io/dapr/daprd:1.18.9"),
+        "SIDECAR_IMAGE" => Some("ghcr.io/dapr/daprd:1.18.11"),
         "SIDECAR_IMAGE_PULL_POLICY" => Some("IfNotPresent"),
         _ => None,
     }

@@ -159,8 +159,7 @@ reasons! {
     NamespaceNotServed Critical
         "workloads request a sidecar but get none, because no injector webhook selects their \
          namespace",
-        "fix the namespace's `trilby.dev/revision` label or the webhook's `namespaceSelector`. If \
-         the apps are in the control plane's namespace, move them to another namespace";
+        "fix the namespace's `trilby.dev/revision` label or the webhook's `namespaceSelector`";
     NamespaceServedTwice Warning
         "two control planes select the same namespace, so a pod may get its sidecar from either \
          control plane",
@@ -242,8 +241,8 @@ reasons! {
     CaExpiring Warning
         "the control plane's root certificate expires within 60 days, and no replacement exists. \
          After the certificate expires, sidecars cannot communicate with each other",
-        "install a new CA. If sentry manages the CA, you can enable automatic rotation instead. \
-         See docs/concepts/certificates.md";
+        "install a new CA. If sentry or the Dapr CLI generated the CA, you can enable automatic \
+         rotation instead. See docs/concepts/certificates.md";
     TrustAnchorsExpiring Warning
         "running sidecars trust only root certificates that expire within 60 days. A sidecar \
          loads new root certificates only when its pod restarts",
@@ -364,8 +363,23 @@ reasons! {
          down. Kubernetes can kill daprd early, which loses in-flight calls and messages",
         "raise `terminationGracePeriodSeconds` in the pod template, or lower \
          `dapr.io/block-shutdown-duration` or `dapr.io/graceful-shutdown-seconds`";
+    NoShutdownDelay Advice
+        "a Deployment that receives calls has no shutdown delay. Other sidecars cache the addresses \
+         of its pods, so some calls can fail whenever a pod is replaced",
+        "set `trilby.dev/shutdown-delay-seconds: \"25\"` in the pod template. The delay also \
+         postpones restarts after a failed liveness probe, and uses up a shortened grace period, as \
+         on spot nodes. To decline the delay, set the annotation to \"0\"";
 
     // Dapr resources and their references.
+    CanaryDisabled Advice
+        "a changed Component reaches all replicas of an app at once. If the Component fails to \
+         load, all of their sidecars exit",
+        "set the Helm value `dapr_operator.canary.enabled=true`. One sidecar then loads each change \
+         first, and the others follow 12 seconds later";
+    AccessConditionIgnored Warning
+        "a WorkflowAccessPolicy uses `requires`, which sidecars before 1.19 ignore. These sidecars \
+         allow the operation even if the condition is not met",
+        "upgrade the sidecars to 1.19 or later, or remove the rule until then";
     SidecarStartFails Critical
         "an error in the resource prevents daprd from starting. Running sidecars may exit when \
          they reload the resource",
@@ -578,10 +592,10 @@ reasons! {
         "set the Helm value `dapr_placement.metadataTokenSecret` to require a token, or set \
          `dapr_placement.metadataEnabled=false`";
     MetadataWritable Advice
-        "a namespace has no NetworkPolicy. Through port 3501, any pod in the cluster can read and \
-         modify the metadata of the namespace's sidecars",
-        "create a NetworkPolicy that opens port 3501 only to the console. Keep the apps' own \
-         ports and sidecar port 50002 open";
+        "a namespace has no NetworkPolicy. Through port 3501, any pod in the cluster can modify \
+         the metadata of the namespace's older sidecars, and exhaust their memory",
+        "upgrade the sidecar image, or create a NetworkPolicy that opens port 3501 only to the \
+         console. Keep the apps' own ports and sidecar port 50002 open";
     NoApiToken Advice
         "the sidecar's API requires no token, so any process in the pod can use it",
         "set the `dapr.io/api-token-secret` annotation, and make the app send the token in the \
@@ -632,6 +646,11 @@ reasons! {
         "the new Helm values contain a key that has no effect in Trilby's chart. With \
          `global.strictValues=true`, Helm rejects the upgrade",
         "correct or remove the key. For the valid names, see docs/reference/values.md";
+    SidecarImageNotMirrored Warning
+        "the new Helm values change `global.registry`, which does not apply to the sidecar image. \
+         If the nodes cannot reach ghcr.io, new app pods cannot start",
+        "set `dapr_sidecar_injector.image.name` to the full reference of a daprd image that the \
+         nodes can pull";
     RollbackImpossible Critical
         "the trust bundle contains Ed25519 keys. Dapr releases before 1.17.7 cannot read these \
          keys, so sentry would fail to start",

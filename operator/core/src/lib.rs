@@ -15,6 +15,7 @@
 //! pods, changed resource -> Namespace (one sidecar of each app loads it first)
 //! ```
 
+pub mod access_policy;
 pub mod canary;
 pub mod change;
 pub mod change_queue;
@@ -24,6 +25,7 @@ pub mod resource;
 pub mod rolling_restart;
 pub mod secrets;
 pub mod service;
+pub mod sidecar_status;
 pub mod status;
 pub mod template;
 pub mod termination;

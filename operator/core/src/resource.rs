@@ -2,6 +2,7 @@
 //! the operator needs.
 
 use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -27,6 +28,7 @@ pub struct Resource {
     generation: Option<i64>,
     conditions: Box<[Condition]>,
     typed: bool,
+    fingerprint: u64,
     json: Box<[u8]>,
 }
 
@@ -57,6 +59,7 @@ impl Resource {
             generation: object["metadata"]["generation"].as_i64(),
             conditions: self::conditions(conditions),
             typed: is_typed(kind, &object),
+            fingerprint: fingerprint(&object),
             json: object.to_string().into_bytes().into_boxed_slice(),
             secrets: secrets::referenced(kind, &object),
         })
@@ -112,6 +115,12 @@ impl Resource {
         self.written.max(self.received)
     }
 
+    /// Returns a hash of the fields that configure a sidecar. A resource that is deleted and created
+    /// again from the same manifest has the same hash.
+    pub(crate) fn fingerprint(&self) -> u64 {
+        self.fingerprint
+    }
+
     /// Returns true if sidecars can detect that they already have this version when it is sent
     /// again.
     ///
@@ -158,14 +167,7 @@ impl Resource {
     /// Always returns false for a resource that references Secrets. Users may update the metadata
     /// of such a resource to make sidecars read the Secrets again.
     pub fn is_equivalent_to(&self, newer: &Self) -> bool {
-        let body = |resource: &Self| {
-            let mut object = typed(resource.kind, resource.to_value());
-            object
-                .as_object_mut()
-                .and_then(|fields| fields.remove("metadata"));
-            object
-        };
-        newer.secrets.is_empty() && body(self) == body(newer)
+        newer.secrets.is_empty() && body(&self.to_value()) == body(&newer.to_value())
     }
 
     fn content(&self) -> Value {
@@ -221,6 +223,20 @@ pub fn typed(kind: Kind, mut object: Value) -> Value {
 
 fn is_typed(kind: Kind, object: &Value) -> bool {
     object["apiVersion"] == kind.resource_type().api_version() && object["kind"] == kind.name()
+}
+
+/// Returns the fields of an object that configure a sidecar, sorted by name.
+fn body(object: &Value) -> Vec<(&String, &Value)> {
+    let mut fields: Vec<_> = object.as_object().into_iter().flatten().collect();
+    fields.retain(|(name, _)| !["apiVersion", "kind", "metadata"].contains(&name.as_str()));
+    fields.sort_by_key(|(name, _)| *name);
+    fields
+}
+
+fn fingerprint(object: &Value) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    body(object).hash(&mut hasher);
+    hasher.finish()
 }
 
 fn written(metadata: &Value) -> Option<Timestamp> {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use trilby_diagnostics::lint::{Effect, Problem, problems};
 use trilby_model::Kind;
 
+use crate::access_policy::{REQUIRES_SINCE, first_requirement};
 use crate::resource::Resource;
 use crate::status::{kept_store, missing_components, second_store};
 
@@ -69,8 +70,9 @@ fn object_problems(request: &Value, field: &str) -> Vec<Problem> {
     problems.unwrap_or_default()
 }
 
-/// Returns warnings that depend on other resources in the namespace or on the old object. These
-/// problems never cause a rejection, because the user may update the other resources next.
+/// Returns warnings that depend on other resources in the namespace, on the old object or on the
+/// version of the sidecars. These problems never cause a rejection, because the user may update the
+/// other objects next.
 fn contextual_warnings(
     request: &Value,
     components: impl Fn(&str) -> Vec<Arc<Resource>>,
@@ -87,9 +89,16 @@ fn contextual_warnings(
     let stores = stores.chain(kept_store(before, object));
     let missing = missing_components(&resource, &components).into_iter();
     let missing = missing.map(|(_, text)| text);
+    let requirement = first_requirement(&resource).map(|field| {
+        format!(
+            "{field}: sidecars older than {REQUIRES_SINCE} ignore this condition and allow the \
+             operation without it; upgrade them first, and run `trilby check` to find them"
+        )
+    });
     stores
         .map(|problem| problem.to_string())
         .chain(missing)
+        .chain(requirement)
         .collect()
 }
 
@@ -190,6 +199,11 @@ mod tests {
     #[case::no_middleware("Configuration",
         in_default("c", json!({"spec": {"httpPipeline": {"handlers": [{"name": "x"}]}}})), json!(null),
         Ok("spec.httpPipeline.handlers[0]: there is no Component \"x\""))]
+    #[case::requirement("WorkflowAccessPolicy",
+        in_default("p", json!({"spec": {"rules": [{"activities": [{}, {"requires": [{"name": "a"}]}]}]}})),
+        json!(null), Ok("spec.rules[0].activities[1].requires: sidecars older than 1.19.0"))]
+    #[case::no_requirement("WorkflowAccessPolicy",
+        in_default("p", json!({"spec": {"rules": [{"workflows": [{"requires": []}]}]}})), json!(null), Ok(""))]
     fn rejects_warns_or_admits_resource(
         #[case] kind: &str,
         #[case] object: Value,

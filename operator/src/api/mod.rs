@@ -37,7 +37,8 @@ pub struct Api {
     secrets: Secrets,
     pods: AppPods,
     operators: OperatorReplicas,
-    canaries: Arc<Canaries>,
+    /// `None` unless canary rollouts are enabled.
+    canaries: Option<Arc<Canaries>>,
     restarts: Arc<RollingRestarts>,
     /// Size of the list responses that are waiting to be sent, in KiB by namespace.
     unsent: Quota<Box<str>>,
@@ -67,12 +68,21 @@ impl Api {
             secrets: Secrets::new(client.clone()),
             pods: AppPods::new(client.clone(), watched),
             operators: OperatorReplicas::new(client.clone(), namespace),
-            canaries: Arc::new(Canaries::new(client.clone())),
+            canaries: None,
             restarts: Arc::default(),
             unsent: Quota::new(MAX_UNSENT_KIB),
             rendered: Quota::new(MAX_UNSENT_KIB),
             streams: Quota::new(usize::from(u16::MAX)),
             stopping,
+        }
+    }
+
+    /// Enables canary rollouts, in which one sidecar of each app loads a change before the others.
+    #[must_use]
+    pub fn with_canaries(self, client: &Client) -> Self {
+        Self {
+            canaries: Some(Arc::new(Canaries::new(client.clone()))),
+            ..self
         }
     }
 

@@ -130,9 +130,12 @@ impl Api {
         caller: &Caller,
         components: &[Arc<Resource>],
     ) -> Result<(), Status> {
+        let Some(canaries) = &self.canaries else {
+            return Ok(());
+        };
         let (app, address) = (&caller.app, caller.address.ip());
         let deadline = Instant::now() + ROLLOUT_TIME.unsigned_abs();
-        while let Some(component) = self.canaries.first_withheld(app, address, components).await {
+        while let Some(component) = canaries.first_withheld(app, address, components).await {
             let is_running = self.streams.is_used_by(&(caller.address, Kind::Component));
             if is_running || self.stopping.is_cancelled() || Instant::now() >= deadline {
                 let text =

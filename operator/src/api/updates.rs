@@ -11,7 +11,7 @@ use tonic::Status;
 use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_operator_core::{
-    canary::ROLLOUT_TIME,
+    canary::{LOAD_TIME, ROLLOUT_TIME},
     change::{Change, EventType},
     resource::Resource,
     status::had_secrets,
@@ -197,10 +197,9 @@ impl Subscriber {
             .as_deref()
             .filter(|resource| resource.kind() == Kind::Component);
         let restarting = change.resource().filter(|_| change.restarts_sidecars());
-        let Some(resource) = new.or(restarting) else {
+        let (Some(canaries), Some(resource)) = (&self.api.canaries, new.or(restarting)) else {
             return true;
         };
-        let canaries = &self.api.canaries;
         let withheld =
             canaries.first_withheld(&self.app, self.address, std::slice::from_ref(resource));
         withheld.await.is_none()
@@ -246,7 +245,11 @@ impl Subscriber {
         let own = self.components();
         let ages = own
             .filter_map(|component| Some(now().duration_since(component.available_since()?).abs()));
-        (ROLLOUT_TIME - ages.min()?).try_into().ok()
+        let total = match self.api.canaries {
+            Some(_) => ROLLOUT_TIME,
+            None => LOAD_TIME,
+        };
+        (total - ages.min()?).try_into().ok()
     }
 
     /// Returns true if it is certain that no other operator replica is restarting the app's

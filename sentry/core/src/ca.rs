@@ -17,6 +17,9 @@ pub struct CaConfig {
     /// If true, a CA that sentry generated is rotated automatically when its age reaches
     /// `rotation_interval`.
     pub rotates_by_age: bool,
+    /// If true, `rotates_by_age` also applies to a CA that is valid for longer than a newly
+    /// generated CA. A user chose that lifetime, and may have distributed the CA's root elsewhere.
+    pub rotates_long_lived: bool,
     /// How long a CA signs certificates before it is rotated. Rotation happens earlier if two
     /// thirds of the issuer certificate's lifetime have passed.
     pub rotation_interval: SignedDuration,

@@ -1,5 +1,7 @@
 //! Tests for combinations of flags.
 
+use rstest::rstest;
+
 use super::*;
 
 fn flags(args: &str) -> Flags {
@@ -91,4 +93,13 @@ fn limits_rotation_interval_to_half_of_root_lifetime() {
         assert_eq!(checked.is_ok(), is_valid, "{args}");
     }
     flags("").check().unwrap();
+}
+
+#[rstest]
+#[case("", true)]
+#[case("-supplied-ca", false)]
+#[case("-supplied-ca -rotate-supplied-ca", true)]
+#[case("-root-rotation=false -rotate-supplied-ca", false)]
+fn supplied_ca_is_rotated_only_on_request(#[case] args: &str, #[case] expected: bool) {
+    assert_eq!(flags(args).rotation.is_automatic(), expected);
 }

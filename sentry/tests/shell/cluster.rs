@@ -32,6 +32,7 @@ pub(crate) fn config() -> CaConfig {
         names: names(str::to_owned),
         profile: profile("dapr-system"),
         rotates_by_age: true,
+        rotates_long_lived: false,
         rotation_interval: SignedDuration::from_hours(2920),
         workload_ttl: SignedDuration::from_hours(24),
         tokens: None,

@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 use trilby_cluster::until;
 use trilby_e2e::{Apps, steps::pod};
 
-use crate::{check::finding_names, late, stage::with_apps};
+use crate::{check::finding_names, late, stage::with_shutdown_delay};
 use webhook::{NATIVE, PROXY_PORT};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
 fn apps_and_jobs_work_next_to_classic_and_native_proxies() {
-    with_apps(|_, apps| {
+    with_shutdown_delay(|_, apps| {
         webhook::install(apps);
         create_job(apps, "classic", false);
         create_job(apps, "native", true);

@@ -20,7 +20,7 @@ const INCOMPLETE: &str = "docker.io/local/daprd:1.18.2-incomplete";
 #[test]
 fn each_broken_image_stops_at_the_canary() {
     load_broken_images();
-    with_own_control_plane(&[], |install, apps| {
+    with_own_control_plane(&[rollout::SHUTDOWN_DELAY], |install, apps| {
         add_component_that_needs_a_file(apps);
         opt_out_front(apps);
         TestApp::new("other", Some("sidecar")).up(apps).unwrap();

@@ -24,6 +24,7 @@ const MESSAGES: u64 = 10;
 fn no_call_message_or_workflow_is_lost() {
     let next = next_image();
     with_exclusive_cluster(|install, apps| {
+        install.up_with(&[rollout::SHUTDOWN_DELAY]).unwrap();
         start_apps(apps);
         let started = Instant::now();
         let (mut calls, mut batches) = (Outcome::default(), 0);

@@ -159,16 +159,14 @@ impl Binding {
     }
 }
 
-/// Returns a copy of `config` in which the default shutdown delay is at most [`SHORT_DELAY`].
+/// Returns a copy of `config` in which the default shutdown delay is [`SHORT_DELAY`].
 ///
-/// A short delay is enough for a pod that uses a shared instance. The pod's only callers are the
-/// instance's proxy and clients that watch endpoints. These callers learn quickly that the pod is
-/// terminating.
+/// A pod that uses a shared instance needs a delay even if sidecars have none, because the
+/// instance's proxy calls the pod until it learns that the pod is terminating. A short delay is
+/// enough, because the proxy and all other callers watch endpoints.
 fn with_short_delay(config: &SidecarConfig) -> SidecarConfig {
     SidecarConfig {
-        shutdown_delay: config
-            .shutdown_delay
-            .map(|seconds| seconds.min(SHORT_DELAY)),
+        shutdown_delay: config.shutdown_delay.map(|_| SHORT_DELAY),
         ..config.clone()
     }
 }

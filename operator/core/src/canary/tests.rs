@@ -2,10 +2,11 @@ use std::net::Ipv4Addr;
 
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_model::Kind;
+use trilby_model::{APP_ID, Kind};
 
 use super::*;
 use crate::fixtures::component_with;
+use crate::sidecar_status::crash;
 
 fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()
@@ -22,14 +23,14 @@ fn component(name: &str, second: i64) -> Resource {
 }
 
 /// Builds the pod `p-<number>` for the app ID `app`. `unready` is the time at which the sidecar
-/// became unready, in seconds, or `None` for a ready sidecar.
+/// exited, in seconds, or `None` for a ready sidecar.
 fn pod(number: u8, unready: Option<i64>) -> Value {
     let condition = unready.map(|since| {
         json!({"type": "ContainersReady", "status": "False", "lastTransitionTime": at(since)})
     });
     let sidecar = json!({
         "name": "daprd", "ready": unready.is_none(), "image": "", "imageID": "", "restartCount": 0,
-        "lastState": {"terminated": {"exitCode": 1, "message": "no redis"}},
+        "lastState": {"terminated": {"exitCode": 1, "finishedAt": unready.map(at)}},
     });
     json!({
         "metadata": {
@@ -67,59 +68,50 @@ fn allowed_pods_for(namespace: &mut Namespace, component: &Resource) -> Vec<u8> 
     (1..=3).filter(may_load).collect()
 }
 
-/// Returns the expected Event note for a failure of pod 1.
-fn failed(effect: &str, cause: &str) -> String {
-    format!("the sidecar of pod p-1 has not been ready {effect}; it exited with: {cause}")
-}
-
 #[rstest]
 #[case::written([None; 3], 10, &[1], false)]
 #[case::clocks_differ([None; 3], 3, &[1], false)]
 #[case::loaded([None; 3], 22, &[1, 2, 3], false)]
-#[case::failed_or_starting([Some(15), None, None], 70, &[1], false)]
 #[case::failed([Some(15), None, None], 75, &[1], true)]
-#[case::is_starting([Some(9), None, None], 12, &[1], false)]
-#[case::failed_before([Some(-50), None, None], 12, &[1, 2], false)]
-#[case::failed_before_and_loaded([Some(-50), None, None], 22, &[1, 2, 3], false)]
+#[case::exited_before([Some(9), None, None], 12, &[1, 2], false)]
+#[case::exited_before_and_loaded([Some(9), None, None], 22, &[1, 2, 3], false)]
 fn canary_loads_component_before_other_sidecars(
     #[case] unready: [Option<i64>; 3],
     #[case] second: i64,
     #[case] expected: &[u8],
-    #[case] is_reported: bool,
+    #[case] is_held: bool,
 ) {
     let pods = [3, 1, 2].map(|number: u8| pod(number, unready[usize::from(number) - 1]));
     assert_eq!(allowed_pods(&pods, second), expected);
-    let (mut namespace, component) = (namespace(&pods, second), component("c", 10));
-    let effect =
-        "since this resource changed, so the other sidecars of app app keep the previous version";
-    let expected_failure = is_reported.then(|| ("SidecarCrashing", failed(effect, "no redis")));
-    assert_eq!(namespace.failure("app", &component), expected_failure);
-    assert_eq!(namespace.failure("app", &component), None);
+    let hold = namespace(&pods, second).hold("app", &component("c", 10));
+    assert_eq!(hold.is_some_and(|note| note.contains("pod p-1")), is_held);
 }
 
-/// Checks that a failure in a single-replica app is reported if the error message mentions the
-/// Component. No other sidecar can trigger the report, so the failed sidecar triggers it after
-/// restarting.
+#[test]
+fn sidecar_that_was_crashing_long_before_the_change_holds_nothing() {
+    let mut pods = [pod(1, Some(-50)), pod(2, None), pod(3, None)];
+    let exit = &mut pods[0]["status"]["containerStatuses"][0]["lastState"]["terminated"];
+    exit["finishedAt"] = json!(at(15));
+    assert_eq!(allowed_pods(&pods, 22), [1, 2, 3]);
+}
+
 #[rstest]
-#[case::named("error occurred for c (state.redis/v1): no redis", 74, 75, true)]
-#[case::other_component("error occurred for cc (state.redis/v1): no redis", 74, 75, false)]
-#[case::exited_before_change("error occurred for c (state.redis/v1): no redis", 9, 75, false)]
-#[case::exited_recently("error occurred for c (state.redis/v1): no redis", 15, 70, false)]
-fn reports_only_replica_if_its_error_names_the_component(
+#[case::named("error occurred for c (state.redis/v1): no redis", 15, false, true)]
+#[case::other_component("error occurred for cc (state.redis/v1): no redis", 15, false, false)]
+#[case::exited_before_change("error occurred for c (state.redis/v1): no redis", 9, false, false)]
+#[case::recovered("error occurred for c (state.redis/v1): no redis", 15, true, false)]
+fn reports_crash_if_the_error_names_the_component(
     #[case] cause: &str,
     #[case] exited: i64,
-    #[case] second: i64,
+    #[case] is_ready: bool,
     #[case] is_reported: bool,
 ) {
-    let mut pod = pod(1, Some(15));
-    pod["status"]["containerStatuses"][0]["lastState"] =
-        json!({"terminated": {"exitCode": 1, "message": cause, "finishedAt": at(exited)}});
-    let mut namespace = namespace(&[pod], second);
-    let effect = "for a minute, and no other sidecar of app app is ready";
-    let component = component("c", 10);
-    let expected_failure = is_reported.then(|| ("SidecarCrashing", failed(effect, cause)));
-    assert!(namespace.may_load("app", address(1), &component));
-    assert_eq!(namespace.failure("app", &component), expected_failure);
+    let mut pod = pod(1, Some(exited));
+    let sidecar = &mut pod["status"]["containerStatuses"][0];
+    sidecar["lastState"]["terminated"]["message"] = cause.into();
+    sidecar["ready"] = is_ready.into();
+    let note = crash(&sidecars(&[pod]), &component("c", 10));
+    assert_eq!(note.is_some_and(|note| note.ends_with(cause)), is_reported);
 }
 
 /// Checks that all sidecars may load a Component once one sidecar has started with it. Pod 1 is
@@ -144,7 +136,7 @@ fn starting_and_terminating_pods_do_not_release_component() {
     terminating["metadata"]["deletionTimestamp"] = json!(at(12));
     let others = [pod(2, None), pod(3, None)];
     let replaced = [&[starting], &others[..]].concat();
-    assert_eq!(allowed_pods(&replaced, 30), [1]);
+    assert_eq!(allowed_pods(&replaced, 12), [1, 2]);
     let scaled_down = [&[terminating], &others[..]].concat();
     assert_eq!(allowed_pods(&scaled_down, 12), [1, 2]);
 }
@@ -153,7 +145,7 @@ fn starting_and_terminating_pods_do_not_release_component() {
 #[case::evicted("Failed")]
 #[case::completed("Succeeded")]
 fn a_terminated_pod_is_not_a_failed_canary(#[case] phase: &str) {
-    let mut pods = [pod(1, Some(5)), pod(2, None), pod(3, None)];
+    let mut pods = [pod(1, Some(11)), pod(2, None), pod(3, None)];
     pods[0]["status"]["phase"] = json!(phase);
     assert_eq!(allowed_pods(&pods, 12), [1, 2]);
     assert_eq!(allowed_pods(&pods, 22), [1, 2, 3]);
@@ -165,19 +157,28 @@ fn a_terminated_pod_is_not_a_failed_canary(#[case] phase: &str) {
     "name": "daprd", "ready": false, "image": "", "imageID": "", "restartCount": 0,
     "state": {"waiting": {"reason": "ImagePullBackOff"}},
 }]))]
-fn a_pod_that_never_starts_only_delays_the_canary(#[case] containers: Value) {
-    let mut pods = [pod(1, Some(5)), pod(2, None), pod(3, None)];
+#[case::app_has_a_wrong_image(json!([{
+    "name": "daprd", "ready": false, "image": "", "imageID": "", "restartCount": 0,
+    "state": {"running": {"startedAt": at(11)}},
+}]))]
+fn an_unready_sidecar_that_has_not_exited_holds_nothing(#[case] containers: Value) {
+    let mut pods = [pod(1, Some(11)), pod(2, None), pod(3, None)];
     pods[0]["status"]["containerStatuses"] = containers;
-    let (mut namespace, component) = (Namespace::default(), component("c", 10));
-    for (second, expected) in [(64, &[1][..]), (65, &[1, 2]), (76, &[1, 2, 3])] {
-        namespace.update(sidecars(&pods), at(second));
-        assert_eq!(
-            allowed_pods_for(&mut namespace, &component),
-            expected,
-            "{second}"
-        );
-        assert_eq!(namespace.failure("app", &component), None);
-    }
+    assert_eq!(allowed_pods(&pods, 22), [1, 2, 3]);
+}
+
+#[rstest]
+#[case::loaded([None, None], true)]
+#[case::held([Some(15), None], false)]
+#[case::no_sidecar_was_ready([Some(-50), Some(-50)], false)]
+fn recreated_component_needs_no_canary_if_the_app_had_loaded_it(
+    #[case] unready: [Option<i64>; 2],
+    #[case] expected: bool,
+) {
+    let mut namespace = namespace(&[pod(1, unready[0]), pod(2, unready[1])], 100);
+    let behind_nat = address(200);
+    assert!(namespace.may_load("app", behind_nat, &component("c", 10)));
+    assert_eq!(namespace.has_loaded("app", &component("c", 101)), expected);
 }
 
 #[test]
@@ -219,7 +220,8 @@ fn tracks_each_component_separately() {
     assert!(!namespace.may_load("app", address(2), &broken));
     assert!(namespace.has_loaded("app", &valid));
     assert!(!namespace.has_loaded("app", &broken));
-    assert!(!namespace.has_loaded("app", &component("sound", 121)));
+    let changed = component_with("sound", &json!({"spec": {"type": "other"}}));
+    assert!(!namespace.has_loaded("app", &changed));
     let metadata = json!({"namespace": "shop", "name": "sound"});
     let other = Resource::new(Kind::Configuration, json!({"metadata": metadata}));
     assert!(!namespace.has_loaded("app", &other.unwrap()));

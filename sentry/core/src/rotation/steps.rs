@@ -13,6 +13,10 @@ use crate::{Result, pem, x509::chain};
 /// Time allowed for all sentry replicas to notice a rotation and stop signing with the old CA.
 const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
+/// Time by which a CA may outlive a newly generated CA without counting as long-lived. This margin
+/// covers a different clock skew setting and a leap day.
+const LIFETIME_MARGIN: SignedDuration = SignedDuration::from_hours(48);
+
 /// Maximum number of retired CAs in the rotation state. The limit exceeds the number of CAs that
 /// fit into a certificate chain.
 const MAX_RETIRED: usize = 32;
@@ -143,7 +147,7 @@ impl<'a> Rotation<'a> {
 
     fn adopt(&mut self, old: &CrossSignedBundle) -> Result<()> {
         let cross_signed = self.take_over(self.bundle.clone(), old, false)?;
-        if !self.bundle.is_sentry_generated() {
+        if !self.bundle.is_sentry_generated() || self.is_kept_for_its_lifetime() {
             self.abandon_next();
         }
         let root = self.bundle.anchors.first();
@@ -194,7 +198,9 @@ impl<'a> Rotation<'a> {
     pub(crate) fn advance(&mut self) -> Result<()> {
         let requested = self.request.rotate.is_some() && self.request.rotate != self.state.request;
         if self.bundle.is_sentry_generated() {
-            if requested || self.inputs.config.rotates_by_age {
+            // A rotation that has begun continues even if the configured lifetime was lowered.
+            let is_eligible = self.state.next.is_some() || !self.is_kept_for_its_lifetime();
+            if requested || (self.inputs.config.rotates_by_age && is_eligible) {
                 self.rotate(requested)?;
             }
         } else if requested {
@@ -203,6 +209,17 @@ impl<'a> Rotation<'a> {
         self.state.request.clone_from(&self.request.rotate);
         self.prune();
         Ok(())
+    }
+
+    /// Returns true if the CA is long-lived, and such a CA may not be rotated automatically.
+    fn is_kept_for_its_lifetime(&self) -> bool {
+        let config = self.inputs.config;
+        let generated = SignedDuration::from_nanos(config.profile.lifetime.as_nanos());
+        let is_long_lived = self.bundle.issuer().is_some_and(|issuer| {
+            let lifetime = chain::not_after(&issuer).duration_since(chain::not_before(&issuer));
+            lifetime > generated + LIFETIME_MARGIN
+        });
+        is_long_lived && !config.rotates_long_lived
     }
 
     fn rotate(&mut self, requested: bool) -> Result<()> {

@@ -61,6 +61,9 @@ spec:
             {{- if or $hasRevision (not .Values.serviceReconciler.enabled) }}
             - --disable-service-reconciler
             {{- end }}
+            {{- if .Values.canary.enabled }}
+            - --enable-canary
+            {{- end }}
             {{- if include "trilby.runsSharedInstances" . }}
             - --default-mode
             - {{ .Values.global.sharedInstances.defaultMode | quote }}

@@ -9,6 +9,7 @@
 {{- if not .enabled }}
 {{- include "sentry.flag" (list "root-rotation" "false") }}
 {{- end }}
+{{- include "sentry.flag" (list "rotate-supplied-ca" .suppliedCA) }}
 {{- include "sentry.flag" (list "root-lifetime" .rootLifetime) }}
 {{- include "sentry.flag" (list "root-rotation-interval" .interval) }}
 {{- end }}

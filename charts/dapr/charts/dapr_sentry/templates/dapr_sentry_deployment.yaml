@@ -56,6 +56,9 @@ spec:
             - {{ . | quote }}
             {{- end }}
             {{- include "trilby.includeIndented" (list "sentry.rotationArgs" .Values.rotation 12) }}
+            {{- if .Values.tls.root.certPEM }}
+            - --supplied-ca
+            {{- end }}
             {{- include "trilby.includeIndented" (list "sentry.jwtArgs" .Values.jwt 12) }}
             {{- include "trilby.includeIndented" (list "sentry.oidcArgs" .Values.oidc 12) }}
             {{- range .Values.extraArgs }}

@@ -25,7 +25,9 @@ SIDECAR_DROP_ALL_CAPABILITIES: {{ .Values.sidecarDropALLCapabilities | quote }}
 ENABLE_K8S_DOWNWARD_APIS: {{ .Values.enableK8sDownwardAPIs | quote }}
 NATIVE_SIDECAR_ENABLED: {{ .Values.nativeSidecar | quote }}
 NATIVE_SIDECAR_IN_JOBS: {{ .Values.nativeSidecarInJobs | quote }}
+{{- if not (kindIs "invalid" .Values.shutdownDelaySeconds) }}
 SHUTDOWN_DELAY_SECONDS: {{ .Values.shutdownDelaySeconds | int64 | quote }}
+{{- end }}
 ACTORS_ENABLED: {{ .Values.global.actors.enabled | quote }}
 {{- $shared := include "trilby.sharedInstances" . | fromYaml }}
 SHARED_INSTANCES_ENABLED: {{ $shared.enabled | quote }}

@@ -1,21 +1,20 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- if .Values.enabled }}
 {{- /* matchConditions requires Kubernetes 1.28. Without it, failurePolicy Fail would block every
-pod while the injector is unavailable. */}}
+pod while the injector is unavailable, including the injector's own pods. */}}
 {{- $conditions := semverCompare ">=1.28-0" .Capabilities.KubeVersion.Version }}
 {{- $namespaces := deepCopy .Values.namespaceSelector }}
-{{- $namespaceMatch := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list "kube-system" .Release.Namespace | uniq) }}
+{{- $expressions := $namespaces.matchExpressions | default list }}
 {{- if .Values.global.rbac.namespaced }}
-{{- /* With namespaced RBAC, the injector serves only the release namespace. Only matchConditions
-then excludes the control plane's own pods. */}}
-{{- $namespaceMatch = dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" (list .Release.Namespace) }}
+{{- /* With namespaced RBAC, the injector serves only the release namespace. */}}
+{{- $expressions = append $expressions (dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" (list .Release.Namespace)) }}
 {{- end }}
 {{- /* The revision label assigns each namespace to exactly one control plane. */}}
 {{- $revisionMatch := dict "key" "trilby.dev/revision" "operator" "DoesNotExist" }}
 {{- with .Values.global.revision }}
 {{- $revisionMatch = dict "key" "trilby.dev/revision" "operator" "In" "values" (list .) }}
 {{- end }}
-{{- $_ := set $namespaces "matchExpressions" (concat ($namespaces.matchExpressions | default list) (list $namespaceMatch $revisionMatch)) }}
+{{- $_ := set $namespaces "matchExpressions" (append $expressions $revisionMatch) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:

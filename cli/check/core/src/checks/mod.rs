@@ -8,6 +8,7 @@ mod isolation;
 mod keys;
 mod mesh;
 mod observability;
+mod opt_in;
 mod resources;
 mod rollouts;
 mod runtime;
@@ -191,12 +192,17 @@ rules! {
     security::callers finds [CallsUnrestricted]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
         needs [Resources(Configuration)];
+    security::access_conditions finds [AccessConditionIgnored]
+        checks [Resources(WorkflowAccessPolicy), Pods] needs [];
     security::secrets finds [SecretsUnrestricted]
         checks [Resources(Component)]
         needs [Deployments, StatefulSets, DaemonSets, Resources(Configuration)];
     security::public_ports finds [MetadataWritable] checks [] needs [NetworkPolicies];
     security::secret_readers finds [DefaultAccountReadsSecrets] checks [SecretReaders] needs [];
     security::placement_state finds [PlacementStateExposed] checks [StatefulSets] needs [];
+
+    opt_in::shutdown_delay finds [NoShutdownDelay] checks [Deployments] needs [Namespaces];
+    opt_in::canary finds [CanaryDisabled] checks [Deployments, Pods, Resources(Component)] needs [];
 
     workloads::exceptions finds [UnknownReasonIgnored] checks [] needs [];
 }
@@ -207,6 +213,7 @@ rules! {
     upgrade::services finds [ReleaseSkipped, SchedulerWillStop, SchedulerCannotScale, VolumeClaimsDiffer]
         checks [Deployments, StatefulSets] needs [];
     values::ignored finds [ValueIgnored] checks [] needs [];
+    values::registry finds [SidecarImageNotMirrored] checks [] needs [];
     upgrade::sidecars finds [SidecarsTooOld] checks [Pods] needs [];
     upgrade::resources finds [ResourceWillBeIgnored]
         checks [Resources(McpServer), Resources(WorkflowAccessPolicy), SharedInstances] needs [];

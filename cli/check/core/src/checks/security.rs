@@ -1,30 +1,29 @@
 //! Checks authentication and access control for apps and their sidecars.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use serde_json::Value;
 use smol_str::SmolStr;
 use trilby_config::truthy;
 use trilby_diagnostics::Reason::{
-    ApiExposed, CallsUnrestricted, DebugEnabled, DefaultAccountReadsSecrets, MetadataWritable,
-    NoApiToken, NoAppToken, PlacementStateExposed, SecretsUnrestricted,
+    AccessConditionIgnored, ApiExposed, CallsUnrestricted, DebugEnabled,
+    DefaultAccountReadsSecrets, MetadataWritable, NoApiToken, NoAppToken, PlacementStateExposed,
+    SecretsUnrestricted,
 };
-use trilby_model::{Kind, shared::MODE};
+use trilby_model::{Kind, Release, pod::SIDECAR_IMAGE, shared::MODE};
+use trilby_operator_core::access_policy::{REQUIRES_SINCE, first_requirement};
 use trilby_operator_core::status::is_secret_store;
 
+use super::sidecars::{injected_releases, releases};
 use crate::facts::PLACEMENT;
 use crate::finding::Findings;
+use crate::vulnerabilities::has_writable_metadata;
 use crate::{FactSource, Facts, ObjectKey, Workload};
 
 pub(super) fn settings(facts: &Facts, findings: &mut Findings) {
-    let mut defaults = BTreeMap::new();
-    for (key, workload) in facts.with_sidecar() {
-        let defaults = defaults
-            .entry(&key.namespace)
-            .or_insert_with_key(|namespace| facts.defaults(namespace));
-        let default = |name: &str| Some(defaults.get(name)?.0.as_str());
-        let setting = |name| workload.annotation(name).or_else(|| default(name));
+    for (key, workload, defaults) in facts.with_defaults() {
+        let setting = |name| workload.setting(name, &defaults);
         let addresses = setting("dapr.io/sidecar-listen-addresses").into_iter();
         let mut addresses = addresses.flat_map(|list| list.split(',')).map(str::trim);
         let is_open = addresses.any(|address| ["0.0.0.0", "::", "[::]"].contains(&address));
@@ -66,6 +65,31 @@ pub(super) fn callers(facts: &Facts, findings: &mut Findings) {
     }
 }
 
+/// Reports access policies with a condition that a sidecar in their scope ignores.
+pub(super) fn access_conditions(facts: &Facts, findings: &mut Findings) {
+    for (key, policy) in facts.resources() {
+        let Some(field) = first_requirement(policy) else {
+            continue;
+        };
+        let pods = facts
+            .pods()
+            .filter(|(pod, _)| pod.namespace == key.namespace);
+        let releases = pods.filter_map(|(_, pod)| {
+            let app_id = pod
+                .app_id
+                .as_deref()
+                .filter(|id| policy.is_visible_to(id))?;
+            Some((Release::of(&pod.sidecar()?.image)?, app_id))
+        });
+        if let Some((release, app_id)) = releases.min()
+            && release < REQUIRES_SINCE
+        {
+            let message = format!("{field}: app {app_id:?} runs daprd {release}, which ignores it");
+            findings.add(AccessConditionIgnored, key, message);
+        }
+    }
+}
+
 /// Reports secret stores that workloads can read without restriction. An app's Configuration limits
 /// which secrets of a store the app can read.
 pub(super) fn secrets(facts: &Facts, findings: &mut Findings) {
@@ -100,10 +124,18 @@ fn limited_stores(spec: &Value) -> Rc<[SmolStr]> {
         .collect()
 }
 
-/// Reports namespaces that have sidecars but no `NetworkPolicy`. The rules of a policy are not
-/// evaluated.
+/// Reports namespaces that have sidecars with writable metadata but no `NetworkPolicy`. The rules of
+/// a policy are not evaluated. A sidecar of an unknown version counts as writable.
 pub(super) fn public_ports(facts: &Facts, findings: &mut Findings) {
-    let workloads = facts.with_sidecar();
+    let running = releases(facts);
+    let injected = injected_releases(facts).min();
+    let workloads = facts.with_sidecar().filter(|(key, workload)| {
+        let for_new_pods = workload
+            .annotation(SIDECAR_IMAGE)
+            .map_or(injected, Release::of);
+        let release = running.get(key).copied().or(for_new_pods);
+        release.is_none_or(has_writable_metadata)
+    });
     let mut open: BTreeSet<_> = workloads.map(|(key, _)| &key.namespace).collect();
     for (policy, _) in facts.objects(FactSource::NetworkPolicies) {
         open.remove(&policy.namespace);

@@ -220,10 +220,7 @@ fn only_daprd_is_running(pod: &Pod, daprd: &Container) -> bool {
 /// Compares each workload's daprd version with the version that the injector adds to new pods. If
 /// injectors add different versions, any version from the oldest to the newest is accepted.
 pub(super) fn versions(facts: &Facts, findings: &mut Findings) {
-    let injectors = facts.services().filter(|service| service.name == INJECTOR);
-    let injected =
-        injectors.filter_map(|injector| Release::of(injector.variable("SIDECAR_IMAGE")?));
-    let injected: Vec<Release> = injected.collect();
+    let injected: Vec<Release> = injected_releases(facts).collect();
     let (Some(oldest), Some(newest)) = (injected.iter().min(), injected.iter().max()) else {
         return;
     };
@@ -244,6 +241,12 @@ pub(super) fn versions(facts: &Facts, findings: &mut Findings) {
             finding.remedy = owner.restart().into();
         }
     }
+}
+
+/// Returns the daprd release that each injector adds to new pods.
+pub(super) fn injected_releases(facts: &Facts) -> impl Iterator<Item = Release> {
+    let injectors = facts.services().filter(|service| service.name == INJECTOR);
+    injectors.filter_map(|injector| Release::of(injector.variable("SIDECAR_IMAGE")?))
 }
 
 /// Returns the oldest daprd release that each workload runs.

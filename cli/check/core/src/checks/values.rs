@@ -1,7 +1,11 @@
-//! Finds Helm values that have no effect in Trilby's chart.
+//! Finds Helm values that have no effect in Trilby's chart, or less effect than in Dapr's.
 
 use serde_json::Value;
-use trilby_diagnostics::{Reason::ValueIgnored, Severity, lint::nearest};
+use trilby_diagnostics::{
+    Reason::{SidecarImageNotMirrored, ValueIgnored},
+    Severity,
+    lint::nearest,
+};
 
 use crate::finding::{Findings, printable};
 use crate::{Facts, ObjectKey};
@@ -16,7 +20,7 @@ pub(super) fn ignored(facts: &Facts, findings: &mut Findings) {
     let Some(target) = facts.target.as_ref().filter(|target| target.is_trilby()) else {
         return;
     };
-    let known: Value = trilby_config::yaml::from_str(KNOWN_VALUES).unwrap_or_default();
+    let known = known_values();
     let is_strict = target.parsed("/global/strictValues") == Some(true);
     for path in unknown_paths(&target.values, &known) {
         let key = ObjectKey::new("HelmValue", "", &printable(&path.join(".")));
@@ -29,6 +33,27 @@ pub(super) fn ignored(facts: &Facts, findings: &mut Findings) {
             finding.severity = Severity::Critical;
         }
     }
+}
+
+/// Reports values that move the control plane's images to another registry, but not daprd's image.
+/// In Dapr's chart, `global.registry` applies to both.
+pub(super) fn registry(facts: &Facts, findings: &mut Findings) {
+    let Some(target) = facts.target.as_ref().filter(|target| target.is_trilby()) else {
+        return;
+    };
+    let registry = &target.values["global"]["registry"];
+    let default = &known_values()["global"]["registry"][1];
+    let image = &target.values["dapr_sidecar_injector"]["image"]["name"];
+    if registry.is_string() && registry != default && image.is_null() {
+        let key = ObjectKey::new("HelmValue", "", "global.registry");
+        let message = "the value does not apply to daprd, which is still pulled from ghcr.io";
+        findings.add(SidecarImageNotMirrored, &key, message);
+    }
+}
+
+/// Returns nested maps with `[type, default]` for each value.
+fn known_values() -> Value {
+    trilby_config::yaml::from_str(KNOWN_VALUES).unwrap_or_default()
 }
 
 /// Returns the entries of a map. Other values have none.

@@ -1,6 +1,7 @@
 //! Read access to the facts, for the checks and the console pages.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -12,7 +13,7 @@ use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::rotation::KnownRoots;
 use trilby_sidecar::is_setting;
 
-use super::{Coverage, INJECTOR, SCHEDULER, service::ROLLOUTS};
+use super::{Coverage, INJECTOR, SCHEDULER, service::ROLLOUTS, workload::Settings};
 use crate::{FactSource, Facts, ObjectKey, Pod, Service, Workload};
 
 impl Facts {
@@ -237,14 +238,24 @@ impl Facts {
         })
     }
 
+    /// Returns each workload that has sidecar injection enabled, with the defaults of its namespace.
+    pub(crate) fn with_defaults(
+        &self,
+    ) -> impl Iterator<Item = (&ObjectKey, &Workload, Rc<Settings>)> {
+        let mut known = BTreeMap::new();
+        self.with_sidecar().map(move |(key, workload)| {
+            let defaults = known
+                .entry(&key.namespace)
+                .or_insert_with_key(|namespace| Rc::new(self.defaults(namespace)));
+            (key, workload, Rc::clone(defaults))
+        })
+    }
+
     /// Returns the effective value and the origin of each sidecar setting for a workload's pods.
     ///
     /// Pod annotations take precedence over namespace annotations, which take precedence over the
     /// injector's defaults.
-    pub fn settings(
-        &self,
-        key: &ObjectKey,
-    ) -> BTreeMap<String, (String, trilby_sidecar::SettingOrigin)> {
+    pub fn settings(&self, key: &ObjectKey) -> Settings {
         let mut settings = self.defaults(&key.namespace);
         let own = self
             .workloads
@@ -262,10 +273,7 @@ impl Facts {
 
     /// Returns the default value and the origin of each sidecar setting in a namespace. Pod
     /// annotations can override these defaults.
-    pub(crate) fn defaults(
-        &self,
-        namespace: &str,
-    ) -> BTreeMap<String, (String, trilby_sidecar::SettingOrigin)> {
+    pub(crate) fn defaults(&self, namespace: &str) -> Settings {
         let read =
             |value: &Value| BTreeMap::<String, String>::deserialize(value).unwrap_or_default();
         let mut injectors = self.services().filter(|service| service.name == INJECTOR);

@@ -10,12 +10,15 @@ use trilby_operator_core::{
     service::{self, WorkloadKind},
     template::Template,
 };
-use trilby_sidecar::is_setting;
+use trilby_sidecar::{SettingOrigin, is_setting};
 
 use crate::ObjectKey;
 
 /// The Kubernetes default for `terminationGracePeriodSeconds`.
 const DEFAULT_GRACE_PERIOD_SECS: u64 = 30;
+
+/// The value and the origin of sidecar settings, by annotation.
+pub(super) type Settings = BTreeMap<String, (String, SettingOrigin)>;
 
 /// A workload, reduced to the fields that checks use.
 #[derive(Debug)]
@@ -29,6 +32,10 @@ pub struct Workload {
     pub(super) annotations: Box<[(SmolStr, SmolStr)]>,
     /// The termination grace period of the pods, in seconds.
     pub(crate) grace_period_secs: u64,
+    /// True if a container of the pod template has a `preStop` hook.
+    pub(crate) has_pre_stop_hook: bool,
+    /// True if an update starts new pods before it stops old ones.
+    pub(crate) starts_new_pods_first: bool,
     /// The error message from the API server if it rejects the workload's pods. Set only for a
     /// Deployment.
     pub(crate) replica_failure: Option<Box<str>>,
@@ -84,12 +91,16 @@ impl Workload {
             .unwrap_or(DEFAULT_GRACE_PERIOD_SECS);
         let service = ServiceOwner::read(key, &object);
         let replica_failure = replica_failure(&object);
+        let has_pre_stop_hook = has_pre_stop_hook(&object);
+        let starts_new_pods_first = key.kind == "Deployment" && has_surge(&object);
         let template = Template::from(object);
         (!annotations.is_empty() || template != Template::default()).then_some(Self {
             template,
             service,
             annotations: annotations.into_iter().collect(),
             grace_period_secs,
+            has_pre_stop_hook,
+            starts_new_pods_first,
             replica_failure,
         })
     }
@@ -98,6 +109,12 @@ impl Workload {
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
         let (_, value) = self.annotations.iter().find(|(key, _)| key == name)?;
         (!value.is_empty()).then_some(value)
+    }
+
+    /// Returns an annotation of the pod template, or else its default.
+    pub(crate) fn setting<'a>(&'a self, name: &str, defaults: &'a Settings) -> Option<&'a str> {
+        self.annotation(name)
+            .or_else(|| Some(defaults.get(name)?.0.as_str()))
     }
 
     /// Converts the workload to the type that the operator uses to plan Services.
@@ -125,6 +142,18 @@ impl Workload {
     pub fn app_id(&self) -> Option<&str> {
         self.annotation(APP_ID).filter(|_| self.has_sidecar())
     }
+}
+
+fn has_pre_stop_hook(object: &Value) -> bool {
+    let containers = object["spec"]["template"]["spec"]["containers"].as_array();
+    let mut containers = containers.into_iter().flatten();
+    containers.any(|container| container["lifecycle"]["preStop"].is_object())
+}
+
+fn has_surge(deployment: &Value) -> bool {
+    let strategy = &deployment["spec"]["strategy"];
+    let surge = &strategy["rollingUpdate"]["maxSurge"];
+    strategy["type"] != "Recreate" && surge != 0 && surge != "0%"
 }
 
 fn replica_failure(object: &Value) -> Option<Box<str>> {

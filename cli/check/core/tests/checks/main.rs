@@ -5,6 +5,7 @@
 mod cluster;
 mod keys;
 mod mesh;
+mod opt_in;
 mod probes;
 mod remedies;
 mod rollouts;
@@ -45,6 +46,7 @@ const APP: &str = "Deployment shop/checkout";
 const POD: &str = "Pod shop/checkout-5d4-x";
 const BROKER: &str = "Component shop/broker";
 const ORDERS: &str = "Subscription shop/orders";
+const POLICY: &str = "WorkflowAccessPolicy shop/orders";
 const SHARED: &str = "SharedInstance shop/cart";
 
 /// Returns a patch that sets a status condition whose last transition was months ago.
@@ -81,6 +83,11 @@ fn annotation(name: &str, value: &str) -> Value {
 
 fn metadata(name: &str, value: &str) -> Value {
     json!({"spec": {"metadata": [{"name": name, "value": value}]}})
+}
+
+fn policy_with_condition(scope: &str) -> Value {
+    let workflow = json!({"name": "ship", "requires": [{"name": "pay"}]});
+    json!({"scopes": [scope], "spec": {"rules": [{"workflows": [workflow]}]}})
 }
 
 /// Each case lists the only expected reason, the object to modify, and a merge patch. A `null`
@@ -130,7 +137,7 @@ fn metadata(name: &str, value: &str) -> Value {
     {"type": "Ready", "status": "True", "lastHeartbeatTime": "2026-05-31T23:50:00Z"}]}}))]
 // Sidecars
 #[case("NoGoMemoryLimit", POD, json!({"spec": {"containers": [
-    {"name": "daprd", "image": "daprd:1.18.9", "resources": {"limits": {"memory": "1Mi"}}}]}}))]
+    {"name": "daprd", "image": "daprd:1.18.12", "resources": {"limits": {"memory": "1Mi"}}}]}}))]
 #[case("SidecarMissing", POD, json!({"metadata": {"labels": null}, "spec": {"containers": [{"name": "checkout"}]}}))]
 #[case("SidecarCrashing", POD, daprd(&json!({"restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
     "lastState": {"terminated": {"exitCode": 1, "message": "level=fatal msg=\"no redis\""}}})))]
@@ -138,10 +145,10 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("SecretNotFound", POD, daprd(&json!({"state": {"waiting": {"reason": "CreateContainerConfigError",
     "message": "secret \"token\" not found"}}})))]
 #[case("SidecarWaitingForApp", POD, daprd(&json!({"state": {"running": {"startedAt": "2026-05-31T23:50:00Z"}}})))]
-#[case("SidecarOutdated", POD, image("daprd:1.18.8"))]
-#[case("SidecarOutdated", POD, image("daprd:1.17.9"))]
-#[case("SidecarTooNew", POD, image("daprd:1.19.0"))]
-#[case("NoSidecarResources", POD, json!({"spec": {"containers": [{"name": "daprd", "image": "daprd:1.18.9"}]}}))]
+#[case("SidecarOutdated", POD, image("daprd:1.18.11"))]
+#[case("SidecarOutdated", POD, image("daprd:1.17.19"))]
+#[case("SidecarTooNew", POD, image("daprd:1.19.2"))]
+#[case("NoSidecarResources", POD, json!({"spec": {"containers": [{"name": "daprd", "image": "daprd:1.18.12"}]}}))]
 #[case("JobNeverCompletes", POD, json!({
     "metadata": {"ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": "j", "uid": "j", "controller": true}]},
     "status": {"containerStatuses": [
@@ -177,7 +184,7 @@ fn metadata(name: &str, value: &str) -> Value {
 #[case("CallsUnrestricted", "Configuration shop/strict", json!({"spec": {"accessControl": null}}))]
 #[case("NoApiToken", APP, annotation("api-token-secret", ""))]
 #[case("AnnotationDeprecated", APP, annotation("http-max-request-size", "8"))]
-#[case("MetadataWritable", "NetworkPolicy shop/deny", json!(null))]
+#[case("AccessConditionIgnored", POLICY, policy_with_condition("checkout"))]
 #[case("DefaultAccountReadsSecrets", "RoleBinding default/dapr-secret-reader",
     json!({"subjects": [{"kind": "ServiceAccount", "name": "default"}]}))]
 #[case("PlacementStateExposed", PLACEMENT, placement(&["--metadata-enabled", "--port", "1"]))]
@@ -709,10 +716,12 @@ fn every_reason_has_a_case() {
         include_str!("keys.rs"),
         include_str!("main.rs"),
         include_str!("mesh.rs"),
+        include_str!("opt_in.rs"),
         include_str!("probes.rs"),
         include_str!("remedies.rs"),
         include_str!("rollouts.rs"),
         include_str!("subscriptions.rs"),
+        include_str!("values.rs"),
     ]
     .concat();
     for reason in Reason::ALL {

@@ -48,7 +48,7 @@ spec:
       containers:
         - name: dapr-sidecar-injector
           image: ghcr.io/trilby-dev/injector:1.18.2-trilby.2
-          env: [{name: SIDECAR_IMAGE, value: "ghcr.io/dapr/daprd:1.18.9"}]
+          env: [{name: SIDECAR_IMAGE, value: "ghcr.io/dapr/daprd:1.18.12"}]
           resources: {requests: {memory: 16Mi}}
 status: {readyReplicas: 1}
 ---
@@ -137,7 +137,6 @@ webhooks:
     failurePolicy: Fail
     namespaceSelector:
       matchExpressions:
-        - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, dapr-system]}
         - {key: trilby.dev/revision, operator: DoesNotExist}
 ---
 apiVersion: dapr.io/v1alpha1
@@ -179,7 +178,7 @@ spec:
   containers:
     - {name: checkout}
     - name: daprd
-      image: ghcr.io/dapr/daprd:1.18.9
+      image: ghcr.io/dapr/daprd:1.18.12
       env: [{name: DAPR_TRUST_ANCHORS, value: "@ROOTS@"}, {name: GOMEMLIMIT, value: 230MiB}]
       resources: {limits: {memory: 256Mi}}
 status:

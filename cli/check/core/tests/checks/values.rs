@@ -42,3 +42,20 @@ fn strict_values_make_the_finding_critical() {
     let [finding]: [_; 1] = findings(values).try_into().unwrap();
     assert_eq!(finding.severity, Severity::Critical);
 }
+
+#[rstest]
+#[case::only_the_registry("mirror.example", Value::Null, &[Reason::SidecarImageNotMirrored])]
+#[case::both("mirror.example", json!("mirror.example/daprd:1.18.11"), &[])]
+#[case::default_registry("ghcr.io/trilby-dev", Value::Null, &[])]
+fn a_mirror_needs_a_sidecar_image(
+    #[case] registry: &str,
+    #[case] image: Value,
+    #[case] expected: &[Reason],
+) {
+    let values = json!({"global": {"registry": registry}, "dapr_sidecar_injector": {"image": {"name": image}}});
+    let reasons: Vec<_> = findings(values)
+        .iter()
+        .map(|finding| finding.reason)
+        .collect();
+    assert_eq!(reasons, expected);
+}

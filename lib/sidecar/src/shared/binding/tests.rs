@@ -72,9 +72,10 @@ fn adds_instance_endpoints_to_all_containers() {
         {"name": "APP_PROTOCOL", "value": "grpc"},
         {"name": "DAPR_API_TOKEN", "valueFrom": secret("token")},
         {"name": "APP_API_TOKEN", "valueFrom": secret("app-token")}]);
+    let delay = json!({"preStop": {"sleep": {"seconds": 5}}});
     assert_eq!(
         bound["spec"]["containers"],
-        json!([{"name": "main", "image": "app", "env": expected}])
+        json!([{"name": "main", "image": "app", "env": expected, "lifecycle": delay}])
     );
     assert_eq!(
         bound["spec"]["initContainers"],
@@ -152,9 +153,10 @@ fn adds_shutdown_delay_to_bound_pod(
     #[case] annotations: &[(&str, &str)],
     #[case] grace: Option<u64>,
     #[case] warned: usize,
+    #[values(0, 25)] delay_of_sidecars: u32,
 ) {
     let config = SidecarConfig {
-        shutdown_delay: Some(25),
+        shutdown_delay: Some(delay_of_sidecars),
         ..config()
     };
     let pod = shared(annotations);

@@ -47,6 +47,7 @@ fn config(lifetime: i64, interval: i64) -> CaConfig {
             lifetime: GoDuration::from_secs(lifetime * 60),
         },
         rotates_by_age: true,
+        rotates_long_lived: false,
         rotation_interval: SignedDuration::from_mins(interval),
         workload_ttl: SignedDuration::from_hours(24),
         tokens: None,

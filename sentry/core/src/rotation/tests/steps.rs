@@ -303,3 +303,32 @@ fn computes_expiry_stage(#[case] day: i64, #[case] expected: Option<ExpiryStage>
         "stages do not scale up for long lifetimes"
     );
 }
+
+/// Checks a ten-year CA, such as one from `dapr mtls renew-certificate --valid-until`. It is either
+/// found at the switch from Dapr, or replaces a CA whose rotation has begun.
+#[rstest]
+fn long_lived_ca_is_rotated_only_if_enabled(
+    #[values(false, true)] is_enabled: bool,
+    #[values(false, true)] replaces_another: bool,
+) {
+    let mut cluster = Cluster::new(CaConfig {
+        rotates_long_lived: is_enabled,
+        ..config(365 * DAY, 120 * DAY)
+    });
+    if replaces_another {
+        cluster.step(0);
+    }
+    let profile = config(3650 * DAY, 120 * DAY).profile;
+    cluster.put(&profile.generate(at(1), &cluster.random).unwrap());
+    let events = [1, 200 * DAY, 3000 * DAY].map(|minute| cluster.step(minute));
+    let is_rotated = events.concat().contains(&"RootActivated");
+    assert_eq!(is_rotated, is_enabled, "{events:?}");
+}
+
+#[test]
+fn generated_ca_is_still_rotated_after_the_lifetime_is_lowered() {
+    let mut cluster = Cluster::new(config(365 * DAY, 120 * DAY));
+    cluster.step(0);
+    cluster.config = config(30 * DAY, 10 * DAY);
+    assert!(cluster.step(11 * DAY).contains(&"RootActivated"));
+}

@@ -1,0 +1,1 @@
+global: {sidecarRollouts: {enabled: true}}

@@ -1,0 +1,70 @@
+//! Recommends opt-in features of Trilby's control plane where they help.
+
+use std::collections::BTreeMap;
+
+use trilby_config::truthy;
+use trilby_diagnostics::Reason::{CanaryDisabled, NoShutdownDelay};
+use trilby_model::shared::MODE;
+
+use crate::Facts;
+use crate::facts::{INJECTOR, OPERATOR};
+use crate::finding::Findings;
+
+/// The recommended shutdown delay, in seconds. A pod needs a longer grace period to get it.
+const DELAY_SECONDS: u64 = 25;
+
+/// First Kubernetes version with the `sleep` hooks that the shutdown delay needs.
+const SLEEP_HOOKS: (u32, u32) = (1, 30);
+
+/// Recommends the shutdown delay for Deployments that receive calls and would get the delay. A user
+/// who has set any delay, including 0, gets no recommendation.
+pub(super) fn shutdown_delay(facts: &Facts, findings: &mut Findings) {
+    let injectors = facts.services().filter(|service| service.name == INJECTOR);
+    let injectors: Vec<_> = injectors.collect();
+    let has_no_delay = injectors.iter().all(|injector| {
+        injector.is_trilby()
+            && injector.variable("SHUTDOWN_DELAY_SECONDS").is_none()
+            && !injector
+                .variable("NATIVE_SIDECAR_ENABLED")
+                .is_some_and(truthy)
+    });
+    if injectors.is_empty() || !has_no_delay || facts.kubernetes < Some(SLEEP_HOOKS) {
+        return;
+    }
+    for (key, workload, defaults) in facts.with_defaults() {
+        let setting = |name| workload.setting(name, &defaults);
+        let has_own_shutdown = workload.has_pre_stop_hook
+            || workload.grace_period_secs <= DELAY_SECONDS
+            || setting("trilby.dev/shutdown-delay-seconds").is_some()
+            || setting("dapr.io/block-shutdown-duration").is_some()
+            || setting("dapr.io/enable-native-sidecar").is_some_and(truthy)
+            || setting(MODE).is_some_and(|mode| mode != "sidecar");
+        if workload.starts_new_pods_first
+            && setting("dapr.io/app-port").is_some()
+            && !has_own_shutdown
+        {
+            let message = "the pods stop while other sidecars can still call them";
+            findings.add(NoShutdownDelay, key, message);
+        }
+    }
+}
+
+/// Recommends canary rollouts if an app with several replicas loads a Component.
+pub(super) fn canary(facts: &Facts, findings: &mut Findings) {
+    let mut replicas = BTreeMap::<_, usize>::new();
+    for (key, pod) in facts.pods().filter(|(_, pod)| pod.sidecar().is_some()) {
+        if let Some(app_id) = pod.app_id.as_deref() {
+            *replicas.entry((&*key.namespace, app_id)).or_default() += 1;
+        }
+    }
+    let would_benefit = replicas.into_iter().any(|((namespace, app_id), count)| {
+        let mut components = facts.components_in(namespace);
+        count > 1 && components.any(|component| component.is_visible_to(app_id))
+    });
+    for operator in facts.services().filter(|service| service.name == OPERATOR) {
+        if would_benefit && operator.is_trilby() && operator.switch("enable-canary").is_none() {
+            let message = "apps with several replicas load Components without a canary";
+            findings.add(CanaryDisabled, operator.key, message);
+        }
+    }
+}
