@@ -38,7 +38,7 @@ pub(super) fn job_with_local_store(apps: &Apps<'_>) -> Vec<Measure> {
     )]
 }
 
-/// daprd exits within a fraction of a second if PostgreSQL refuses the connection. The kubelet must
+/// daprd exits within a fraction of a second if its database refuses the connection. The kubelet must
 /// still start the container that would provide the database. The pods start one after another,
 /// because a busy node would keep daprd running for longer.
 pub(super) fn job_with_exiting_sidecar(apps: &Apps<'_>) -> Vec<Measure> {
