@@ -729,8 +729,8 @@ dapr_scheduler:
     # Total size of the jobs and reminders in one namespace above which new work is rejected.
     # Running workflows can use twice as much. 0 removes the limit.
     spaceQuota: 1Gi
-    # Bytes per second that one namespace can write to the scheduler, not counting the first KiB of
-    # each job. 0 removes the limit.
+    # Bytes per second that one namespace can write to the scheduler, not counting running
+    # workflows and the first KiB of each job. 0 removes the limit.
     writeRate: 2Mi
   # Auto-compaction mode of etcd: `revision` or `periodic`.
   etcdCompactionMode: revision

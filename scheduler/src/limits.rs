@@ -17,8 +17,8 @@ pub struct LimitFlags {
     /// Total size of a namespace's jobs, in bytes, above which --tenant-limits rejects new work
     #[arg(long, default_value = "1Gi")]
     namespace_space_quota: Quantity,
-    /// Bytes per second that a namespace may write with --tenant-limits, not counting the first KiB
-    /// of each job
+    /// Bytes per second that a namespace may write with --tenant-limits, not counting running
+    /// workflows and the first KiB of each job
     #[arg(long, default_value = "2Mi")]
     namespace_write_rate: Quantity,
 }

@@ -139,6 +139,8 @@ impl Service {
     /// embeds etcd, while Trilby's scheduler needs a separate etcd binary.
     pub(crate) fn programs(self, implementation: Implementation) -> Vec<PathBuf> {
         let folder = match implementation {
+            // The tests of this crate run the binaries of the other tests.
+            Implementation::Trilby if cfg!(test) => "target/debug",
             Implementation::Trilby => "target/release",
             Implementation::Dapr => ".cache/bin/original",
         };

@@ -10,7 +10,6 @@ use std::{
 
 use axum::http::{Request, Response};
 use futures::future::BoxFuture;
-use http_body_util::BodyExt;
 use tokio::time::timeout;
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
@@ -20,6 +19,7 @@ use crate::{Call, Quota, Share, SourceAddress};
 use crate::{
     Peer,
     message_limit::{MessageLimit, Taken},
+    response::hold_until_sent,
 };
 
 /// Default limit on the memory for the requests of one namespace, in bytes.
@@ -53,14 +53,6 @@ type CallerAndMethod = (Caller, u64);
 enum Caller {
     Workload(Arc<SpiffeId>),
     Address(SourceAddress),
-}
-
-/// Returns a gRPC response that keeps `held` alive until the response has been sent. `held` can be
-/// a [`Share`] of a quota, for example. The server must use a [`CallLimit`].
-pub fn holding<T>(message: T, held: impl Send + Sync + 'static) -> tonic::Response<T> {
-    let mut response = tonic::Response::new(message);
-    response.extensions_mut().insert(Arc::new(held));
-    response
 }
 
 // === impl CallLimit ===
@@ -149,16 +141,7 @@ where
             let taken = Taken::default();
             let request = request.map(|body| limit.messages.limit(body, peer, Arc::clone(&taken)));
             let response = server.call(request).await?;
-            // The call stays in flight until the last frame is sent. Keep the extensions that the
-            // handler added to the response alive until then too.
-            let held = (call, taken, response.extensions().clone());
-            let within_call = |body: Body| {
-                Body::new(body.map_frame(move |frame| {
-                    let _ = &held;
-                    frame
-                }))
-            };
-            Ok(response.map(within_call))
+            Ok(hold_until_sent(response, (call, taken)))
         })
     }
 }
@@ -187,7 +170,7 @@ impl fmt::Display for Caller {
 mod tests {
     use std::convert::Infallible;
 
-    use http_body_util::Full;
+    use http_body_util::{BodyExt, Full};
     use tonic::Code;
     use tower::{ServiceExt, service_fn};
 
@@ -291,7 +274,10 @@ mod tests {
         let response = limit.layer(server).oneshot(request).await.unwrap();
         let (_, body) = response.into_parts();
         assert_eq!(Arc::strong_count(&held), 2);
-        drop(body);
+        // The server buffers the message and drops the body, even if the client reads nothing.
+        let unread = body.collect().await.unwrap().to_bytes();
+        assert_eq!(Arc::strong_count(&held), 2);
+        drop(unread);
         assert_eq!(Arc::strong_count(&held), 1);
     }
 

@@ -16,9 +16,9 @@ use crate::{
 };
 
 /// Number of bytes per job that do not count toward the write rate. The rate therefore never delays
-/// reminders and workflow steps that have no large payload.
+/// jobs and reminders that have no large payload.
 const FREE_BYTES: usize = 1024;
-/// Maximum time for which the write rate delays a request. New work that would have to wait longer
+/// Maximum time for which the write rate delays a request. A request that would have to wait longer
 /// is rejected.
 const MAX_DELAY: Duration = Duration::from_secs(5);
 /// Maximum time that a request waits behind other requests from the same namespace. Dapr's
@@ -181,8 +181,10 @@ impl Budgets {
         Err(Rejection(Status::resource_exhausted(message)))
     }
 
-    /// Charges a job to the namespace's write rate, and returns how long the request must wait. The
-    /// jobs of running workflows are delayed, but never rejected.
+    /// Charges a job to the namespace's write rate, and returns how long the request must wait.
+    ///
+    /// The jobs of running workflows are exempt. daprd stores them while it holds the workflow's
+    /// lock, so a delay can make other calls time out, and their retries can run an activity twice.
     fn charge_write(
         &self,
         namespace: &str,
@@ -190,7 +192,7 @@ impl Budgets {
         priority: Priority,
     ) -> Result<Duration, Rejection> {
         let bytes = size.saturating_sub(FREE_BYTES);
-        if bytes == 0 {
+        if bytes == 0 || priority != Priority::NewWork {
             return Ok(Duration::ZERO);
         }
         // daprd spreads its calls evenly, so each replica enforces an equal share of the rate.
@@ -199,13 +201,12 @@ impl Budgets {
         let now = self.epoch.elapsed();
         let mut limiter = self.write_rate.lock();
         let delay = limiter.delay(namespace, now);
-        if delay <= MAX_DELAY {
-            limiter.charge(namespace, (bytes * replicas) as u64, rate, now);
-        } else if priority == Priority::NewWork {
+        if delay > MAX_DELAY {
             let message = limit_message(namespace, "namespace-write-rate", rate);
             return Err(Rejection(Status::unavailable(message)));
         }
-        Ok(delay.min(MAX_DELAY))
+        limiter.charge(namespace, (bytes * replicas) as u64, rate, now);
+        Ok(delay)
     }
 }
 
@@ -312,10 +313,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn rate_limit_rejects_no_activity() {
+    async fn rate_limit_neither_rejects_nor_delays_an_activity() {
         let budgets = enforced();
+        let start = Instant::now();
         let activities = (0..100).map(|_| budgets.schedule(JOB, LARGE, WorkflowStep));
         assert!(join_all(activities).await.iter().all(Result::is_ok));
+        assert_eq!(Instant::now(), start);
     }
 
     #[rstest]

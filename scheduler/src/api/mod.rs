@@ -11,13 +11,16 @@ mod watch_jobs;
 use std::{sync::Arc, time::Duration};
 
 use async_stream::stream;
-use futures::{StreamExt, stream::BoxStream};
+use futures::{
+    StreamExt,
+    stream::{BoxStream, Empty},
+};
 use jiff::Timestamp;
 use prost::Message;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
-use trilby_net::holding;
+use trilby_net::{holding, streaming};
 use trilby_proto::scheduler::v1::{
     DeleteByMetadataRequest, DeleteByMetadataResponse, DeleteByNamePrefixRequest,
     DeleteByNamePrefixResponse, DeleteJobRequest, DeleteJobResponse, GetJobRequest, GetJobResponse,
@@ -283,7 +286,7 @@ fn bulk_delete_error(status: &Status) -> Status {
 
 #[tonic::async_trait]
 impl Scheduler for Api {
-    type WatchJobsStream = BoxStream<'static, Result<WatchJobsResponse, Status>>;
+    type WatchJobsStream = Empty<Result<WatchJobsResponse, Status>>;
     type WatchHostsStream = BoxStream<'static, Result<WatchHostsResponse, Status>>;
 
     async fn schedule_job(
@@ -370,7 +373,7 @@ impl Scheduler for Api {
     ) -> RpcResult<Self::WatchJobsStream> {
         let caller = Caller::of(request.extensions(), self.has_tls);
         let jobs = self.watcher.clone().watch(caller, request.into_inner());
-        Ok(Response::new(jobs.boxed()))
+        Ok(streaming(jobs))
     }
 
     /// Streams the list of replica addresses. The list is sent again only if it has changed,

@@ -4,9 +4,9 @@ use bytes::{BufMut, BytesMut};
 use rstest::rstest;
 use tokio::sync::watch;
 use tonic::{Code, body::Body};
-use tower::ServiceExt;
+use tower::{Layer, ServiceExt};
 use trilby_k8s::PodEvents;
-use trilby_net::Peer;
+use trilby_net::{CallLimit, Peer};
 use trilby_proto::scheduler::v1::{
     ConcurrencyLimit, ConcurrencyLimitActor, DeleteByMetadataRequest, DeleteByNamePrefixRequest,
     DeleteJobRequest, GetJobRequest, Job, JobMetadata, JobTargetMetadata, ListJobsRequest,
@@ -118,7 +118,8 @@ async fn call(rpc: &str, id: Option<&str>, message: &[u8]) -> Status {
     let mut request = http::Request::post(uri).body(body).unwrap();
     let peer = Peer::new(([127, 0, 0, 1], 1).into(), id.map(|id| id.parse().unwrap()));
     request.extensions_mut().insert(peer);
-    let response = SchedulerServer::new(api).oneshot(request).await.unwrap();
+    let server = CallLimit::new(1, Duration::ZERO).layer(SchedulerServer::new(api));
+    let response = server.oneshot(request).await.unwrap();
     if let Some(status) = Status::from_header_map(response.headers()) {
         return status;
     }

@@ -66,22 +66,19 @@ impl Watcher {
     }
 
     /// Reads a sidecar's subscription from its first request and returns the stream of its due
-    /// jobs.
+    /// jobs. Each job comes with a permit that must be held until the job is sent.
     pub(super) fn watch(
         self,
         caller: Caller,
         mut requests: Streaming<WatchJobsRequest>,
-    ) -> impl Stream<Item = Result<WatchJobsResponse, Status>> + Send {
+    ) -> impl Stream<Item = Result<(WatchJobsResponse, Permit), Status>> + Send {
         try_stream! {
             let stopping = self.stopping.clone();
             let opened = stopping.run_until_cancelled(self.open(&caller, &mut requests)).await;
             let session = opened.ok_or_else(closing)??;
             loop {
                 let next = stopping.run_until_cancelled(self.next(&session, &mut requests)).await;
-                // The server asks for the next job only when the sidecar has read this one. The
-                // permit therefore covers the time in which the job is buffered.
-                let (job, _permit) = next.ok_or_else(closing)??;
-                yield job;
+                yield next.ok_or_else(closing)??;
             }
         }
     }
