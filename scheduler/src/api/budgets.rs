@@ -31,6 +31,9 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of writes that one namespace can have in etcd's queue. This limits how long one
 /// namespace can delay the writes of other namespaces.
 const MAX_WRITES: usize = 128;
+/// A job counts as one more write toward [`MAX_WRITES`] for each this many bytes. etcd renews leases
+/// only after its queued writes, so a burst of large jobs could otherwise cost a replica its lease.
+const BYTES_PER_WRITE: usize = 128 * 1024;
 /// Weight of one bulk delete: it counts as this many writes toward [`MAX_WRITES`].
 const BULK_WEIGHT: usize = 8;
 /// Maximum number of unfinished list requests per namespace. A request is unfinished until the
@@ -119,7 +122,7 @@ impl Budgets {
                 self.check_space(name, size, priority)?;
             }
         }
-        queue(&self.writes, namespace, 1).await
+        queue(&self.writes, namespace, 1 + size / BYTES_PER_WRITE).await
     }
 
     /// Waits until a job can be deleted. No quota or rate limit applies to deletes.
@@ -279,6 +282,14 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn a_burst_of_large_jobs_waits_outside_etcd() {
+        let budgets = budgets("--tenant-limits=false", true);
+        let admit = |_| budgets.schedule(JOB, LARGE, NewWork).now_or_never();
+        let in_progress: Vec<_> = (0..100).map_while(admit).collect();
+        assert_eq!(in_progress.len(), 5);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn overwrites_are_limited_to_the_write_rate() {
         let budgets = enforced();
@@ -294,7 +305,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn rate_limit_delays_neither_small_jobs_nor_other_namespaces() {
         let budgets = enforced();
-        let mut flood = join_all((0..100).map(|_| budgets.schedule(JOB, LARGE, NewWork))).await;
+        let write = async |_| budgets.schedule(JOB, LARGE, NewWork).await.map(drop);
+        let mut flood = join_all((0..100).map(write)).await;
         let Rejection(status) = flood.pop().unwrap().unwrap_err();
         assert_eq!(status.code(), Code::Unavailable);
         assert!(status.message().ends_with("--namespace-write-rate=2Mi"));
@@ -316,7 +328,8 @@ mod tests {
     async fn rate_limit_neither_rejects_nor_delays_an_activity() {
         let budgets = enforced();
         let start = Instant::now();
-        let activities = (0..100).map(|_| budgets.schedule(JOB, LARGE, WorkflowStep));
+        let activities =
+            (0..100).map(async |_| budgets.schedule(JOB, LARGE, WorkflowStep).await.map(drop));
         assert!(join_all(activities).await.iter().all(Result::is_ok));
         assert_eq!(Instant::now(), start);
     }
