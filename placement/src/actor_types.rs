@@ -1,65 +1,56 @@
-//! Limits the memory used by the actor types of a namespace. Any client with an identity in the
-//! namespace can report an arbitrary number of types.
+//! Keeps the table of a namespace small enough for its sidecars. A sidecar that receives a larger
+//! table reconnects forever, so one report too many would stop the actors of all apps.
 
 use tonic::Status;
 use trilby_net::{Quota, Share};
-use trilby_placement_core::Host;
+use trilby_placement_core::{Host, MESSAGE_LIMIT};
 
-/// The maximum size of the actor types of one namespace, in KiB. This is enough for 10,000 hosts
-/// with 30 types each.
-const MAX_KIB: usize = 32 << 10;
-/// The overhead of one actor type in addition to its name, in bytes.
-const TYPE_OVERHEAD_BYTES: usize = 64;
+/// The size of a table's entries in bytes. The rest of a message holds its version and operation.
+const MAX_BYTES: usize = MESSAGE_LIMIT - 1024;
+/// Minimum step by which a reservation grows, in bytes. It bounds the number of a stream's shares.
+const MIN_GROWTH_BYTES: usize = 128;
 
-/// The memory quota for actor types, by namespace.
+/// The space in the table of each namespace.
 #[derive(Debug)]
 pub(crate) struct TypesQuota(Quota<String>);
 
-/// The part of the quota that is reserved for the actor types of one stream.
-#[derive(Debug)]
+/// The part of the table that is reserved for the actor types of one stream.
+#[derive(Debug, Default)]
 pub(crate) struct ActorTypes {
-    kib: usize,
-    _share: Share<String>,
+    bytes: usize,
+    shares: Vec<Share<String>>,
 }
-
-// === impl TypesQuota ===
 
 impl Default for TypesQuota {
     fn default() -> Self {
-        Self(Quota::new(MAX_KIB))
+        Self(Quota::new(MAX_BYTES))
     }
 }
 
 impl TypesQuota {
-    /// Reserves quota for the actor types of a host until the result is dropped. Fails with
-    /// `RESOURCE_EXHAUSTED` if the namespace does not have enough quota left.
-    pub(crate) fn take(&self, host: &Host) -> Result<ActorTypes, Status> {
-        let (kib, namespace) = (kib(host), &host.namespace);
-        match self.0.try_take_many(namespace.clone(), kib) {
-            Some(share) => Ok(ActorTypes { kib, _share: share }),
-            None => Err(Status::resource_exhausted(format!(
-                "the actor types of namespace {namespace} exceed the limit of {} MiB",
-                MAX_KIB >> 10
-            ))),
-        }
+    /// Grows `reserved` until it covers the actor types of `host`. Fails with `RESOURCE_EXHAUSTED`
+    /// if the namespace's table has no room for them.
+    pub(crate) fn reserve(&self, reserved: &mut ActorTypes, host: &Host) -> Result<(), Status> {
+        let missing = match host.table_bytes().saturating_sub(reserved.bytes) {
+            0 => return Ok(()),
+            missing if reserved.shares.is_empty() => missing,
+            missing => missing.max(MIN_GROWTH_BYTES),
+        };
+        let namespace = &host.namespace;
+        let share = self
+            .0
+            .try_take_many(namespace.clone(), missing)
+            .ok_or_else(|| {
+                Status::resource_exhausted(format!(
+                    "the actor table of namespace {namespace} has reached the {} MiB that sidecars \
+                 accept; spread apps across more namespaces",
+                    MESSAGE_LIMIT >> 20
+                ))
+            })?;
+        reserved.bytes += missing;
+        reserved.shares.push(share);
+        Ok(())
     }
-}
-
-// === impl ActorTypes ===
-
-impl ActorTypes {
-    /// Returns true if this reservation is large enough for the actor types of `host`.
-    pub(crate) fn covers(&self, host: &Host) -> bool {
-        kib(host) <= self.kib
-    }
-}
-
-fn kib(host: &Host) -> usize {
-    let bytes = host
-        .entities
-        .iter()
-        .map(|name| name.len() + TYPE_OVERHEAD_BYTES);
-    bytes.sum::<usize>().div_ceil(1 << 10)
 }
 
 #[cfg(test)]
@@ -74,15 +65,19 @@ mod tests {
             entities: vec!["x".repeat(1000); types],
             ..Host::default()
         };
+        let take = |host| {
+            let mut reserved = ActorTypes::default();
+            quota.reserve(&mut reserved, &host).map(|()| reserved)
+        };
         let mut taken: Vec<_> = (0..10)
-            .map(|_| quota.take(&host("greedy", 3000)).unwrap())
+            .map(|_| take(host("greedy", 400)).unwrap())
             .collect();
-        let status = quota.take(&host("greedy", 3000)).unwrap_err();
+        let status = take(host("greedy", 400)).unwrap_err();
         assert_eq!(status.code(), tonic::Code::ResourceExhausted);
-        assert!(quota.take(&host("other", 3000)).is_ok());
-        let last = taken.pop().unwrap();
-        assert!(last.covers(&host("greedy", 2999)) && !last.covers(&host("greedy", 3001)));
+        assert!(take(host("other", 400)).is_ok());
+        let mut last = taken.pop().unwrap();
+        quota.reserve(&mut last, &host("greedy", 401)).unwrap();
         drop(last);
-        assert!(quota.take(&host("greedy", 3000)).is_ok());
+        assert!(take(host("greedy", 400)).is_ok());
     }
 }

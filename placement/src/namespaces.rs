@@ -110,7 +110,9 @@ impl Namespaces {
 
     /// Registers a stream in its namespace. The namespace comes from the stream's first message.
     pub(crate) fn join(&self, host: Host, queue: Arc<SendQueue>) -> Result<Membership, Status> {
-        let (namespace, types) = (host.namespace.clone(), self.shared.types.take(&host)?);
+        let namespace = host.namespace.clone();
+        let mut types = ActorTypes::default();
+        self.shared.types.reserve(&mut types, &host)?;
         let verified_name = host.is_verified.then(|| host.name.clone());
         let mut registry = self.shared.registry.lock();
         if registry.stopped {
@@ -320,12 +322,13 @@ impl Supervisor {
 
 impl Membership {
     /// Forwards a message to the namespace, and waits if this stream has too many pending messages.
-    /// Fails if the actor types in the message exceed the quota of the namespace.
+    /// Fails if the actor types in the message do not fit in the table of the namespace.
     pub(crate) async fn send(&mut self, mut host: Host) -> Result<(), Status> {
         host.is_verified = self.verified_name.as_ref() == Some(&host.name);
-        if !self.types.covers(&host) {
-            self.types = self.namespaces.shared.types.take(&host)?;
-        }
+        self.namespaces
+            .shared
+            .types
+            .reserve(&mut self.types, &host)?;
         // The semaphore is never closed.
         if let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await {
             let stream = self.stream;

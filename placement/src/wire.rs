@@ -211,6 +211,31 @@ mod tests {
         namespace
     }
 
+    #[rstest]
+    fn table_is_not_larger_than_its_hosts_reserve(
+        #[values(1, 200, 20_000)] type_length: usize,
+        #[values(1, 512)] name_length: usize,
+        #[values(0, -1)] port: i64,
+    ) {
+        let host = Host {
+            name: "n".repeat(name_length),
+            id: "i".repeat(name_length),
+            port,
+            entities: (0..100)
+                .map(|number| format!("{number:type_length$}"))
+                .collect(),
+            ..Host::default()
+        };
+        let order = Order {
+            step: Step::Update,
+            version: 7,
+        };
+        let size = |hosts: Option<Host>| {
+            Frames::new(order, namespace(hosts).hosts().table(), 100).uncompressed_len()
+        };
+        assert!(size(Some(host.clone())) - size(None) <= host.table_bytes());
+    }
+
     #[test]
     #[expect(deprecated, reason = "the deprecated field is still part of the API")]
     fn update_contains_only_fields_that_sidecars_read() {

@@ -30,9 +30,9 @@ async fn closes_unresponsive_client_and_continues_with_the_others() {
 }
 
 /// Returns two registered clients. The first has a small flow-control window and has stopped
-/// reading. The second has grown the table to about 1 MB, which far exceeds that window.
+/// reading. The second has grown the table to about 300 kB, which far exceeds that window.
 async fn unread_and_large(server: &Server) -> (Client, Client) {
-    let types: Vec<_> = (0..20_000)
+    let types: Vec<_> = (0..5_000)
         .map(|n| format!("a-type-with-a-long-name-{n:06}"))
         .collect();
     let types: Vec<_> = types.iter().map(String::as_str).collect();
@@ -55,9 +55,9 @@ async fn client_that_does_not_read_delays_others_at_most_by_the_timeout() {
     let table = timeout(TEST_TIMEOUT, big.unlocked(3))
         .await
         .expect("the other client must be unlocked");
-    assert_eq!(table.tables.unwrap().entries.len(), 20_000);
+    assert_eq!(table.tables.unwrap().entries.len(), 5_000);
     server.wait_for_hosts(&["big"]).await;
-    assert!(table_size(&server) > 1 << 20, "{}", table_size(&server));
+    assert!(table_size(&server) > 4 * 65_535, "{}", table_size(&server));
 }
 
 /// Checks that a client that stops reading does not delay other namespaces. In Dapr's
@@ -207,15 +207,13 @@ async fn unexpected_messages_are_ignored() {
 async fn rejects_host_with_too_many_actor_types() {
     let server = Server::in_memory(TIMEOUT).await;
     let mut greedy = host("10.0.0.1:50002", &[]);
-    greedy.entities = (0..120_000)
-        .map(|number| format!("type-{number}"))
-        .collect();
+    greedy.entities = (0..80_000).map(|number| format!("{number:06}")).collect();
     let result = Client::open(&mut server.connect().await, greedy.clone()).await;
     assert_eq!(result.err().unwrap().code(), Code::InvalidArgument);
     assert_eq!(server.state().await, json!({}));
-    greedy.entities.truncate(10_000);
+    greedy.entities.truncate(4_000);
     let table = server.join(greedy).await.unlocked(1).await;
-    assert_eq!(table.tables.unwrap().entries.len(), 10_000);
+    assert_eq!(table.tables.unwrap().entries.len(), 4_000);
 }
 
 fn table_size(server: &Server) -> usize {

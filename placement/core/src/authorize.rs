@@ -3,11 +3,12 @@
 
 use trilby_identity_core::Workload;
 
-use crate::{
-    address::MESSAGE_LIMIT,
-    host::{Host, Operation},
-};
+use crate::host::{Host, Operation};
 
+/// The maximum size that one host may add to the table, in bytes. This is an eighth of the table,
+/// and enough for 4,000 ordinary types. Dapr's table repeats all types of a host for each of them,
+/// and so holds fewer than 1,000.
+const MAX_HOST_BYTES: usize = 512 << 10;
 /// The maximum length of each name in a message, in bytes. For comparison, a DNS name has at most
 /// 253 bytes.
 const MAX_NAME_BYTES: usize = 512;
@@ -56,9 +57,9 @@ pub enum AuthorizeError {
         /// The namespace in the client certificate.
         actual: String,
     },
-    /// The host reports too many actor types. Even without other hosts, the table would be too
-    /// large for sidecars to accept.
-    #[error("the host reports more actor types than fit in a placement table")]
+    /// The host's actor types would take too much of the table, which all hosts of the namespace
+    /// share.
+    #[error("the host's actor types take more than {} KiB of the placement table", MAX_HOST_BYTES >> 10)]
     TooManyTypes,
     /// The host reports an internal actor type of another app, such as a workflow type. Clients
     /// depend on the exact error text.
@@ -93,7 +94,7 @@ pub fn authorize(client: &Client, host: &Host) -> Result<(), AuthorizeError> {
         check_identity(workload, host)?;
     }
     check_entities(host)?;
-    if table_bytes(host) > MESSAGE_LIMIT {
+    if host.table_bytes() > MAX_HOST_BYTES {
         return Err(AuthorizeError::TooManyTypes);
     }
     Ok(())
@@ -108,16 +109,6 @@ fn check_lengths(host: &Host) -> Result<(), AuthorizeError> {
     ];
     let long = fields.iter().find(|(_, text)| text.len() > MAX_NAME_BYTES);
     long.map_or(Ok(()), |(field, _)| Err(AuthorizeError::TooLong(field)))
-}
-
-/// Returns the number of bytes that this host adds to a table. Each actor type lists the host's
-/// name twice and its app ID once.
-fn table_bytes(host: &Host) -> usize {
-    let entry_bytes = 2 * host.name.len() + host.id.len();
-    host.entities
-        .iter()
-        .map(|entity| entity.len() + entry_bytes)
-        .sum()
 }
 
 fn check_identity(workload: &Workload, host: &Host) -> Result<(), AuthorizeError> {
@@ -289,11 +280,9 @@ mod tests {
             name: "10.0.0.1:50002".into(),
             ..host("app", "default", &[])
         };
-        host.entities = (0..50_000).map(|number| format!("type-{number}")).collect();
+        host.entities = (0..4_000).map(|number| format!("type-{number}")).collect();
         assert_eq!(authorize(&Client::Plain, &host), Ok(()));
-        host.entities = (0..150_000)
-            .map(|number| format!("type-{number}"))
-            .collect();
+        host.entities = (0..80_000).map(|number| format!("{number:06}")).collect();
         assert_eq!(
             authorize(&Client::Plain, &host),
             Err(AuthorizeError::TooManyTypes)

@@ -66,6 +66,20 @@ pub enum Operation {
 // === impl Host ===
 
 impl Host {
+    /// Returns an upper bound of the bytes that this host adds to an encoded table. Each actor type
+    /// lists the host's name twice and its app ID once.
+    pub fn table_bytes(&self) -> usize {
+        // The tags and lengths of eight Protobuf fields, if the type has no other host.
+        const FRAMING_BYTES: usize = 8 * 3 + 3;
+        const PORT_BYTES: usize = 11;
+        let port_bytes = if self.port == 0 { 0 } else { PORT_BYTES };
+        let entry_bytes = 2 * self.name.len() + self.id.len() + port_bytes + FRAMING_BYTES;
+        self.entities
+            .iter()
+            .map(|name| name.len() + entry_bytes)
+            .sum()
+    }
+
     /// Returns true if `other` has a different namespace, or differs in any field that the table
     /// stores.
     pub fn differs(&self, other: &Self) -> bool {
