@@ -545,6 +545,9 @@ dapr_shared:
       - pubsub.redis
       - state.in-memory
       - state.redis
+    # More settings that tenants may use, as a map from a Component type to a list of names. By
+    # default, tenants may use only settings that name no file and cause no HTTP request.
+    extraComponentSettings: {}
   # Number of shared instances controller replicas. In HA mode, `global.ha.replicaCount` applies
   # instead.
   replicaCount: 1

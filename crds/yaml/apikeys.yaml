@@ -53,16 +53,35 @@ spec:
           spec:
             description: The app, lifetime, limits and permissions of the key.
             properties:
+              actorTypes:
+                description: |-
+                  The actor types that the key may host, and whose state, timers and reminders it may use. To
+                  host actors, the key also needs `receive`. A key can call actors of any type without this.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                  x-kubernetes-validations:
+                  - message: actor types that start with dapr.internal belong to daprd; a key can run workflows without them
+                    rule: '!self.startsWith(''dapr.internal'')'
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: set
               allow:
                 description: |-
-                  Additional permissions. `Urls` allows the invocation of any URL, which includes daprd itself
-                  and so implies the other permissions. `OtherNamespaces` allows the invocation of apps in other
-                  namespaces. `KubernetesSecrets` allows the use of the built-in secret store `kubernetes`.
+                  Additional permissions. `OwnApp` allows the invocation of the key's own app, `OtherNamespaces`
+                  of apps in other namespaces, and `Urls` of any URL. `CrossAppWorkflows` lets workflows run
+                  activities and child workflows in other apps. `KubernetesSecrets` allows the use of the
+                  built-in secret store `kubernetes`. `StateQueries` allows queries, which cover the data of all
+                  apps in a state store.
                 items:
                   enum:
                   - Urls
                   - OtherNamespaces
                   - KubernetesSecrets
+                  - OwnApp
+                  - CrossAppWorkflows
+                  - StateQueries
                   type: string
                 type: array
                 x-kubernetes-list-type: set
@@ -75,6 +94,25 @@ spec:
                 x-kubernetes-validations:
                 - message: 'appId must consist of at most 50 lowercase letters, digits and hyphens, and must start and end with a letter or digit: choose another app ID'
                   rule: self.size() <= 50 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+              buildingBlocks:
+                description: The building blocks that the key may call. If absent, the key may call all of them.
+                items:
+                  enum:
+                  - actors
+                  - bindings
+                  - configuration
+                  - conversation
+                  - crypto
+                  - invoke
+                  - jobs
+                  - lock
+                  - pubsub
+                  - secrets
+                  - state
+                  - workflows
+                  type: string
+                type: array
+                x-kubernetes-list-type: set
               expiresAfter:
                 description: |-
                   Lifetime of the key, counted from its creation, in hours, minutes and seconds. Defaults to
@@ -166,6 +204,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              configuration:
+                description: |-
+                  Name of the Configuration that restricts the key's shared instance. If that instance is
+                  deleted, Trilby creates the next one with this Configuration.
+                type: string
               digest:
                 description: |-
                   SHA-256 digest of the key's token, in hexadecimal. The shared instance accepts the token that

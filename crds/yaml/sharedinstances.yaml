@@ -185,7 +185,8 @@ spec:
                     description: |-
                       How long to keep the shared instance after its last workload and API key are gone, as a Go
                       duration. Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
-                      trilby` is never deleted automatically.
+                      trilby` is never deleted automatically. An instance that has expired keys, `annotations` or
+                      `resources` loses only its pods.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:

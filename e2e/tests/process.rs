@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests may panic")]
 
+mod api_table;
 mod service;
 
 use std::{net::TcpStream, time::Duration};

@@ -54,18 +54,19 @@ impl Reconciler<'_> {
         job: &ReconcileJob,
         outcome: &mut Outcome,
     ) -> Result<(), ReconcileError> {
+        let injection = self.injection_inputs(job)?;
+        let Some(tokens) = self.rotate_tokens(plan).await? else {
+            let name = plan.names.token_secret();
+            outcome.blocked.push(format!("Secret {name}"));
+            return Ok(());
+        };
         let inputs = TemplateInputs {
             secrets: self.context.may_read_secrets(plan).await,
+            daprd_token: Some(tokens.daprd_digest()),
             ..job.decision.inputs.clone()
         };
-        let desired = match self.desired(plan, job, &inputs, outcome)? {
-            Some(desired) if self.rotate_tokens(plan).await? => desired,
-            Some(_) => {
-                let name = plan.names.token_secret();
-                outcome.blocked.push(format!("Secret {name}"));
-                return Ok(());
-            }
-            None => return Ok(()),
+        let Some(desired) = self.desired(plan, job, &injection, &inputs, outcome)? else {
+            return Ok(());
         };
         let steps = self.applied.steps(plan.uid(), desired, &job.observed);
         self.find_blocked(plan, &steps, outcome).await?;
@@ -79,28 +80,32 @@ impl Reconciler<'_> {
         Ok(())
     }
 
+    fn injection_inputs(&self, job: &ReconcileJob) -> Result<InjectionInputs, ReconcileError> {
+        let anchors = self.context.anchors.current();
+        Ok(InjectionInputs {
+            trust_anchors: anchors.ok_or(ReconcileError::Anchors)?.pem().to_owned(),
+            mtls: job.decision.inputs.mtls,
+            identity_token: self.context.environment.identity_token,
+        })
+    }
+
     /// Builds the desired objects of the instance. Returns `None` and records the error in
     /// `outcome` if the pod template cannot be built.
     fn desired(
         &self,
         plan: &Plan,
         job: &ReconcileJob,
+        injection: &InjectionInputs,
         inputs: &TemplateInputs,
         outcome: &mut Outcome,
     ) -> Result<Option<Vec<DesiredObject>>, ReconcileError> {
-        let anchors = self.context.anchors.current();
         let environment = &self.context.environment;
-        let injection = InjectionInputs {
-            trust_anchors: anchors.ok_or(ReconcileError::Anchors)?.pem().to_owned(),
-            mtls: inputs.mtls,
-            identity_token: environment.identity_token,
-        };
         let instance = plan.instance(&environment.proxy_image);
         let images = self.context.rollout_images.as_ref();
         let config = environment
             .sidecars
             .with_rollout_images(images.and_then(|data| data.borrow().clone()));
-        let template = match instance.template(&config, &injection, &job.defaults) {
+        let template = match instance.template(&config, injection, &job.defaults) {
             Ok(template) => template,
             Err(error) => {
                 outcome.error = Some(error.to_string());
@@ -176,7 +181,11 @@ impl Reconciler<'_> {
         Ok(())
     }
 
-    async fn delete_object(&self, key: &ObjectKey, uid: &str) -> Result<(), ReconcileError> {
+    pub(crate) async fn delete_object(
+        &self,
+        key: &ObjectKey,
+        uid: &str,
+    ) -> Result<(), ReconcileError> {
         let params = DeleteParams {
             preconditions: Some(Preconditions {
                 uid: Some(uid.to_owned()),
@@ -192,8 +201,8 @@ impl Reconciler<'_> {
     }
 
     /// Creates the token Secret or advances its rotation. If the Secret exists but belongs to
-    /// someone else, changes nothing and returns false.
-    async fn rotate_tokens(&mut self, plan: &Plan) -> Result<bool, ReconcileError> {
+    /// someone else, changes nothing and returns `None`.
+    async fn rotate_tokens(&mut self, plan: &Plan) -> Result<Option<Tokens>, ReconcileError> {
         let (name, now) = (plan.names.token_secret(), trilby_runtime::now());
         let api: Api<Secret> = Api::namespaced(self.context.client.clone(), &plan.namespace);
         let existing = api.get_opt(&name).await;
@@ -202,7 +211,7 @@ impl Reconciler<'_> {
             .as_ref()
             .and_then(|secret| ObservedObject::of(&secret.metadata));
         if observed.is_some_and(|observed| observed.owner.as_deref() != Some(plan.uid())) {
-            return Ok(false);
+            return Ok(None);
         }
         let before = existing
             .as_ref()
@@ -227,7 +236,7 @@ impl Reconciler<'_> {
         }
         let remaining = tokens.due(plan.rotate_after()).duration_since(now);
         self.requeue(remaining.try_into().unwrap_or_default());
-        Ok(true)
+        Ok(Some(tokens))
     }
 }
 

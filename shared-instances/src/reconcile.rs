@@ -138,6 +138,7 @@ impl Reconciler<'_> {
                 Action::UpdateStatus { name, status } => self.update_status(&name, &status).await,
                 Action::Issue(plan) => self.issue(&plan).await,
                 Action::RemoveReports { name, pods } => self.remove_reports(&name, pods).await,
+                Action::Stop { workload, uid } => self.delete_object(&workload, &uid).await,
                 Action::Delete { name, uid, version } => self.delete(&name, uid, version).await,
             };
             result = result.and(done);

@@ -334,6 +334,7 @@ dapr_shared:
   managedMode:
     componentTypes: ["array",[]]
     enabled: ["boolean",false]
+    extraComponentSettings: ["object",{}]
   networkPolicy:
     callers: ["array",[]]
     enabled: ["boolean",true]

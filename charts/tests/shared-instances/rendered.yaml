@@ -2180,6 +2180,52 @@ spec:
       message: spec.allow lets the key reach what a pod can reach, which requires permission to create pods in this namespace; remove the field or request that permission
       reason: Forbidden
 ---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_route_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-api-key-routes
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [gateway.networking.k8s.io]
+        apiVersions: ["*"]
+        resources: [httproutes, grpcroutes]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    - name: changes-spec
+      expression: request.operation == 'CREATE' || object.spec != oldObject.spec
+  variables:
+    - name: parents
+      expression: >-
+        object.spec.?parentRefs.orValue([]).filter(parent, parent.name == "public"
+        && parent[?'namespace'].orValue(request.namespace) == "gateways")
+    - name: attachesToListener
+      expression: >-
+        variables.parents.exists(parent, "" in ['', parent.?sectionName.orValue("")])
+    - name: hostnames
+      expression: object.spec.?hostnames.orValue([])
+    - name: coversKeys
+      expression: >-
+        variables.hostnames.size() == 0
+        || variables.hostnames.exists(name, name.matches("^[^.]+--[^.]+[.]dapr[.]example[.]com$")
+        || name.startsWith('*') && (".dapr.example.com".endsWith(name.substring(1)) || name.endsWith(".dapr.example.com")))
+  validations:
+    # Only the shared instances controller and administrators may write the status of instances.
+    - expression: >-
+        !variables.attachesToListener || !variables.coversKeys
+        || authorizer.group('trilby.dev').resource('sharedinstances').subresource('status').check('patch').allowed()
+      message: "this route could receive the requests of Dapr API keys for {appId}--{namespace}.dapr.example.com; list other host names in spec.hostnames, or attach it to another listener"
+      reason: Forbidden
+---
 # Source: dapr/charts/dapr_shared/templates/dapr_shared_tenant.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -2214,6 +2260,16 @@ spec:
       expression: request.resource.resource == 'components'
     - name: current
       expression: "request.operation == 'DELETE' ? oldObject : object"
+    - name: settings
+      expression: "variables.isComponent ? object.?spec.?metadata.orValue([]) : []"
+    - name: allowedSettings
+      expression: >-
+        {"bindings.cron":["schedule","direction","route"],"configuration.redis":["redishost","redisport","redisusername","redispassword","redistype","redisdb","enabletls","insecureskiptlsverify","clientcert","clientkey","failover","sentinelmastername","sentinelusername","sentinelpassword","redismaxretries","redisminretryinterval","redismaxretryinterval","dialtimeout","readtimeout","writetimeout","poolsize","pooltimeout","maxconnage","minidleconns","idlecheckfrequency","idletimeout"],"lock.redis":["redishost","redisport","redisusername","redispassword","redistype","redisdb","enabletls","insecureskiptlsverify","clientcert","clientkey","failover","sentinelmastername","sentinelusername","sentinelpassword","redismaxretries","redisminretryinterval","redismaxretryinterval","dialtimeout","readtimeout","writetimeout","poolsize","pooltimeout","maxconnage","minidleconns","idlecheckfrequency","idletimeout","maxretries","maxretrybackoff"],"pubsub.in-memory":["consumerid","allowedtopics","publishingscopes","subscriptionscopes","protectedtopics"],"pubsub.jetstream":["consumerid","allowedtopics","publishingscopes","subscriptionscopes","protectedtopics","natsurl","token","jwt","seedkey","name","streamname","durablename","queuegroupname","startsequence","starttime","flowcontrol","ackwait","maxdeliver","maxackpending","replicas","memorystorage","ratelimit","heartbeat","deliverpolicy","ackpolicy","domain","apiprefix","concurrency","backoff"],"pubsub.kafka":["consumerid","allowedtopics","publishingscopes","subscriptionscopes","protectedtopics","brokers","authtype","saslusername","saslpassword","saslmechanism","cacert","clientcert","clientkey","skipverify","disabletls","consumergroup","clientid","initialoffset","maxmessagebytes","consumeretryinterval","consumeretryenabled","heartbeatinterval","sessiontimeout","version","escapeheaders","compression","consumergrouprebalancestrategy","dialtimeout","readtimeout","writetimeout","metadatatimeout","producerrequiredacks","producerretrymax"],"pubsub.mqtt3":["consumerid","allowedtopics","publishingscopes","subscriptionscopes","protectedtopics","url","cacert","clientcert","clientkey","retain","cleansession","qos"],"pubsub.rabbitmq":["consumerid","allowedtopics","publishingscopes","subscriptionscopes","protectedtopics","connectionstring","hostname","protocol","username","password","cacert","clientcert","clientkey","saslexternal","durable","publisherconfirm","maxlen","maxlenbytes","concurrency","enabledeadletter","prefetchcount","exchangekind","deliverymode","autoack","deletedwhenunused","requeueinfailure","reconnectwaitseconds","ttlinseconds","clientname","heartbeat"],"pubsub.redis":["consumerid","allowedtopics","publishingscopes","subscriptionscopes","protectedtopics","redishost","redisport","redisusername","redispassword","redistype","redisdb","enabletls","insecureskiptlsverify","clientcert","clientkey","failover","sentinelmastername","sentinelusername","sentinelpassword","redismaxretries","redisminretryinterval","redismaxretryinterval","dialtimeout","readtimeout","writetimeout","poolsize","pooltimeout","maxconnage","minidleconns","idlecheckfrequency","idletimeout","redeliverinterval","processingtimeout","queuedepth","concurrency","maxlenapprox","streamttl"],"state.in-memory":["actorstatestore","keyprefix"],"state.redis":["actorstatestore","keyprefix","redishost","redisport","redisusername","redispassword","redistype","redisdb","enabletls","insecureskiptlsverify","clientcert","clientkey","failover","sentinelmastername","sentinelusername","sentinelpassword","redismaxretries","redisminretryinterval","redismaxretryinterval","dialtimeout","readtimeout","writetimeout","poolsize","pooltimeout","maxconnage","minidleconns","idlecheckfrequency","idletimeout","ttlinseconds","queryindexes"]}
+    # daprd ignores the case of names.
+    - name: refusedSettings
+      expression: >-
+        variables.settings.map(entry, string(entry.name)).filter(name, !(object.spec.type in variables.allowedSettings)
+        || !(name.lowerAscii() in variables.allowedSettings[object.spec.type]))
   validations:
     - expression: >-
         !variables.isComponent
@@ -2221,12 +2277,13 @@ spec:
         || !variables.isTenant
       message: "tenants may not use this type of Component; choose one of bindings.cron, configuration.redis, lock.redis, pubsub.in-memory, pubsub.jetstream, pubsub.kafka, pubsub.mqtt3, pubsub.rabbitmq, pubsub.redis, state.in-memory, state.redis"
       reason: Forbidden
-    - expression: >-
-        !variables.isComponent
-        || object.?spec.?metadata.orValue([]).all(entry,
-        !has(entry.envRef) && entry.name.matches('^[ -~]*$') && !entry.name.matches('(?i)path|file'))
-        || !variables.isTenant
-      message: envRef, and settings that name a path or a file, read from daprd's pod, which tenants may not do; use secretKeyRef or value
+    - expression: variables.refusedSettings.size() == 0 || !variables.isTenant
+      messageExpression: >-
+        'tenants may not use the setting ' + variables.refusedSettings[0] + ' with this type of Component;
+        remove it, or ask an administrator to add it to dapr_shared.managedMode.extraComponentSettings'
+      reason: Forbidden
+    - expression: variables.settings.all(entry, !has(entry.envRef)) || !variables.isTenant
+      message: envRef reads from daprd's pod, which tenants may not do; use secretKeyRef or value
       reason: Forbidden
     - expression: >-
         variables.isComponent
@@ -2281,6 +2338,22 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.2'
 spec:
   policyName: dapr-api-keys
+  validationActions: [Deny]
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_route_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-api-key-routes
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.2'
+spec:
+  policyName: dapr-api-key-routes
   validationActions: [Deny]
 ---
 # Source: dapr/charts/dapr_shared/templates/dapr_shared_tenant.yaml

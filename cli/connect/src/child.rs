@@ -4,7 +4,7 @@ use std::{ffi::OsString, process::ExitStatus, time::Duration};
 
 use anyhow::{Context, Result};
 use tokio::{process::Command, time::timeout};
-use trilby_model::shared::key::API_TOKEN;
+use trilby_model::shared::key::app_of_token;
 use trilby_runtime::request_exit;
 
 use crate::{APP_API_TOKEN, report, route::Environment};
@@ -20,14 +20,16 @@ pub(crate) struct Child(Option<tokio::process::Child>);
 
 impl Child {
     /// Starts `command` with `environment` and with `app_token` in `APP_API_TOKEN`. If the command is
-    /// empty, prints the variables that are not secret instead.
+    /// empty, prints the variables instead, except the token of an API key.
     pub(crate) fn start(
         command: &[OsString],
         environment: Environment,
         app_token: Option<String>,
     ) -> Result<Self> {
         let Some((program, args)) = command.split_first() else {
-            let printed = environment.iter().filter(|(name, _)| *name != API_TOKEN);
+            let printed = environment
+                .iter()
+                .filter(|(_, value)| app_of_token(value).is_none());
             let lines: Vec<_> = printed
                 .map(|(name, value)| format!("  {name}={value}"))
                 .collect();

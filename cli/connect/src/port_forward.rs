@@ -9,10 +9,14 @@ use kube::{
     Api, Client, ResourceExt,
     api::{ListParams, PostParams},
 };
-use tokio::net::{TcpListener, TcpStream};
+use tokio::{
+    io::AsyncWriteExt,
+    net::{TcpListener, TcpStream},
+};
 use trilby_model::shared::{
     INSTANCE, PORT_FORWARD_PORT,
-    key::{GRPC_ENDPOINT, HTTP_ENDPOINT},
+    key::{API_TOKEN, GRPC_ENDPOINT, HTTP_ENDPOINT},
+    preface,
 };
 use trilby_runtime::chain;
 use trilby_tunnel::Stream;
@@ -23,6 +27,9 @@ use crate::{flags::ClientFlags, report, route::Environment};
 pub(crate) struct PortForward {
     pods: Api<Pod>,
     app_id: String,
+    /// The token that the proxy requires on these connections. Without it, any local user or web
+    /// page could use the local port.
+    pub(crate) token: String,
 }
 
 impl PortForward {
@@ -42,6 +49,7 @@ impl PortForward {
         let forward = Self {
             pods: Api::namespaced(client.clone(), namespace),
             app_id: app_id.to_owned(),
+            token: crate::random_id(),
         };
         ensure!(
             !forward.list().await?.is_empty(),
@@ -65,7 +73,13 @@ impl PortForward {
         let stream = forwarder
             .with_context(failed)?
             .take_stream(PORT_FORWARD_PORT);
-        Ok(Box::new(stream.with_context(failed)?))
+        let mut stream = stream.with_context(failed)?;
+        let preface = preface::of(&self.token);
+        stream
+            .write_all(preface.as_bytes())
+            .await
+            .with_context(failed)?;
+        Ok(Box::new(stream))
     }
 
     /// Opens a local port that leads to the Dapr API. Returns the variables that point to the port,
@@ -82,6 +96,7 @@ impl PortForward {
             (GRPC_ENDPOINT, url),
             ("DAPR_HTTP_PORT", port.clone()),
             ("DAPR_GRPC_PORT", port),
+            (API_TOKEN, self.token.clone()),
         ];
         Ok((environment, self.serve(listener)))
     }

@@ -101,6 +101,7 @@ impl Route {
                 (Box::new(opened), url.clone())
             }
             Kind::PortForward(forward) => {
+                headers.insert("dapr-api-token", forward.token.parse()?);
                 let opened = forward.open(&hello.connected).await?;
                 (opened, Uri::from_static("http://localhost"))
             }

@@ -5,7 +5,9 @@ use clap::{
     builder::{PossibleValuesParser, TypedValueParser},
 };
 use trilby_check::KubeconfigFlags;
-use trilby_crds::api_key::{ApiKeySpec, Limits, Permission, Receive, ReceiveProtocol};
+use trilby_crds::api_key::{
+    ApiKeySpec, BuildingBlock, Limits, Permission, Receive, ReceiveProtocol,
+};
 
 /// The arguments of `trilby key`.
 #[derive(Debug, Args)]
@@ -63,6 +65,12 @@ pub(crate) struct Create {
     /// Allow `trilby connect` to receive the app's calls in this protocol
     #[arg(long, value_name = "PROTOCOL", value_parser = one_of(ReceiveProtocol::ALL, ReceiveProtocol::as_str))]
     receive: Option<ReceiveProtocol>,
+    /// Limit the key to these comma-separated building blocks [default: all]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = one_of(BuildingBlock::ALL, BuildingBlock::as_str))]
+    building_blocks: Option<Vec<BuildingBlock>>,
+    /// Allow the key to host these comma-separated actor types [default: none]
+    #[arg(long, value_name = "TYPES", value_delimiter = ',')]
+    actor_types: Vec<String>,
     /// Grant a permission that keys lack by default. Can be repeated
     #[arg(long, value_name = "PERMISSION", value_parser = one_of(Permission::ALL, Permission::as_str))]
     allow: Vec<Permission>,
@@ -87,6 +95,8 @@ impl Create {
                 requests_per_second: self.requests_per_second,
                 concurrent: self.concurrent,
             },
+            building_blocks: self.building_blocks.clone().map(FromIterator::from_iter),
+            actor_types: self.actor_types.iter().cloned().collect(),
             allow: self.allow.iter().copied().collect(),
             receive: self.receive.map(|protocol| Receive { protocol }),
         }

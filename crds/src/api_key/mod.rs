@@ -1,5 +1,6 @@
 //! The `ApiKey` resource, which gives a client without a sidecar access to an app's Dapr API.
 
+mod building_block;
 mod spec;
 mod status;
 
@@ -10,6 +11,7 @@ use kube_core::ObjectMeta;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use building_block::BuildingBlock;
 pub use spec::{ApiKeySpec, Limits, NEVER, Permission, Receive, ReceiveProtocol};
 pub use status::{ApiKeyStatus, CAN_RECEIVE, EXPOSED, READY};
 

@@ -6,6 +6,7 @@ use k8s_openapi::jiff::SignedDuration;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use super::BuildingBlock;
 use crate::shared_instance::app_id;
 
 /// Value of `spec.expiresAfter` for a key that does not expire.
@@ -32,9 +33,20 @@ pub struct ApiKeySpec {
     /// Limits of the key. They apply to each pod of the shared instance separately.
     #[schemars(extend("x-default" = {}))]
     pub limits: Limits,
-    /// Additional permissions. `Urls` allows the invocation of any URL, which includes daprd itself
-    /// and so implies the other permissions. `OtherNamespaces` allows the invocation of apps in other
-    /// namespaces. `KubernetesSecrets` allows the use of the built-in secret store `kubernetes`.
+    /// The building blocks that the key may call. If absent, the key may call all of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "building_blocks")]
+    pub building_blocks: Option<BTreeSet<BuildingBlock>>,
+    /// The actor types that the key may host, and whose state, timers and reminders it may use. To
+    /// host actors, the key also needs `receive`. A key can call actors of any type without this.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(schema_with = "actor_types")]
+    pub actor_types: BTreeSet<String>,
+    /// Additional permissions. `OwnApp` allows the invocation of the key's own app, `OtherNamespaces`
+    /// of apps in other namespaces, and `Urls` of any URL. `CrossAppWorkflows` lets workflows run
+    /// activities and child workflows in other apps. `KubernetesSecrets` allows the use of the
+    /// built-in secret store `kubernetes`. `StateQueries` allows queries, which cover the data of all
+    /// apps in a state store.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(schema_with = "permissions")]
     pub allow: BTreeSet<Permission>,
@@ -65,6 +77,12 @@ pub enum Permission {
     OtherNamespaces,
     /// Use daprd's built-in secret store `kubernetes`.
     KubernetesSecrets,
+    /// Invoke the key's own app. Access control lists do not apply to these calls.
+    OwnApp,
+    /// Run activities and child workflows in other apps.
+    CrossAppWorkflows,
+    /// Query state stores. A query covers the data of all apps that share the store.
+    StateQueries,
 }
 
 /// Settings for receiving the app's calls.
@@ -117,7 +135,14 @@ impl Default for Limits {
 
 impl Permission {
     /// All permissions.
-    pub const ALL: [Self; 3] = [Self::Urls, Self::OtherNamespaces, Self::KubernetesSecrets];
+    pub const ALL: [Self; 6] = [
+        Self::Urls,
+        Self::OtherNamespaces,
+        Self::KubernetesSecrets,
+        Self::OwnApp,
+        Self::CrossAppWorkflows,
+        Self::StateQueries,
+    ];
 
     /// Returns the permission as it is written in `spec.allow`.
     pub const fn as_str(self) -> &'static str {
@@ -125,6 +150,9 @@ impl Permission {
             Self::Urls => "Urls",
             Self::OtherNamespaces => "OtherNamespaces",
             Self::KubernetesSecrets => "KubernetesSecrets",
+            Self::OwnApp => "OwnApp",
+            Self::CrossAppWorkflows => "CrossAppWorkflows",
+            Self::StateQueries => "StateQueries",
         }
     }
 }
@@ -176,9 +204,30 @@ fn limit(name: &str, default: u32, max: u32) -> Schema {
 }
 
 fn permissions(_: &mut SchemaGenerator) -> Schema {
+    set_of(&Permission::ALL.map(Permission::as_str))
+}
+
+fn building_blocks(_: &mut SchemaGenerator) -> Schema {
+    set_of(&BuildingBlock::ALL.map(BuildingBlock::as_str))
+}
+
+fn set_of(values: &[&str]) -> Schema {
     json_schema!({
         "type": "array",
-        "items": {"type": "string", "enum": Permission::ALL.map(Permission::as_str)},
+        "items": {"type": "string", "enum": values},
+        "x-kubernetes-list-type": "set",
+    })
+}
+
+fn actor_types(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "array",
+        "maxItems": 100,
+        "items": {"type": "string", "minLength": 1, "maxLength": 253, "x-kubernetes-validations": [{
+            "rule": "!self.startsWith('dapr.internal')",
+            "message": "actor types that start with dapr.internal belong to daprd; a key can run \
+                 workflows without them",
+        }]},
         "x-kubernetes-list-type": "set",
     })
 }

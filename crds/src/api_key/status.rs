@@ -29,6 +29,10 @@ pub struct ApiKeyStatus {
     /// URL of the Dapr HTTP API for this key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
+    /// Name of the Configuration that restricts the key's shared instance. If that instance is
+    /// deleted, Trilby creates the next one with this Configuration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub configuration: Option<String>,
     /// Time at which the key expires. Absent if the key never expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]

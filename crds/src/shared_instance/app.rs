@@ -120,7 +120,8 @@ pub struct Tokens {
 pub struct Idle {
     /// How long to keep the shared instance after its last workload and API key are gone, as a Go
     /// duration. Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
-    /// trilby` is never deleted automatically.
+    /// trilby` is never deleted automatically. An instance that has expired keys, `annotations` or
+    /// `resources` loses only its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "idle_after")]
     pub after: Option<String>,

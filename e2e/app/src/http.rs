@@ -84,6 +84,7 @@ fn control_routes() -> Router<Arc<App>> {
     Router::new()
         .route("/healthz", get(StatusCode::NO_CONTENT))
         .route("/hello", any(hello))
+        .route("/headers", any(headers))
         .route(
             "/state/{key}",
             get(get_state).put(put_state).post(put_state),
@@ -116,6 +117,14 @@ fn callback_routes() -> Router<Arc<App>> {
 
 async fn hello(State(app): Shared) -> String {
     app.name.clone()
+}
+
+/// Returns the request's headers as `name=value` lines.
+async fn headers(headers: HeaderMap) -> String {
+    let lines = headers
+        .iter()
+        .map(|(name, value)| format!("{name}={}", value.to_str().unwrap_or_default()));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Responds like `/hello` after a delay, to keep a request in flight.

@@ -4,12 +4,21 @@
 //! authentication, and a Protobuf message. If the model finds a URL, another namespace or the
 //! built-in secret store, a key without permissions must be denied.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderValue, Method, Uri};
 use prost::encoding::{DecodeContext, WireType, decode_key, skip_field, string};
-use trilby_proxy_core::access::{Access, TargetInMessage};
+use trilby_crds::api_key::{BuildingBlock, Limits};
+use trilby_model::shared::key::TokenDigest;
+use trilby_proxy_core::{
+    access::Access,
+    api::{
+        Call,
+        table::{Rule, TABLE},
+    },
+    keys::Grant,
+};
 
 const NAMESPACE: &str = "shop";
 
@@ -23,32 +32,59 @@ pub(crate) fn check(input: &[u8]) {
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic.parse().unwrap());
     headers.insert("dapr-app-id", header.clone());
+    let grant = &default_grant();
     let access = Access {
+        app_id: "orders",
         namespace: NAMESPACE,
-        allow: &BTreeSet::new(),
+        grant,
     };
-    if access.check(path, &headers).is_ok() {
-        let target = invocation_target(path, header.as_bytes(), credentials);
-        assert!(target.as_deref().is_none_or(is_local), "{target:?}");
-        assert!(!reads_built_in_store(path));
+    if let Ok(uri) = Uri::builder().path_and_query(path).build() {
+        let call = Call::of_http(&Method::GET, &uri, &headers);
+        if access.check(&call).is_ok() {
+            call.sanitize(&mut headers);
+            let header = headers.get("dapr-app-id").map(HeaderValue::as_bytes);
+            let credentials = headers.contains_key("authorization").then_some(credentials);
+            let target = invocation_target(
+                uri.path(),
+                header.unwrap_or_default(),
+                credentials.unwrap_or_default(),
+            );
+            assert!(target.as_deref().is_none_or(is_local), "{target:?}");
+            assert!(!reads_built_in_store(uri.path()));
+        }
     }
     check_message(access, message);
 }
 
-fn check_message(access: Access<'_>, message: &[u8]) {
-    let length = u32::try_from(message.len()).unwrap().to_be_bytes();
-    let body = [&[0], &length[..], message].concat();
-    if access
-        .check_message(TargetInMessage::Invocation, &body)
-        .is_ok()
-    {
-        assert!(is_local(last_first_field(message).as_bytes()));
+fn default_grant() -> Grant {
+    Grant {
+        name: "key".into(),
+        digest: TokenDigest::of(b""),
+        expires_at: None,
+        limits: Limits::default(),
+        building_blocks: BuildingBlock::ALL.into(),
+        actor_types: Arc::default(),
+        allow: [].into(),
+        receives: false,
     }
-    if access
-        .check_message(TargetInMessage::SecretStore, &body)
-        .is_ok()
+}
+
+fn check_message(access: Access<'_>, message: &[u8]) {
+    let is_allowed = |rule: Rule| {
+        let operation = rule.read(message);
+        operation.is_ok_and(|operation| access.check_operation(&operation).is_ok())
+    };
+    for rule in TABLE
+        .iter()
+        .map(|entry| entry.rule)
+        .filter(|rule| is_allowed(*rule))
     {
-        assert_ne!(last_first_field(message), "kubernetes");
+        match rule {
+            Rule::Invocation => assert!(is_local(last_first_field(message).as_bytes())),
+            Rule::SecretStore => assert_ne!(last_first_field(message), "kubernetes"),
+            Rule::ActorCall => assert!(!last_first_field(message).starts_with("dapr.internal")),
+            _ => assert!(matches!(rule, Rule::Workflow { .. } | Rule::WorkflowResult)),
+        }
     }
 }
 

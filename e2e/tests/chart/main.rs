@@ -7,6 +7,7 @@ mod compatibility;
 mod dashboard;
 mod dry_run;
 mod injection;
+mod key_policies;
 mod known_values;
 mod messages;
 mod network_policies;

@@ -32,7 +32,13 @@ impl Planner {
 
     /// Returns the sidecars whose state the next round needs.
     pub fn sample_requests(cluster: &Cluster, status: &SidecarRolloutStatus) -> Vec<SampleRequest> {
-        let requests = status.restarts.iter().flat_map(|restart| {
+        // The clients of API keys control the error rate and the size of the metadata, and could
+        // thereby halt the rollout of all namespaces.
+        let restarts = status.restarts.iter().filter(|restart| {
+            let workload = cluster.workload(&restart.workload);
+            workload.is_none_or(|workload| !workload.has_api_keys)
+        });
+        let requests = restarts.flat_map(|restart| {
             let (annotation, limit) = match restart.step {
                 Step::Pending => (restart.previous_annotation.as_deref(), 1),
                 Step::Updating | Step::Verifying

@@ -118,7 +118,7 @@ impl<'a> Round<'a> {
         let (reason, message) = match restart.cause {
             Cause::Image if restart.baseline.is_none() => (
                 "SidecarUpgradeStarted",
-                "restarting with the new sidecar image; only readiness and crashes are checked, because port 3501 of the pods is unreachable",
+                "restarting with the new sidecar image; only readiness and crashes are checked, because the app has API keys or port 3501 of its pods is unreachable",
             ),
             Cause::Image => (
                 "SidecarUpgradeStarted",

@@ -11,11 +11,11 @@ use trilby_model::shared::{Mode, ModeError, Names};
 
 use super::binding::Binding;
 use super::handover::{ADDRESS_CACHE_TIME, ServicePatch, hand_over};
-use super::instance::{idle_after, is_managed};
+use super::instance::{has_own_settings, idle_after, is_managed};
 use super::keys::KeyPlan;
 use super::objects::TemplateInputs;
-use super::observed::AppKey;
-use super::plan::Plan;
+use super::observed::{AppKey, ObjectKey};
+use super::plan::{CONFIGURATION, Plan};
 use super::pods::PodSettings;
 use super::registry::Registry;
 use super::status_inputs::{Conflict, StatusInputs};
@@ -67,6 +67,13 @@ pub enum Action {
         name: String,
         /// Names of the deleted pods.
         pods: Vec<String>,
+    },
+    /// Delete the Deployment or DaemonSet of an idle instance whose settings must be kept.
+    Stop {
+        /// The Deployment or DaemonSet.
+        workload: ObjectKey,
+        /// UID that the object must still have.
+        uid: String,
     },
     /// Delete the `SharedInstance`, unless it has changed since it was observed.
     Delete {
@@ -174,7 +181,7 @@ impl App<'_> {
     fn create(&self, decision: &mut Decision) {
         let for_keys = || self.keys_in_use().next().map(|_| Mode::SharedDeployment);
         if let Some(mode) = self.shared.first().map(|(_, mode)| *mode).or_else(for_keys) {
-            let instance = new_managed_instance(self.key, mode);
+            let instance = new_managed_instance(self.key, mode, self.lost_configuration());
             decision.actions.push(Action::Create(Box::new(instance)));
         }
     }
@@ -191,11 +198,14 @@ impl App<'_> {
             return;
         }
         let idle_since = self.idle_since(instance);
-        if is_managed(instance) && self.delete_idle(instance, idle_since, decision) {
-            return;
+        let plan = self.plan(instance, names, conflict, idle_since);
+        if is_managed(instance) && self.has_timed_out(instance, idle_since, decision) {
+            if !self.is_retained(instance) {
+                return decision.actions.extend(deletion(instance));
+            }
+            decision.actions.extend(self.stop(&plan));
         }
         self.set_strategy(instance, frozen, decision);
-        let plan = self.plan(instance, names, conflict, idle_since);
         // The settings come from the workloads. If a managed instance has no workloads and no keys
         // left, its objects keep their last settings.
         let orphaned = is_managed(instance) && !self.is_requested();
@@ -283,10 +293,9 @@ impl App<'_> {
         }
     }
 
-    /// Deletes the instance if it has been idle for too long: adds a delete action and returns
-    /// true. If the idle timeout is still running, schedules a reconciliation for the time when it
-    /// expires.
-    fn delete_idle(
+    /// Returns true if the instance has been idle for too long. If the idle timeout is still running,
+    /// schedules a reconciliation for the time when it expires.
+    fn has_timed_out(
         &self,
         instance: &SharedInstance,
         idle_since: Option<Timestamp>,
@@ -303,14 +312,38 @@ impl App<'_> {
         let remaining = timeout - self.now.duration_since(since);
         if remaining.is_positive() {
             decision.requeue(remaining);
-            return false;
         }
-        let metadata = &instance.metadata;
-        if let (Some(name), Some(uid)) = (metadata.name.clone(), metadata.uid.clone()) {
-            let version = metadata.resource_version.clone();
-            decision.actions.push(Action::Delete { name, uid, version });
-        }
-        true
+        !remaining.is_positive()
+    }
+
+    /// Returns true if deleting the idle instance could lift the restrictions of a key. A key can be
+    /// extended or replaced at any time.
+    fn is_retained(&self, instance: &SharedInstance) -> bool {
+        !self.has_switched_to_sidecars() && (!self.keys.is_empty() || has_own_settings(instance))
+    }
+
+    fn stop(&self, plan: &Plan) -> Option<Action> {
+        let workload = ObjectKey {
+            kind: plan.workload_kind(),
+            name: plan.names.instance().into(),
+        };
+        let observed = self
+            .registry
+            .object(self.key, workload.kind, &workload.name)?;
+        let uid = observed.uid.to_string();
+        (observed.owner.as_deref() == Some(plan.uid())).then_some(Action::Stop { workload, uid })
+    }
+
+    /// Returns the Configuration that restricted the keys in a deleted instance, unless the app's
+    /// workloads name it anyway.
+    fn lost_configuration(&self) -> Option<&str> {
+        let oldest = self.shared.first();
+        let named = oldest.and_then(|(workload, _)| workload.settings.get(CONFIGURATION));
+        let mut statuses = self.keys.iter().filter_map(|key| key.status.as_ref());
+        let remembered = statuses.find_map(|status| status.configuration.as_ref());
+        remembered
+            .filter(|name| Some(*name) != named)
+            .map(String::as_str)
     }
 }
 
@@ -358,7 +391,18 @@ const fn strategy(mode: Mode) -> Strategy {
     }
 }
 
-fn new_managed_instance(key: &AppKey, mode: Mode) -> SharedInstance {
+fn deletion(instance: &SharedInstance) -> Option<Action> {
+    let metadata = &instance.metadata;
+    Some(Action::Delete {
+        name: metadata.name.clone()?,
+        uid: metadata.uid.clone()?,
+        version: metadata.resource_version.clone(),
+    })
+}
+
+fn new_managed_instance(key: &AppKey, mode: Mode, configuration: Option<&str>) -> SharedInstance {
+    let annotations =
+        configuration.map(|name| [(CONFIGURATION.to_owned(), name.to_owned())].into());
     SharedInstance {
         metadata: ObjectMeta {
             name: Some(key.app_id.to_string()),
@@ -368,6 +412,7 @@ fn new_managed_instance(key: &AppKey, mode: Mode) -> SharedInstance {
         },
         spec: Some(SharedInstanceSpec {
             strategy: Some(strategy(mode)),
+            annotations,
             ..SharedInstanceSpec::default()
         }),
         status: None,

@@ -85,7 +85,8 @@ impl Registry {
         let label = plan.spec.host_alias.as_deref().unwrap_or(&app.app_id);
         let hostname = gateway.hostname.replace("{appId}", label);
         let hostname = hostname.replace("{namespace}", &app.namespace);
-        if let Some(conflict) = self.obstacle(app, plan, &hostname) {
+        let conflict = gateway.ambiguity(label, plan);
+        if let Some(conflict) = conflict.or_else(|| self.obstacle(app, plan, &hostname)) {
             return Some(Exposure::Impossible(conflict));
         }
         let acceptance = |kind| {
@@ -131,6 +132,26 @@ impl Registry {
                 );
                 Conflict::new("HostnameTaken", message)
             })
+    }
+}
+
+// === impl Gateway ===
+
+impl Gateway {
+    /// Returns a conflict if `label` contains the text that separates it from the namespace. The app
+    /// could then take the host name of an app in another namespace.
+    fn ambiguity(&self, label: &str, plan: &Plan) -> Option<Conflict> {
+        let (_, rest) = self.hostname.split_once('}')?;
+        let (separator, _) = rest.split_once('{')?;
+        label.contains(separator).then(|| {
+            let message = format!(
+                "{label} contains \"{separator}\", which separates the app from the namespace in host \
+                 names, so the app's API keys work only inside the cluster; set spec.hostAlias on \
+                 SharedInstance {} to a name without it",
+                plan.name
+            );
+            Conflict::new("HostnameAmbiguous", message)
+        })
     }
 }
 

@@ -17,6 +17,14 @@ pub(super) fn is_managed(instance: &SharedInstance) -> bool {
         .is_some_and(|value| value == MANAGER)
 }
 
+/// Returns true if the instance holds settings for daprd that no workload would restore.
+pub(super) fn has_own_settings(instance: &SharedInstance) -> bool {
+    let status = instance.status.as_ref();
+    let spec = instance.spec.as_ref();
+    status.is_some_and(|status| status.workload_configuration.is_some())
+        || spec.is_some_and(|spec| spec.annotations.is_some() || spec.resources.is_some())
+}
+
 /// Returns how long the instance is kept after it becomes idle.
 pub(super) fn idle_after(instance: &SharedInstance) -> SignedDuration {
     let idle = instance.spec.as_ref().and_then(|spec| spec.idle.as_ref());

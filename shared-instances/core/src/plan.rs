@@ -10,7 +10,7 @@ use trilby_model::shared::Names;
 use trilby_sidecar::shared::{App, Instance};
 
 use super::binding::Binding;
-use super::instance::duration;
+use super::instance::{duration, is_managed};
 use super::keys::KeyInputs;
 use super::kind::ObjectKind;
 use super::knative::KnativeService;
@@ -19,7 +19,7 @@ use super::status_inputs::StatusInputs;
 
 /// Default interval between token rotations.
 const DEFAULT_ROTATE_AFTER: SignedDuration = SignedDuration::from_hours(30 * 24);
-const CONFIGURATION: &str = "dapr.io/config";
+pub(super) const CONFIGURATION: &str = "dapr.io/config";
 const PORT: &str = "dapr.io/app-port";
 const PROTOCOL: &str = "dapr.io/app-protocol";
 
@@ -34,6 +34,8 @@ pub struct Plan {
     pub name: String,
     pub(super) uid: String,
     pub(super) generation: Option<i64>,
+    /// True if Trilby created the `SharedInstance`.
+    pub(super) is_managed: bool,
     pub(super) spec: SharedInstanceSpec,
     /// The daprd annotations of the oldest workload, overridden by those of the `SharedInstance`.
     pub(super) settings: BTreeMap<String, String>,
@@ -81,6 +83,7 @@ impl Plan {
             name: instance.metadata.name.clone().unwrap_or_default(),
             uid: instance.metadata.uid.clone().unwrap_or_default(),
             generation: instance.metadata.generation,
+            is_managed: is_managed(instance),
             spec,
             settings,
             workload_configuration,

@@ -186,6 +186,7 @@ impl Registry {
         let app_configuration = plan.configuration();
         let lease = self.object(app, ObjectKind::Lease, &plan.names.instance());
         TemplateInputs {
+            daprd_token: None,
             mtls: system.is_none_or(|(_, mtls)| mtls),
             kubernetes: self.settings.kubernetes,
             secrets: false,

@@ -121,7 +121,7 @@ impl Plan {
             workload_configuration: self
                 .workload_configuration
                 .clone()
-                .filter(|_| self.keys.has_keys),
+                .filter(|_| self.keys.has_keys || inputs.previous.workload_configuration.is_some()),
             clients: self.keys.clients.clone(),
             idle_since: inputs.idle_since.map(Time),
         }
@@ -137,6 +137,11 @@ impl Plan {
                 let message = "no objects are created while their names are taken; see the Conflict \
                      condition";
                 condition("False", "NameTaken", message.to_owned())
+            }
+            (None, None) if self.inputs.idle_since.is_some() && self.is_managed => {
+                let message = "no workload or valid API key uses the instance, so it has no pods; it \
+                     keeps its settings for a later key until you delete it";
+                condition("False", "Idle", message.to_owned())
             }
             (None, None) => condition(
                 "False",

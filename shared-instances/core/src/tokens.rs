@@ -16,8 +16,8 @@
 //! only those tokens that it may hold. Rotation continues until there are `MAX_TOKENS` tokens, and
 //! then pauses.
 //!
-//! Only the token that apps send to daprd is rotated. The token that daprd sends to the app is
-//! never rotated, because daprd and the app each read a single value at startup
+//! Only the token that apps send to daprd is rotated. The token that the app requires is
+//! never rotated, because the proxy and the app each read a single value at startup
 //! (`docs/concepts/shared-instances.md`).
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use trilby_model::shared::{ACCEPTED, APP_TOKEN, TOKEN};
+use trilby_model::shared::{ACCEPTED, APP_TOKEN, DAPRD_TOKEN, TOKEN, key::TokenDigest};
 
 /// Secret annotation that records when each accepted token was first issued to new pods.
 ///
@@ -50,8 +50,10 @@ pub const ENTROPY_BYTES: usize = 32;
 #[derive(Clone, PartialEq, Eq)]
 pub struct Tokens {
     /// The accepted API tokens, newest first. At least one of these tokens has been issued to pods.
-    tokens: Vec<Token>,
+    api: Vec<Token>,
     app: String,
+    /// The token that daprd requires from the proxy.
+    daprd: String,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -84,15 +86,16 @@ pub struct RotationInputs {
 // === impl Tokens ===
 
 impl Tokens {
-    /// Creates the initial API token and app token of a shared instance from random bytes.
-    pub fn new(entropy: [[u8; ENTROPY_BYTES]; 2], now: Timestamp) -> Self {
-        let [token, app] = entropy.map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
+    /// Creates the initial tokens of a shared instance from random bytes.
+    pub fn new(entropy: [[u8; ENTROPY_BYTES]; 3], now: Timestamp) -> Self {
+        let [token, app, daprd] = entropy.map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
         Self {
-            tokens: vec![Token {
+            api: vec![Token {
                 text: token,
                 state: State::Issued(now),
             }],
             app,
+            daprd,
         }
     }
 
@@ -116,21 +119,32 @@ impl Tokens {
             })
             .collect();
         let app = text(secret, APP_TOKEN).unwrap_or_default();
-        Some(Self { tokens, app }.reconciled(issued, now))
+        let daprd = text(secret, DAPRD_TOKEN).unwrap_or_default();
+        Some(
+            Self {
+                api: tokens,
+                app,
+                daprd,
+            }
+            .reconciled(issued, now),
+        )
     }
 
     /// Advances the token rotation by one step. A step adds, issues or drops at most one API token.
     #[must_use]
-    pub fn step(mut self, entropy: [[u8; ENTROPY_BYTES]; 2], inputs: RotationInputs) -> Self {
-        let [token, app] = entropy.map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
+    pub fn step(mut self, entropy: [[u8; ENTROPY_BYTES]; 3], inputs: RotationInputs) -> Self {
+        let [token, app, daprd] = entropy.map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
         if self.app.is_empty() {
             self.app = app;
+        }
+        if self.daprd.is_empty() {
+            self.daprd = daprd;
         }
         if self.drop_last(inputs) {
             return self;
         }
         let is_full = self.is_full();
-        let Some(newest) = self.tokens.first_mut() else {
+        let Some(newest) = self.api.first_mut() else {
             return self;
         };
         match newest.state {
@@ -139,7 +153,7 @@ impl Tokens {
             }
             State::Issued(since) if !is_full && inputs.now >= later(since, inputs.rotate_after) => {
                 let state = State::Added(inputs.now);
-                self.tokens.insert(0, Token { text: token, state });
+                self.api.insert(0, Token { text: token, state });
             }
             _ => {}
         }
@@ -150,7 +164,7 @@ impl Tokens {
     /// timestamp while rotation is paused at the token limit. The result does not cover the removal
     /// of old tokens, which depends on the app's pods.
     pub fn due(&self, rotate_after: SignedDuration) -> Timestamp {
-        match self.tokens.first().map(|newest| newest.state) {
+        match self.api.first().map(|newest| newest.state) {
             Some(State::Added(since)) => later(since, PROPAGATION_DELAY),
             Some(State::Issued(_)) if self.is_full() => Timestamp::MAX,
             Some(State::Issued(since)) => later(since, rotate_after),
@@ -161,7 +175,7 @@ impl Tokens {
     /// Returns the `data` of the token Secret.
     pub fn data(&self) -> BTreeMap<String, ByteString> {
         let accepted = self
-            .tokens
+            .api
             .iter()
             .flat_map(|token| [token.text.as_str(), "\n"]);
         let accepted = accepted.collect::<String>();
@@ -169,6 +183,7 @@ impl Tokens {
             (TOKEN, self.issued()),
             (ACCEPTED, &accepted),
             (APP_TOKEN, &self.app),
+            (DAPRD_TOKEN, &self.daprd),
         ]
         .map(|(key, value)| (key.to_owned(), ByteString(value.as_bytes().to_vec())))
         .into()
@@ -176,21 +191,26 @@ impl Tokens {
 
     /// Returns the value of the Secret's `trilby.dev/token-times` annotation.
     pub fn times(&self) -> String {
-        let times = self.tokens.iter().map(|token| match token.state {
+        let times = self.api.iter().map(|token| match token.state {
             State::Added(since) => format!("-{since}"),
             State::Issued(since) => since.to_string(),
         });
         times.collect::<Vec<_>>().join(",")
     }
 
+    /// Returns the digest of the token that daprd requires from the proxy.
+    pub fn daprd_digest(&self) -> String {
+        TokenDigest::of(self.daprd.as_bytes()).to_hexadecimal()
+    }
+
     fn is_full(&self) -> bool {
-        self.tokens.len() >= MAX_TOKENS
+        self.api.len() >= MAX_TOKENS
     }
 
     /// Returns the token that is issued to new pods.
     fn issued(&self) -> &str {
         let mut issued = self
-            .tokens
+            .api
             .iter()
             .filter(|token| matches!(token.state, State::Issued(_)));
         issued.next().map_or("", |token| &token.text)
@@ -200,12 +220,12 @@ impl Tokens {
     /// token from the Secret.
     fn reconciled(mut self, issued: String, now: Timestamp) -> Self {
         if self.issued() != issued {
-            self.tokens.retain(|token| token.text != issued);
-            for token in &mut self.tokens {
+            self.api.retain(|token| token.text != issued);
+            for token in &mut self.api {
                 token.state = State::Issued(now);
             }
             let state = State::Issued(now);
-            self.tokens.insert(
+            self.api.insert(
                 0,
                 Token {
                     text: issued,
@@ -223,7 +243,7 @@ impl Tokens {
     /// copy of the Secret. The controller waits for a second propagation delay to make sure that it
     /// has observed all of these pods.
     fn drop_last(&mut self, inputs: RotationInputs) -> bool {
-        let [.., next, _] = self.tokens.as_slice() else {
+        let [.., next, _] = self.api.as_slice() else {
             return false;
         };
         let State::Issued(since) = next.state else {
@@ -232,7 +252,7 @@ impl Tokens {
         let safe = later(since, PROPAGATION_DELAY);
         let unused = inputs.now >= later(safe, PROPAGATION_DELAY)
             && inputs.oldest_pod.is_none_or(|oldest| oldest >= safe);
-        unused && self.tokens.pop().is_some()
+        unused && self.api.pop().is_some()
     }
 }
 

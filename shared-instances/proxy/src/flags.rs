@@ -196,7 +196,7 @@ pub struct HostedFlags {
     /// Port for clients with API keys, on --guard-listen-address
     #[arg(long, default_value_t = KEY_PORT)]
     pub key_port: u16,
-    /// Loopback port for clients that use port forwarding. It requires no key
+    /// Loopback port for clients that use port forwarding, such as `trilby connect`
     #[arg(long, default_value_t = PORT_FORWARD_PORT)]
     pub port_forward_port: u16,
     /// Maximum size of a request with an API key, in bytes

@@ -27,6 +27,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tracing::{Instrument, field::Empty};
 use trilby_net::{Listener, Socket};
 use trilby_proxy_core::{age, route, source};
 
@@ -35,7 +36,7 @@ use crate::{
     headers, random,
 };
 
-/// Timeout for a TLS handshake.
+/// Timeout for a preface, and for a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of idle connections per listener. Each uses about 10 KiB.
@@ -55,6 +56,9 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_mins(1);
 /// HTTP/2 flow control window of each stream on a connection that clients share, in bytes.
 const MULTIPLEXED_STREAM_WINDOW: u32 = 128 << 10;
 
+/// Maximum number of streams of a shared connection that may be reset before they are accepted.
+const MULTIPLEXED_PENDING_RESETS: usize = 10_000;
+
 /// Handles the connections and requests of a listener.
 pub(crate) trait App: Clone + Send + Sync + 'static {
     /// The state of a connection.
@@ -65,6 +69,15 @@ pub(crate) trait App: Clone + Send + Sync + 'static {
 
     /// Accepts a client, or returns `None` to close the connection.
     fn accept(&self, client: IpAddr) -> Option<Self::Connection>;
+
+    /// Reads the bytes that must precede TLS and HTTP. Returns false to close the connection.
+    fn read_preface(
+        &self,
+        _: &mut Self::Connection,
+        _: &mut Socket,
+    ) -> impl Future<Output = bool> + Send {
+        std::future::ready(true)
+    }
 
     /// Responds to a request.
     fn call(
@@ -140,10 +153,15 @@ impl<A: App> Server<A> {
         let _ = rustix::net::sockopt::set_socket_keepalive(&socket, true);
         let _ = rustix::net::sockopt::set_tcp_keepidle(&socket, KEEP_ALIVE_INTERVAL);
         let server = self.clone();
-        connections.spawn(async move { server.serve(socket, connection).await });
+        let span = tracing::debug_span!("connection", client = %socket.client().address());
+        connections.spawn(async move { server.serve(socket, connection).await }.instrument(span));
     }
 
-    async fn serve(&self, socket: Socket, connection: A::Connection) {
+    async fn serve(&self, mut socket: Socket, mut connection: A::Connection) {
+        let preface = self.app.read_preface(&mut connection, &mut socket);
+        if timeout(HANDSHAKE_TIMEOUT, preface).await != Ok(true) {
+            return tracing::debug!("the connection has no preface");
+        }
         let client = socket.client().clone();
         let Some(tls) = &self.tls else {
             return self.serve_http(socket, &client, connection).await;
@@ -229,6 +247,12 @@ impl<A: App> Server<A> {
                 .http2()
                 .initial_stream_window_size(MULTIPLEXED_STREAM_WINDOW)
                 .initial_connection_window_size(MULTIPLEXED_STREAM_WINDOW * self.streams);
+            // The abuse limits of HTTP/2 close the whole connection. Behind a Gateway, an anonymous
+            // client could thereby end the streams of all keys.
+            builder
+                .http2()
+                .max_local_error_reset_streams(None)
+                .max_pending_accept_reset_streams(MULTIPLEXED_PENDING_RESETS);
         }
         builder
     }
@@ -245,8 +269,11 @@ impl<A: App> Server<A> {
         let http1 = request.version() != Version::HTTP_2;
         state.set_version(http1);
         if !http1 && route::is_worker_stream(request.uri().path()) {
-            state.set_worker();
+            request.extensions_mut().insert(Worker(state.clone()));
         }
+        // The span has no path, because paths can contain users' data, such as the keys of state.
+        let span =
+            tracing::debug_span!("request", method = %request.method(), key = Empty, api = Empty);
         let (app, connection, state) = (self.app.clone(), connection.clone(), state.clone());
         async move {
             let mut response = app.call(connection, request).await;
@@ -257,6 +284,20 @@ impl<A: App> Server<A> {
             }
             response
         }
+        .instrument(span)
+    }
+}
+
+// === impl Worker ===
+
+/// An extension of a request that opens the stream of a workflow worker.
+#[derive(Clone, Debug)]
+pub(crate) struct Worker(Arc<ConnectionState>);
+
+impl Worker {
+    /// Exempts the connection from its maximum age. The request must have been authenticated.
+    pub(crate) fn keep_connection(&self) {
+        self.0.set_worker();
     }
 }
 

@@ -1,7 +1,7 @@
 //! Converts flags to the settings of the forwarder (calls to the app) and the guard (calls to
 //! daprd).
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{env, net::SocketAddr, sync::Arc, time::Duration};
 
 use trilby_config::GoDuration;
 use trilby_proxy_core::{app_config_drift::expects_client, hold_queue, limits, pool::Locality};
@@ -10,8 +10,9 @@ use crate::{
     endpoints::Host,
     exclusive::{self, Exclusive},
     flags::{AppFlags, Flags, GuardFlags},
-    forwarder::{self, Checks, Forwarder},
+    forwarder::{self, AppKind, Checks, Forwarder},
     guard::{self, DaprdToken, TokenFile},
+    headers,
     hosted::{self, HostedApp},
     metrics::Metrics,
     random,
@@ -33,9 +34,14 @@ fn unique_name() -> String {
 // === impl Flags ===
 
 impl Flags {
-    pub(crate) fn hosted_settings(&self, daprd_token: DaprdToken) -> hosted::Settings {
+    pub(crate) fn hosted_settings(
+        &self,
+        app_id: &str,
+        daprd_token: DaprdToken,
+    ) -> hosted::Settings {
         let daprd = |port| SocketAddr::new(self.guard.daprd_address, port);
         hosted::Settings {
+            app_id: app_id.to_owned(),
             namespace: self.app.namespace.clone(),
             pod: self.hosted.pod_name.clone(),
             daprd_http: daprd(self.guard.daprd_http_port),
@@ -69,12 +75,24 @@ impl AppFlags {
             },
             connect: positive(self.connect_timeout),
             authority: self.app_address.as_ref().map(Host::authority),
-            knative: self.knative,
+            kind: self.kind(),
+            app_token: headers::token(&env::var("APP_API_TOKEN").unwrap_or_default()),
             checks: self.enable_app_health_check.then(|| self.checks()),
             exclusive: self.lease.is_some().then(|| self.exclusive(metrics)),
-            clients_only: self.clients_only,
-            client_wait: (self.clients_only || expects_client(&self.app_revision))
-                .then(|| positive(self.client_wait)),
+        }
+    }
+
+    fn kind(&self) -> AppKind {
+        let wait = positive(self.client_wait);
+        if self.knative {
+            let startup_timeout = positive(self.hold_subscriptions_timeout);
+            AppKind::Knative { startup_timeout }
+        } else if self.clients_only {
+            AppKind::Clients { wait }
+        } else if expects_client(&self.app_revision) {
+            AppKind::PodsWithClient { wait }
+        } else {
+            AppKind::Pods
         }
     }
 

@@ -11,7 +11,7 @@ use std::{
 
 use http::{
     HeaderValue, Request, Response, Uri, Version,
-    header::{HOST, TRANSFER_ENCODING},
+    header::{ACCEPT_ENCODING, HOST, TRANSFER_ENCODING},
     request::Parts,
     uri::{Authority, PathAndQuery, Scheme},
 };
@@ -25,7 +25,10 @@ use hyper_util::{
 };
 use parking_lot::Mutex;
 use tower::Service;
-use trilby_proxy_core::{route::TOKEN, tunnels::is_tunnel};
+use trilby_proxy_core::{
+    route::{CONFIG, TOKEN},
+    tunnels::is_tunnel,
+};
 use trilby_runtime::BoxError;
 
 use crate::{body::ReplayBody, headers};
@@ -52,6 +55,8 @@ pub(crate) struct Upstream {
     /// The authority of all requests. `None` uses the destination's address, and keeps the `Host`
     /// header.
     authority: Option<Authority>,
+    /// The token that all requests carry, except those in a tunnel.
+    app_token: Option<HeaderValue>,
     http1: Clients,
     http2: Clients,
     tunnels: Arc<Mutex<HashMap<SocketAddr, TunnelSender>>>,
@@ -98,10 +103,16 @@ impl Upstream {
         Self {
             tcp,
             authority,
+            app_token: None,
             http1: Clients::default(),
             http2: Clients::default(),
             tunnels: Arc::default(),
         }
+    }
+
+    /// Returns clients that authenticate to the app with `app_token`.
+    pub(crate) fn with_app_token(self, app_token: Option<HeaderValue>) -> Self {
+        Self { app_token, ..self }
     }
 
     /// Adds or removes the connection of the tunnel with this address.
@@ -143,6 +154,9 @@ impl Upstream {
             // The client derives the header from the authority.
             request.headers_mut().remove(HOST);
         }
+        if let Some(token) = &self.app_token {
+            request.headers_mut().insert(TOKEN, token.clone());
+        }
         let mut response = self.start(to, request, http2).await?;
         headers::strip(response.headers_mut());
         Ok(response)
@@ -159,6 +173,10 @@ impl Upstream {
         request.headers_mut().remove(HOST);
         // With the app's token, a client could forge calls to the app's pods.
         request.headers_mut().remove(TOKEN);
+        if parts.uri.path() == CONFIG {
+            // The proxy must be able to read the actor types in the response.
+            request.headers_mut().remove(ACCEPT_ENCODING);
+        }
         let sent = sender.ok_or(SendError::NotSent)?.try_send_request(request);
         sent.await.map_err(|error| match error.message() {
             Some(_) => SendError::NotSent,

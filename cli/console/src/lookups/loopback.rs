@@ -4,9 +4,10 @@ use std::net::Ipv4Addr;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use trilby_console_core::LoopbackPort;
+use trilby_model::shared::{PORT_FORWARD_PORT, preface};
 use trilby_runtime::{BoxError, chain};
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -37,6 +38,11 @@ impl Loopback {
             )
         })?;
         let stream = forwarder.take_stream(target.port);
-        Ok(Box::new(stream.ok_or("the API server opened no stream")?))
+        let mut stream = stream.ok_or("the API server opened no stream")?;
+        if target.port == PORT_FORWARD_PORT {
+            // Only this process can use the connection, so its requests need no token.
+            stream.write_all(preface::of("").as_bytes()).await?;
+        }
+        Ok(Box::new(stream))
     }
 }

@@ -1,7 +1,7 @@
 //! Measures the latency that the key check and the tunnel add, and the throughput of one tunnel.
 //!
-//! The key port and the port-forward port differ only in the key check, which includes the limits,
-//! the restrictions and the usage metrics.
+//! The key check is the difference between the key port and the port of the app's pods. It includes
+//! the limits, the restrictions and the usage metrics.
 
 use std::{
     convert::Infallible,
@@ -43,7 +43,7 @@ pub(super) async fn run(workspace: &Path, app: SocketAddr, seconds: u64) -> Resu
     server.await_crds()?;
     create_key(&server, 1, 100_000)?;
     create_key(&server, 2, NOISY_LIMIT)?;
-    let [keys, port_forward, forwarder, health] = free_ports()?;
+    let [keys, pods, port_forward, forwarder, health] = free_ports()?;
     let mut proxy = Command::new(workspace.join("target/release/proxy"));
     proxy.args([
         "--instance=bench",
@@ -52,13 +52,13 @@ pub(super) async fn run(workspace: &Path, app: SocketAddr, seconds: u64) -> Resu
         "--log-level=error",
     ]);
     proxy.args([
-        "--http-port=0",
         "--grpc-port=0",
         "--enable-metrics=false",
         "--guard-listen-address=127.0.0.1",
     ]);
     let ports = [
         ("key", keys),
+        ("http", pods),
         ("port-forward", port_forward),
         ("forwarder", forwarder),
         ("healthz", health),
@@ -84,7 +84,7 @@ pub(super) async fn run(workspace: &Path, app: SocketAddr, seconds: u64) -> Resu
         address: (LOCAL, port).into(),
     };
     compare(
-        &[route("without key", port_forward), route("with key", keys)],
+        &[route("without key", pods), route("with key", keys)],
         seconds,
     )
     .await?;
@@ -114,7 +114,8 @@ async fn flood(address: SocketAddr, rate: u32) -> Result<Infallible> {
     let (client, mut ticks) = (client(false), interval(Duration::from_secs(1) / rate));
     loop {
         ticks.tick().await;
-        let request = Request::get(format!("http://{address}/")).header("dapr-api-token", token(2));
+        let request = Request::get(format!("http://{address}/v1.0/metadata"))
+            .header("dapr-api-token", token(2));
         let response = client.request(request.body(Full::default())?).await?;
         response.into_body().collect().await?;
     }

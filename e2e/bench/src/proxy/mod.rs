@@ -135,7 +135,7 @@ fn client(http2: bool) -> Caller {
 }
 
 async fn call(client: Caller, address: SocketAddr) -> Result<Duration> {
-    let request = Request::post(format!("http://{address}/event"));
+    let request = Request::post(format!("http://{address}/v1.0/state/store"));
     let request = request
         .header("dapr-api-token", hosted::token(1))
         .body(Full::from(BODY))?;

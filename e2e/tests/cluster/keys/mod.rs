@@ -1,7 +1,10 @@
 //! Tests API keys inside the cluster, and `trilby connect` with a kubeconfig. The tests with a
 //! Gateway are in `ecosystem::gateway`.
 
+mod attacks;
 mod connect;
+mod lifecycle;
+mod request;
 mod restrictions;
 
 use std::{collections::BTreeMap, path::PathBuf, sync::LazyLock};

@@ -9,6 +9,7 @@ pub mod key;
 mod mode;
 mod modes;
 mod names;
+pub mod preface;
 
 pub use function::{
     ENABLE, FUNCTION_CONTEXTS, SERVICE_MODE, SERVING, STANDALONE, function_app_id, wants_dapr,
@@ -23,6 +24,8 @@ pub const BOUND_TO: &str = "trilby.dev/bound-to";
 pub const SIDECAR_INJECTED: &str = "dapr.io/sidecar-injected";
 /// Label on the pods and all other objects of a shared instance. The value is the app ID.
 pub const INSTANCE: &str = "trilby.dev/instance";
+/// Label on the Deployment or DaemonSet of a shared instance whose app has API keys.
+pub const HAS_API_KEYS: &str = "trilby.dev/has-api-keys";
 
 /// Name of the proxy container in the pods of a shared instance.
 pub const PROXY: &str = "proxy";
@@ -41,9 +44,11 @@ pub const APP_REVISION: &str = "trilby.dev/app-revision";
 pub const TOKEN: &str = "token";
 /// Key in a shared instance's Secret. It holds all API tokens that are still valid, one per line.
 pub const ACCEPTED: &str = "accepted";
-/// Key in a shared instance's Secret. It holds the token that daprd sends to the app
+/// Key in a shared instance's Secret. It holds the token that the instance sends to the app
 /// (`APP_API_TOKEN`).
 pub const APP_TOKEN: &str = "app-token";
+/// Key in a shared instance's Secret. It holds the token that daprd requires from its proxy.
+pub const DAPRD_TOKEN: &str = "daprd-token";
 
 /// Port on which a shared instance serves daprd's HTTP API to apps.
 pub const HTTP_PORT: u16 = 3500;
@@ -54,7 +59,7 @@ pub const KEY_PORT: u16 = 3520;
 /// Second Service port for [`KEY_PORT`]. It tells a Gateway to use HTTP/2, which gRPC requires.
 pub const KEY_GRPC_PORT: u16 = 3521;
 /// Loopback port that serves the same as [`KEY_PORT`] without a key. `trilby connect` reaches it by
-/// port forwarding, which Kubernetes RBAC authorizes.
+/// port forwarding, which Kubernetes RBAC authorizes. Each connection starts with a [`preface`].
 pub const PORT_FORWARD_PORT: u16 = 3522;
 /// Port of the proxy's metrics endpoint. daprd serves its metrics on a separate port.
 pub const PROXY_METRICS_PORT: u16 = 9091;

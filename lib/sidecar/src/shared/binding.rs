@@ -140,11 +140,7 @@ impl Binding {
         let container = &self.options.container;
         let tls = !container.api_tls_secret.is_empty();
         let [http, grpc] = self.names.endpoints(&self.namespace, &config.domain, tls);
-        let user_secret = container.app_token_secret.as_str();
-        let app_token = match user_secret {
-            "" => from_secret("APP_API_TOKEN", &secret, APP_TOKEN),
-            user_secret => from_secret("APP_API_TOKEN", user_secret, TOKEN),
-        };
+        let app_token = app_token(&self.names, &container.app_token_secret);
         let mut variables = vec![
             plain("DAPR_HTTP_ENDPOINT", http),
             plain("DAPR_GRPC_ENDPOINT", grpc),
@@ -180,6 +176,15 @@ const fn sources<'a>(
         pod: &pod.metadata,
         namespace,
         cluster: &config.defaults,
+    }
+}
+
+/// Returns the variable with the token that the app requires. `user_secret` is the value of
+/// `dapr.io/app-token-secret`.
+pub(super) fn app_token(names: &Names, user_secret: &str) -> EnvVar {
+    match user_secret {
+        "" => from_secret("APP_API_TOKEN", &names.token_secret(), APP_TOKEN),
+        _ => from_secret("APP_API_TOKEN", user_secret, TOKEN),
     }
 }
 

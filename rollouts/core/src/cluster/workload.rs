@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde_json::Value;
 use smol_str::SmolStr;
+use trilby_model::shared::HAS_API_KEYS;
 use trilby_model::{APP_ID, ENABLED, rollout::REVISION};
 
 use super::{Source, controller, count, items, string_map, text, time};
@@ -17,6 +18,8 @@ pub(crate) struct Workload {
     pub(crate) uid: SmolStr,
     /// Name of the `SharedInstance` that controls the workload, if any.
     pub(crate) instance: Option<SmolStr>,
+    /// True if the workload is a shared instance whose app has API keys.
+    pub(crate) has_api_keys: bool,
     pub(crate) is_control_plane: bool,
     /// Time of the last change of a control plane Deployment's pods.
     pub(crate) changed: Option<Timestamp>,
@@ -60,6 +63,7 @@ impl Workload {
             source,
             uid: text(&metadata["uid"])?,
             instance: instance.and_then(|owner| text(&owner["name"])),
+            has_api_keys: metadata["labels"][HAS_API_KEYS] == "true",
             is_control_plane,
             changed: items(&workload["status"]["conditions"])
                 .filter(|_| is_control_plane)

@@ -39,6 +39,19 @@ fn broken_image_reaches_one_workload_which_returns(
     assert_eq!(simulation.images.select(None, image), OLD);
 }
 
+#[rstest]
+fn clients_of_api_keys_cannot_halt_a_rollout(#[values("daprd:errors", "daprd:mute")] image: &str) {
+    let mut simulation = Simulation::new(&["a"]);
+    simulation.edit(
+        "a",
+        &json!({"metadata": {"labels": {"trilby.dev/has-api-keys": "true"}}}),
+    );
+    simulation.upgrade(image);
+    simulation.run_for(30);
+    assert_eq!(simulation.status().failure, None);
+    assert_eq!(simulation.patches(), [1]);
+}
+
 #[test]
 fn halted_rollout_tries_one_canary_for_each_attempt_and_ends_with_a_helm_rollback() {
     let mut simulation = Simulation::new(&["a", "b"]);

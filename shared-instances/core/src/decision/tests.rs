@@ -21,6 +21,7 @@ fn names(decision: &Decision) -> Vec<&'static str> {
         Action::UpdateStatus { .. } => "update status",
         Action::Issue(_) => "issue",
         Action::RemoveReports { .. } => "remove reports",
+        Action::Stop { .. } => "stop",
         Action::Delete { .. } => "delete",
     };
     decision.actions.iter().map(name).collect()

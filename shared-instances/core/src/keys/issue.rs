@@ -23,6 +23,7 @@ pub struct KeyPlan {
     /// The conditions other than `Ready`.
     pub(super) conditions: Vec<ConditionValue>,
     pub(super) last_used: Option<Timestamp>,
+    pub(super) configuration: Option<String>,
 }
 
 /// Whether a key has a token. Each variant holds the key's `Ready` condition.
@@ -137,6 +138,7 @@ impl KeyPlan {
             ),
             digest,
             url,
+            configuration: self.configuration.clone(),
             expires_at: self.key.expires_at().map(Time),
             last_used: self.last_used.map(Time).max(previous.last_used.clone()),
         };

@@ -99,10 +99,20 @@ impl App<'_> {
                     .chain(receives)
                     .collect(),
                 last_used: usage.last_used(key),
+                configuration: self.configuration(key, plan.as_ref()),
             })));
             self.announce_expiry(key, decision);
         }
         decision.actions.extend(usage.cleanup(names));
+    }
+
+    /// Returns the Configuration that the key's status records. Without an instance that serves keys,
+    /// the key keeps the last one.
+    fn configuration(&self, key: &ApiKey, plan: Option<&Plan>) -> Option<String> {
+        match plan.filter(|_| self.sidecars.is_empty()) {
+            Some(plan) => plan.configuration().map(str::to_owned),
+            None => key.status.as_ref()?.configuration.clone(),
+        }
     }
 
     fn stage(&self, index: usize, key: &ApiKey, instance: Option<&SharedInstance>) -> Stage {

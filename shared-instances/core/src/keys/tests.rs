@@ -371,3 +371,55 @@ fn reports_of_deleted_pods_count_as_use_but_not_as_clients() {
         ["desk"]
     );
 }
+
+#[test]
+fn separator_in_the_host_name_prevents_a_route() {
+    let registry = with_key(json!({}), &json!({"hostAlias": "checkout-shop"}));
+    let status = status(&key_plans(&registry)[0]);
+    assert_eq!(reason(&status, EXPOSED), "HostnameAmbiguous");
+    assert_eq!(desired(&registry, ObjectKind::HttpRoute), None);
+}
+
+#[rstest]
+#[case::expired_key(true, json!({}), json!({}), true)]
+#[case::own_settings(false, json!({"annotations": {"dapr.io/config": "strict"}}), json!({}), true)]
+#[case::settings_of_workloads(false, json!({}), json!({"workloadConfiguration": "strict"}), true)]
+#[case::nothing_to_keep(false, json!({}), json!({}), false)]
+fn idle_instance_is_kept_if_a_key_could_lose_its_restrictions(
+    #[case] has_key: bool,
+    #[case] spec: Value,
+    #[case] mut status: Value,
+    #[case] is_kept: bool,
+) {
+    let mut registry = registry();
+    if has_key {
+        let expired = api_key("laptop", 7_200, json!({"expiresAfter": "1h"}));
+        registry.apply(WatchedKind::ApiKeys, &expired);
+    }
+    status["idleSince"] = at(NOW - 3_600).to_string().into();
+    let mut instance = managed(&spec);
+    instance.status = Some(serde_json::from_value(status).unwrap());
+    registry.apply_instance(instance);
+    let actions = decide(&registry).actions;
+    let is_deleted = actions
+        .iter()
+        .any(|action| matches!(action, Action::Delete { .. }));
+    assert_eq!(is_deleted, !is_kept, "{actions:?}");
+}
+
+#[test]
+fn recreated_instance_gets_the_configuration_of_its_keys() {
+    let annotations = json!({"dapr.io/config": "strict"});
+    let restricted = with_key(json!({}), &json!({"annotations": annotations}));
+    let mut key = api_key("laptop", 60, json!({}));
+    key["status"] = json!(status(&key_plans(&restricted)[0]));
+
+    let mut registry = registry();
+    registry.apply(WatchedKind::ApiKeys, &key);
+    let Action::Create(instance) = &decide(&registry).actions[0] else {
+        panic!("no instance is created")
+    };
+    assert_eq!(json!(instance.spec)["annotations"], annotations);
+    let remembered = status(&key_plans(&registry)[0]).configuration;
+    assert_eq!(remembered.as_deref(), Some("strict"));
+}

@@ -49,6 +49,9 @@ pub struct TemplateInputs {
     /// The revision of the app's configuration, or `None` until the revision first changes. The
     /// instance's pods request a restart by writing a new revision to their Lease.
     pub revision: Option<Box<str>>,
+    /// Digest of the token that daprd requires from the proxy. A new digest triggers a rollout.
+    /// Otherwise, a container that restarts would have another token than the other container.
+    pub daprd_token: Option<String>,
     /// The exclusive input bindings. Only one pod of the shared instance delivers the events of
     /// these bindings.
     pub exclusive: ExclusiveBindings,

@@ -11,6 +11,7 @@ use crate::{AppliedObjects, ENTROPY_BYTES, ObservedObject, Step};
 
 fn inputs() -> TemplateInputs {
     TemplateInputs {
+        daprd_token: None,
         mtls: true,
         kubernetes: (1, 36),
         secrets: false,
@@ -57,7 +58,7 @@ fn every_object_belongs_to_the_instance() {
     all.push(
         secret(
             &plan,
-            &Tokens::new([[0; ENTROPY_BYTES], [1; ENTROPY_BYTES]], at(0)),
+            &Tokens::new([0, 1, 2].map(|byte| [byte; ENTROPY_BYTES]), at(0)),
         )
         .unwrap(),
     );
@@ -404,7 +405,7 @@ fn new_configuration_changes_pod_template() {
 
 #[test]
 fn secret_round_trips_tokens_and_timestamps() {
-    let tokens = Tokens::new([[0; ENTROPY_BYTES], [1; ENTROPY_BYTES]], at(0));
+    let tokens = Tokens::new([0, 1, 2].map(|byte| [byte; ENTROPY_BYTES]), at(0));
     let desired = secret(&plan(&json!({})), &tokens).unwrap();
     assert_eq!(&*desired.key.name, "checkout-shared-token");
     let read: Secret = serde_json::from_value(desired.body).unwrap();

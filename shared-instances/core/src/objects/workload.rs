@@ -11,8 +11,9 @@ use k8s_openapi::api::autoscaling::v2::{
 };
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use trilby_model::shared::APP_REVISION;
+use trilby_model::shared::{APP_REVISION, HAS_API_KEYS};
 
 use super::super::plan::Plan;
 use super::{TemplateInputs, metadata, selector};
@@ -28,13 +29,15 @@ const REVISION_HISTORY_LIMIT: i32 = 3;
 
 /// Pod annotation that holds the digest of daprd's Configuration.
 const CONFIGURATION: &str = "trilby.dev/configuration";
+/// Pod annotation that holds the digest of the token that daprd requires.
+const DAPRD_TOKEN: &str = "trilby.dev/daprd-token-digest";
 
-/// Annotates the pod template with the Configuration digest and the app revision. A change to
-/// either value then triggers a rollout. The rollout is needed because daprd reads its
-/// Configuration and queries the app at startup.
+/// Annotates the pod template with the values that daprd reads only at startup. A change to any of
+/// them then triggers a rollout.
 pub(super) fn template(mut template: PodTemplateSpec, inputs: &TemplateInputs) -> PodTemplateSpec {
     let annotations = [
         (CONFIGURATION, inputs.configuration.as_deref()),
+        (DAPRD_TOKEN, inputs.daprd_token.as_deref()),
         (APP_REVISION, inputs.revision.as_deref()),
     ];
     let annotations = annotations
@@ -57,7 +60,7 @@ pub(super) fn deployment(plan: &Plan, template: PodTemplateSpec) -> Deployment {
         max_unavailable: Some(IntOrString::Int(0)),
     };
     Deployment {
-        metadata: metadata(plan, plan.names.instance()),
+        metadata: workload_metadata(plan),
         spec: Some(DeploymentSpec {
             replicas: plan.spec.autoscaling.is_none().then_some(replicas),
             selector: selector(plan),
@@ -80,7 +83,7 @@ pub(super) fn daemon_set(plan: &Plan, template: PodTemplateSpec) -> DaemonSet {
         max_unavailable: Some(IntOrString::Int(0)),
     };
     DaemonSet {
-        metadata: metadata(plan, plan.names.instance()),
+        metadata: workload_metadata(plan),
         spec: Some(DaemonSetSpec {
             selector: selector(plan),
             min_ready_seconds: Some(MIN_READY_SECONDS),
@@ -93,6 +96,15 @@ pub(super) fn daemon_set(plan: &Plan, template: PodTemplateSpec) -> DaemonSet {
         }),
         status: None,
     }
+}
+
+fn workload_metadata(plan: &Plan) -> ObjectMeta {
+    let mut metadata = metadata(plan, plan.names.instance());
+    if plan.keys.has_keys {
+        let labels = metadata.labels.get_or_insert_default();
+        labels.insert(HAS_API_KEYS.to_owned(), "true".to_owned());
+    }
+    metadata
 }
 
 pub(super) fn autoscaler(plan: &Plan) -> Option<HorizontalPodAutoscaler> {

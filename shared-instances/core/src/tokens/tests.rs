@@ -10,8 +10,8 @@ fn at(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap()
 }
 
-fn entropy(seed: u8) -> [[u8; ENTROPY_BYTES]; 2] {
-    [[seed; ENTROPY_BYTES], [seed ^ 0xff; ENTROPY_BYTES]]
+fn entropy(seed: u8) -> [[u8; ENTROPY_BYTES]; 3] {
+    [seed, seed ^ 0xff, seed ^ 0x80].map(|byte| [byte; ENTROPY_BYTES])
 }
 
 fn secret(tokens: &Tokens) -> Secret {
@@ -45,7 +45,7 @@ fn accepts_token_before_and_after_it_is_issued() {
     assert_eq!(step(&first, 2, day - 1, None), first);
     let added = step(&first, 2, day, None);
     assert_eq!(added.issued(), first.issued());
-    assert_eq!(added.tokens.len(), 2);
+    assert_eq!(added.api.len(), 2);
     assert_eq!(step(&added, 3, day + delay - 1, None), added);
     let issued = step(&added, 3, day + delay, Some(0));
     assert_ne!(issued.issued(), first.issued());
@@ -57,7 +57,7 @@ fn accepts_token_before_and_after_it_is_issued() {
         issued
     );
     let dropped = step(&issued, 4, droppable, Some(switched + delay));
-    assert_eq!(dropped.tokens.len(), 1);
+    assert_eq!(dropped.api.len(), 1);
     assert_eq!(dropped.issued(), issued.issued());
     assert_eq!(dropped.app, first.app);
 }
@@ -92,7 +92,7 @@ fn limits_token_count_while_old_pod_exists() {
         let now = i64::from(step_number) * DAY.as_secs();
         tokens = step(&tokens, step_number, now, Some(0));
     }
-    assert_eq!(tokens.tokens.len(), MAX_TOKENS);
+    assert_eq!(tokens.api.len(), MAX_TOKENS);
     assert!(tokens.data()[ACCEPTED].0.len() < 1024);
     assert!(
         tokens.due(DAY) > at(100 * DAY.as_secs()),

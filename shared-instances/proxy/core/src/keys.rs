@@ -7,7 +7,7 @@ use std::{
 };
 
 use k8s_openapi::jiff::Timestamp;
-use trilby_crds::api_key::{ApiKey, Limits, Permission};
+use trilby_crds::api_key::{ApiKey, BuildingBlock, Limits, Permission};
 use trilby_model::shared::key::TokenDigest;
 
 /// An idle key may send the requests of this much time in one burst.
@@ -24,6 +24,10 @@ pub struct Grant {
     pub expires_at: Option<Timestamp>,
     /// Limits on the key's requests.
     pub limits: Limits,
+    /// The building blocks that the key may use.
+    pub building_blocks: BTreeSet<BuildingBlock>,
+    /// The key's `spec.actorTypes`.
+    pub actor_types: Arc<BTreeSet<String>>,
     /// The key's `spec.allow`.
     pub allow: BTreeSet<Permission>,
     /// True if the key may open tunnels.
@@ -62,6 +66,12 @@ impl Grant {
             digest: TokenDigest::parse(digest)?,
             expires_at: key.expires_at(),
             limits: key.spec.limits,
+            building_blocks: key
+                .spec
+                .building_blocks
+                .clone()
+                .unwrap_or_else(|| BuildingBlock::ALL.into()),
+            actor_types: Arc::new(key.spec.actor_types.clone()),
             allow: key.spec.allow.clone(),
             receives: key.spec.receive.is_some(),
         })
@@ -75,6 +85,9 @@ impl Grant {
     /// Returns true if streams that were opened under the `earlier` rights may continue.
     pub fn covers(&self, earlier: &Self) -> bool {
         self.digest == earlier.digest
+            && self.building_blocks.is_superset(&earlier.building_blocks)
+            // A tunnel keeps the actor types with which it was opened.
+            && self.actor_types == earlier.actor_types
             && self.allow.is_superset(&earlier.allow)
             && (self.receives || !earlier.receives)
     }

@@ -26,14 +26,14 @@
 //! Calls with API keys:
 //!
 //! - [`keys`] holds the rights and limits of a key.
-//! - [`access`] determines which permissions a request needs.
-//! - [`building_block`] labels a request for the usage metrics.
+//! - [`api`] classifies a request by a table of daprd's API.
+//! - [`access`] decides whether a key may send a classified request.
 
 pub mod access;
 pub mod actors;
 pub mod age;
+pub mod api;
 pub mod app_config_drift;
-pub mod building_block;
 pub mod endpoint;
 pub mod exclusive;
 pub mod hold_queue;

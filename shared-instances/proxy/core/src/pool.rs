@@ -174,14 +174,23 @@ impl Pool {
         until.map_or(Unavailable::Empty, |until| Unavailable::Refusing { until })
     }
 
-    /// Returns the endpoint that owns `key`, by rendezvous hashing over the ready endpoints.
+    /// Returns the endpoint that owns `key`, by rendezvous hashing over the ready endpoints that
+    /// `may_host` accepts.
     /// Distance and load are ignored, so that every proxy chooses the same owner.
     ///
     /// # Errors
     /// Fails if no endpoint is ready, or the owner recently refused a connection. A refused
     /// connection does not move the key to another endpoint.
-    pub fn owner(&self, key: u64, now: Instant) -> Result<SocketAddr, Unavailable> {
-        let ready = self.members.iter().filter(|member| member.is_ready());
+    pub fn owner(
+        &self,
+        key: u64,
+        may_host: impl Fn(SocketAddr) -> bool,
+        now: Instant,
+    ) -> Result<SocketAddr, Unavailable> {
+        let ready = self
+            .members
+            .iter()
+            .filter(|member| member.is_ready() && may_host(member.endpoint.address));
         // Only tunnels can have the same name. The oldest of them has the lowest address.
         let owner = ready.max_by_key(|member| {
             (

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use http::HeaderMap;
 use percent_encoding::percent_decode_str;
 
-use crate::{access, actors::Turn, rendezvous};
+use crate::{actors::Turn, api::target, rendezvous};
 
 /// Header that daprd adds to each call in a chain of reentrant actor calls
 /// (`pkg/actors/targets/app/lock/lock.go`).
@@ -15,10 +15,7 @@ pub const REENTRANCY: &str = "dapr-reentrancy-id";
 pub const TOKEN: &str = "dapr-api-token";
 
 /// Header in which daprd sends the caller's app ID (`pkg/messaging/v1/util.go`).
-const CALLER_APP_ID: &str = "dapr-caller-app-id";
-
-/// Header in which an app can specify the app ID to invoke (`pkg/api/http/directmessaging.go`).
-pub(crate) const TARGET_APP_ID: &str = "dapr-app-id";
+pub(crate) const CALLER_APP_ID: &str = "dapr-caller-app-id";
 
 /// Header that the proxy adds to service invocations. daprd forwards the header to the app. Without
 /// this header, a call from an app to itself would look like an event.
@@ -31,19 +28,15 @@ pub fn is_call(headers: &HeaderMap) -> bool {
 
 /// Returns true if a request from an app to daprd is a service invocation.
 pub fn is_invocation(path: &str, headers: &HeaderMap) -> bool {
-    path.contains("/invoke/") || path == GRPC_INVOKE || access::names_target(path, headers)
+    path.contains("/invoke/")
+        || path == GRPC_INVOKE
+        || target::named(path, headers).next().is_some()
 }
 
 /// Returns true if a request from daprd asks whether an HTTP app accepts the events of an input
 /// binding. daprd sends this request only once (`pkg/runtime/processor/binding/input.go`).
 pub fn is_binding_query(method: &str) -> bool {
     method == "OPTIONS"
-}
-
-/// Returns true if a request from daprd delivers a message, a job or the event of a binding. The
-/// request must not be a [service invocation](is_call). A gRPC invocation is recognized by its path.
-pub fn is_event(method: &str, path: &str) -> bool {
-    method == "POST" && path != GRPC_ON_INVOKE
 }
 
 /// Returns true if a request from an app to daprd opens the stream of a workflow worker.
@@ -67,6 +60,17 @@ pub enum AppCall<'a> {
     Actor(ActorCall<'a>),
 }
 
+/// The reason why daprd sends a request to the app.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// daprd reads the app's configuration, subscriptions or bindings.
+    Startup,
+    /// daprd delivers a message, a job or the event of a binding.
+    Event,
+    /// Any other request, such as a service invocation or an actor call.
+    Call,
+}
+
 /// An actor call over HTTP. gRPC apps do not receive such calls. They open a stream to daprd and
 /// receive actor calls on that stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,13 +83,14 @@ pub struct ActorCall<'a> {
     pub turn: Turn,
 }
 
-const CONFIG: &str = "/dapr/config";
+/// Path at which daprd reads the actor types of an HTTP app.
+pub const CONFIG: &str = "/dapr/config";
 const SUBSCRIBE: &str = "/dapr/subscribe";
 const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
 const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
 const GRPC_ON_INVOKE: &str = "/dapr.proto.runtime.v1.AppCallback/OnInvoke";
 const GRPC_SHUTDOWN: &str = "/dapr.proto.runtime.v1.Dapr/Shutdown";
-pub(crate) const GRPC_INVOKE: &str = "/dapr.proto.runtime.v1.Dapr/InvokeService";
+const GRPC_INVOKE: &str = "/dapr.proto.runtime.v1.Dapr/InvokeService";
 const SHUTDOWN: [&str; 2] = ["v1.0", "shutdown"];
 const ACTORS: &str = "/actors/";
 const METHOD: &str = "/method/";
@@ -134,9 +139,32 @@ fn actor_call<'a>(method: &str, path: &'a str, reentrant: bool) -> Option<ActorC
     (!kind.is_empty() && !id.is_empty()).then_some(ActorCall { path, actor, turn })
 }
 
+// === impl AppCall ===
+
+impl AppCall<'_> {
+    /// Returns the purpose of this request. An invocation can have any method and path, so only its
+    /// headers tell it apart.
+    pub fn purpose(&self, method: &str, path: &str, headers: &HeaderMap) -> Purpose {
+        if is_call(headers) {
+            Purpose::Call
+        } else if *self == Self::Once || is_binding_query(method) {
+            Purpose::Startup
+        } else if *self == Self::Any && method == "POST" && path != GRPC_ON_INVOKE {
+            Purpose::Event
+        } else {
+            Purpose::Call
+        }
+    }
+}
+
 // === impl ActorCall ===
 
 impl ActorCall<'_> {
+    /// Returns the actor's type.
+    pub fn actor_type(&self) -> Cow<'_, str> {
+        decoded(self.path.split('/').next().unwrap_or_default())
+    }
+
     /// Returns the request path that deactivates the actor.
     pub fn deactivation(&self) -> String {
         format!("{ACTORS}{}", self.path)
@@ -179,7 +207,7 @@ pub fn api_call(method: &str, path: &str) -> ApiCall {
 /// daprd resolves dot segments before it decodes the path, so `%2F` does not separate segments. If
 /// the path has a character that should have been encoded, daprd decodes it first (Dapr:
 /// `pkg/api/http/middlewares.go`; Go: `URL.EscapedPath`).
-pub(crate) fn any_reading(path: &str, matches: impl Fn(&[&str]) -> bool) -> bool {
+fn any_reading(path: &str, matches: impl Fn(&[&str]) -> bool) -> bool {
     let segments = resolved(path);
     if !path.contains('%') {
         return matches(&segments);

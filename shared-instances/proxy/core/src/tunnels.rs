@@ -3,11 +3,15 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv6Addr, SocketAddr},
+    sync::Arc,
 };
 
 use trilby_crds::shared_instance::Client;
 
-use crate::endpoint::{Endpoint, State};
+use crate::{
+    access::ActorTypes,
+    endpoint::{Endpoint, State},
+};
 
 /// Maximum number of tunnels per key. All clients that use a kubeconfig count as one key.
 const MAX_TUNNELS_PER_KEY: usize = 10;
@@ -29,6 +33,7 @@ struct Tunnel {
     requested_name: String,
     session: String,
     client: Client,
+    actor_types: ActorTypes,
 }
 
 /// The key already has the maximum number of tunnels.
@@ -53,6 +58,7 @@ impl Tunnels {
         &mut self,
         mut client: Client,
         session: &str,
+        actor_types: ActorTypes,
     ) -> Result<(SocketAddr, String), TooManyTunnels> {
         self.open
             .retain(|_, tunnel| tunnel.session != session || tunnel.client.key != client.key);
@@ -67,6 +73,7 @@ impl Tunnels {
             requested_name: std::mem::replace(&mut client.name, name.clone()),
             session: session.to_owned(),
             client,
+            actor_types,
         };
         self.open.insert(address, tunnel);
         Ok((address, name))
@@ -88,6 +95,16 @@ impl Tunnels {
     /// Returns true if the tunnel has not been closed or replaced.
     pub fn is_open(&self, address: SocketAddr) -> bool {
         self.open.contains_key(&address)
+    }
+
+    /// Returns the actor types that the endpoint with this address may host. A closed tunnel may
+    /// host none.
+    pub fn actor_types(&self, address: SocketAddr) -> ActorTypes {
+        match self.open.get(&address) {
+            Some(tunnel) => tunnel.actor_types.clone(),
+            None if is_tunnel(address) => ActorTypes::Only(Arc::default()),
+            None => ActorTypes::All,
+        }
     }
 
     /// Records whether the client's process accepts connections.

@@ -4,20 +4,26 @@
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use http::{HeaderMap, Response, StatusCode, request::Parts, response::Parts as Head};
+use http::{
+    HeaderMap, Response, StatusCode,
+    header::{CONTENT_ENCODING, CONTENT_LENGTH},
+    request::Parts,
+    response::Parts as Head,
+};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use trilby_proxy_core::{
+    access::ActorTypes,
     app_config_drift::{AppConfigDrift, Digest, deciding},
     route,
 };
 use trilby_runtime::BoxError;
 
 use super::{
-    Forwarder, MAX_RESPONSE_BYTES, call_permit::CallPermit, deliver::Failure,
+    AppKind, Forwarder, MAX_RESPONSE_BYTES, call_permit::CallPermit, deliver::Failure,
     knative::is_gateway_error,
 };
 use crate::{
@@ -93,7 +99,10 @@ impl Forwarder {
             .as_ref()
             .map_or(true, |(response, _)| is_gateway_error(response));
         let read = match delivered {
-            Ok((response, _permit)) => FullResponse::read(response).await.map_err(Failure::Broken),
+            Ok((response, permit)) => self
+                .read_config(permit.address, parts, response)
+                .await
+                .map_err(Failure::Broken),
             Err(failure) => Err(failure),
         };
         let digest = match &read {
@@ -110,11 +119,37 @@ impl Forwarder {
         read.map(FullResponse::into_response)
     }
 
+    /// Reads an endpoint's response, without the actor types that the endpoint may not host.
+    async fn read_config(
+        &self,
+        endpoint: SocketAddr,
+        request: &Parts,
+        response: Response<Incoming>,
+    ) -> Result<FullResponse, BoxError> {
+        let mut response = FullResponse::read(response).await?;
+        let actor_types = self.state.lock().tunnels.actor_types(endpoint);
+        if request.uri.path() != route::CONFIG || actor_types == ActorTypes::All {
+            return Ok(response);
+        }
+        let (config, removed) = actor_types.restrict_config(&response.bytes);
+        if removed > 0 {
+            tracing::warn!(
+                removed,
+                "ignored actor types of a client; to let it host them, add them to spec.actorTypes of its ApiKey"
+            );
+        }
+        response.bytes = config.into();
+        response.head.headers.remove(CONTENT_LENGTH);
+        response.head.headers.remove(CONTENT_ENCODING);
+        Ok(response)
+    }
+
     /// Replays daprd's configuration requests to every endpoint until `stopping` is canceled.
     /// Requests a restart of daprd when all endpoints agree on a new configuration.
     pub async fn watch_config(self: Arc<Self>, stopping: CancellationToken) {
         // The revisions of a Knative Service share one address, so polling cannot tell them apart.
-        let Some(exclusive) = self.exclusive.clone().filter(|_| self.knative.is_none()) else {
+        let is_knative = matches!(self.kind, AppKind::Knative { .. });
+        let Some(exclusive) = self.exclusive.clone().filter(|_| !is_knative) else {
             return stopping.cancelled().await;
         };
         let mut changes = self.changes.subscribe();
@@ -176,7 +211,10 @@ impl Forwarder {
         let body = ReplayBody::without_content(&parts.headers);
         let response = async {
             let response = self.upstream.send(endpoint, parts, body).await.ok()?;
-            FullResponse::read(response).await.ok()?.digest(parts)
+            self.read_config(endpoint, parts, response)
+                .await
+                .ok()?
+                .digest(parts)
         };
         timeout(REQUEST_TIMEOUT, response).await.ok().flatten()
     }

@@ -98,7 +98,7 @@ impl Forwarder {
         parts: &Parts,
         body: &ReplayBody,
     ) -> Result<(Response<Incoming>, CallPermit), Failure> {
-        let expects_client = self.client_wait.is_some() || self.clients_only;
+        let expects_client = self.kind.client_wait().is_some();
         let repeatable = if expects_client || !self.clients.borrow().is_empty() {
             let read = body.repeatable(MAX_REPEATED_BYTES).await;
             read.map_err(|error| Failure::Broken(error.into()))?
@@ -155,9 +155,11 @@ impl Forwarder {
             let connection = state.streams.begin(address);
             return Ok(Step::Send(CallPermit::new(self, address, connection, None)));
         };
+        let actor_type = call.actor_type();
+        let may_host = |address| state.tunnels.actor_types(address).contains(&actor_type);
         let owner = state
             .pool
-            .owner(call.actor, now)
+            .owner(call.actor, may_host, now)
             .map_err(Reason::Unavailable)?;
         match state.actors.begin(call.actor, owner, call.turn) {
             CallStep::Send(address) => {

@@ -5,6 +5,7 @@ mod app_config_drift;
 mod call_permit;
 mod deliver;
 mod health;
+mod kind;
 mod knative;
 mod tunnels;
 
@@ -13,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use http::{Request, Response, StatusCode, Version, request::Parts, uri::Authority};
+use http::{HeaderValue, Request, Response, StatusCode, Version, request::Parts, uri::Authority};
 use hyper::body::Incoming;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::watch, time::Instant};
@@ -24,7 +25,7 @@ use trilby_proxy_core::{
     endpoint::Endpoint,
     hold_queue::{Bounds, HoldError, HoldQueue},
     pool::{Counts, Locality, Pool},
-    route::{self, AppCall},
+    route::{self, AppCall, Purpose},
     streams::Streams,
     tunnels::{Tunnels, is_tunnel},
 };
@@ -39,9 +40,11 @@ use crate::{
     upstream::Upstream,
 };
 use app_config_drift::AppConfigRequests;
+use call_permit::CallPermit;
 use deliver::Failure;
 
 pub use health::{Checks, Protocol};
+pub use kind::AppKind;
 pub(crate) use tunnels::TunnelEndpoint;
 
 /// Maximum number of concurrent HTTP/2 streams per connection from daprd. daprd opens one
@@ -64,17 +67,15 @@ pub struct Settings {
     /// The name under which requests address the app. An ingress routes requests by this name.
     /// `None` keeps the `Host` header that daprd sent.
     pub authority: Option<Authority>,
-    /// True if the endpoints belong to the ingress of a Knative Service.
-    pub knative: bool,
+    /// Where the app runs.
+    pub kind: AppKind,
+    /// The token with which the proxy authenticates to the app. daprd does not hold it, because daprd
+    /// would send it to every URL that it invokes.
+    pub app_token: Option<HeaderValue>,
     /// Health check settings. `None` disables health checks.
     pub checks: Option<Checks>,
     /// Coordination with the other instances. `None` if no Lease is configured.
     pub exclusive: Option<Arc<Exclusive>>,
-    /// True if the app has no pods, so that its only endpoints are connected clients.
-    pub clients_only: bool,
-    /// If set, daprd gets the app's configuration from a client. Its startup requests wait this long
-    /// for one.
-    pub client_wait: Option<Duration>,
 }
 
 /// Delivers daprd's calls to the app's endpoints.
@@ -86,14 +87,11 @@ pub struct Forwarder {
     upstream: Upstream,
     /// Clients for forwarded calls. Each client has its own HTTP/2 connection to every endpoint.
     connections: Mutex<Vec<Upstream>>,
-    /// Timeout for daprd's startup requests if the app is a Knative Service.
-    knative: Option<Duration>,
+    kind: AppKind,
     checks: Option<Checks>,
     exclusive: Option<Arc<Exclusive>>,
     config_requests: AppConfigRequests,
     clients: watch::Sender<Vec<Client>>,
-    clients_only: bool,
-    client_wait: Option<Duration>,
     first_startup_request: OnceLock<Instant>,
     metrics: Metrics,
 }
@@ -121,13 +119,11 @@ impl Forwarder {
             hold,
             connect,
             authority,
-            knative,
+            kind,
+            app_token,
             checks,
             exclusive,
-            clients_only,
-            client_wait,
         } = settings;
-        let knative = knative.then_some(hold.once);
         let state = State {
             pods: Vec::new(),
             tunnels: Tunnels::default(),
@@ -141,15 +137,13 @@ impl Forwarder {
         Arc::new(Self {
             state: Mutex::new(state),
             changes: watch::Sender::new(()),
-            upstream: Upstream::new(connect, authority),
+            upstream: Upstream::new(connect, authority).with_app_token(app_token),
             connections: Mutex::default(),
-            knative,
+            kind,
             checks,
             exclusive,
             config_requests: AppConfigRequests::default(),
             clients: watch::Sender::default(),
-            clients_only,
-            client_wait,
             first_startup_request: OnceLock::new(),
             metrics,
         })
@@ -225,52 +219,53 @@ impl Forwarder {
         {
             return response;
         }
-        let is_invocation = route::is_call(&parts.headers);
+        let purpose = call.purpose(parts.method.as_str(), parts.uri.path(), &parts.headers);
         parts.headers.remove(route::INVOKED);
-        let forwarded = self.forward(&parts, &body, &call, is_invocation).await;
+        let forwarded = match purpose {
+            Purpose::Startup => self.forward_startup_request(&parts, &body, &call).await,
+            Purpose::Event => self.forward_event(&parts, &body).await,
+            Purpose::Call => self.deliver(&parts, &body, &call).await.map(guarded),
+        };
         forwarded.unwrap_or_else(|failure| {
             self.metrics.rejected(Side::App, failure.reason());
             failure.response(grpc)
         })
     }
 
-    async fn forward(
+    async fn forward_startup_request(
         self: &Arc<Self>,
         parts: &Parts,
         body: &ReplayBody,
         call: &AppCall<'_>,
-        is_invocation: bool,
     ) -> Result<Response<Body>, Failure> {
-        let is_startup = !is_invocation
-            && (*call == AppCall::Once || route::is_binding_query(parts.method.as_str()));
-        if is_startup {
-            self.wait_for_client().await;
-        }
-        let is_event = !is_invocation
-            && *call == AppCall::Any
-            && route::is_event(parts.method.as_str(), parts.uri.path());
-        let delivered = match self.knative {
-            Some(timeout) if is_startup => self.deliver_to_knative(parts, timeout).await,
+        self.wait_for_client().await;
+        let delivered = match self.kind {
+            AppKind::Knative { startup_timeout } => {
+                self.deliver_to_knative(parts, startup_timeout).await
+            }
             // daprd runs no workflows until its startup requests complete, so they must not wait for
             // a client that may never connect.
-            None if is_startup && self.clients_only && self.counts().ready == 0 => {
+            AppKind::Clients { .. } if self.counts().ready == 0 => {
                 Err(HoldError::NoEndpoint.into())
             }
-            _ if is_event => self.deliver_event(parts, body).await,
             _ => self.deliver(parts, body, call).await,
         };
-        if is_startup {
-            return self.record_config(parts, delivered).await;
-        }
-        let (response, permit) = delivered?;
+        self.record_config(parts, delivered).await
+    }
+
+    async fn forward_event(
+        self: &Arc<Self>,
+        parts: &Parts,
+        body: &ReplayBody,
+    ) -> Result<Response<Body>, Failure> {
+        let (response, permit) = self.deliver_event(parts, body).await?;
         // daprd discards an event after status 404 (Dapr: `pkg/runtime/subscription/postman`). The
         // event must be delivered again if the endpoint may lack a route that another one has.
-        let may_lack_route =
-            self.knative.is_some() || self.client_wait.is_some() || is_tunnel(permit.address);
-        if is_event && may_lack_route && knative::is_not_found(&response) {
+        let may_lack_route = self.kind != AppKind::Pods || is_tunnel(permit.address);
+        if may_lack_route && knative::is_not_found(&response) {
             return Err(Failure::NotFound);
         }
-        Ok(response.map(|body| GuardedBody::boxed(body, permit)))
+        Ok(guarded((response, permit)))
     }
 
     /// Returns the proxy's own response to an exclusive binding's event that this instance does not
@@ -327,6 +322,11 @@ impl App for Arc<Forwarder> {
         self.metrics.responded(Side::App, protocol, status);
         response
     }
+}
+
+/// Keeps a call's permit until its response has ended.
+fn guarded((response, permit): (Response<Incoming>, CallPermit)) -> Response<Body> {
+    response.map(|body| GuardedBody::boxed(body, permit))
 }
 
 /// Returns the value of the `protocol` metric label for a request.

@@ -7,7 +7,10 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 use trilby_crds::shared_instance::Client;
-use trilby_proxy_core::tunnels::{TooManyTunnels, Tunnels};
+use trilby_proxy_core::{
+    access::ActorTypes,
+    tunnels::{TooManyTunnels, Tunnels},
+};
 
 use super::Forwarder;
 use crate::upstream::TunnelSender;
@@ -32,8 +35,10 @@ impl Forwarder {
         self: &Arc<Self>,
         client: Client,
         session: &str,
+        actor_types: ActorTypes,
     ) -> Result<TunnelEndpoint, TooManyTunnels> {
-        let (address, name) = self.change_tunnels(|tunnels| tunnels.open(client, session))?;
+        let (address, name) =
+            self.change_tunnels(|tunnels| tunnels.open(client, session, actor_types))?;
         Ok(TunnelEndpoint {
             forwarder: self.clone(),
             address,
@@ -60,7 +65,7 @@ impl Forwarder {
     /// configuration from a client. The time counts from daprd's first request, because clients
     /// cannot reach this pod before daprd has loaded its Components.
     pub(super) async fn wait_for_client(&self) {
-        let Some(wait) = self.client_wait else {
+        let Some(wait) = self.kind.client_wait() else {
             return;
         };
         let deadline = *self.first_startup_request.get_or_init(Instant::now) + wait;

@@ -10,12 +10,13 @@ use http::{HeaderMap, HeaderValue, Request, Response, request::Parts};
 use hyper::body::Incoming;
 use trilby_proxy_core::route::{self, ApiCall, TOKEN};
 
-use super::{Client, Guard};
+use super::{Client, DaprdToken, Guard};
 use crate::{
     body::{Body, GuardedBody, ReplayBody},
     headers,
     metrics::{GaugeGuard, Side},
     response::{self, Rejection},
+    server::Worker,
     upstream::SendError,
 };
 
@@ -79,8 +80,11 @@ impl Guard {
         request: Request<Incoming>,
     ) -> Result<Response<Incoming>, SendError> {
         let (mut parts, body) = request.into_parts();
-        self.set_daprd_token(&mut parts.headers);
-        mark_invocation(&mut parts);
+        if self.settings.tokens.is_some() {
+            // Without a token of its own, daprd would pass the client's on to the apps that it calls.
+            parts.headers.remove(TOKEN);
+        }
+        prepare_for_daprd(&mut parts, &self.settings.daprd_token);
         client
             .upstream()
             .send(to, &parts, ReplayBody::new(body))
@@ -96,24 +100,20 @@ impl Guard {
             .map_or(&[][..], |presented| presented.as_bytes());
         tokens.accepts(presented, Instant::now())
     }
-
-    /// Replaces the client's API token with daprd's token. If daprd has no token and the proxy
-    /// checks tokens, the client's token is removed instead. Otherwise, daprd would forward the
-    /// client's token to the apps that daprd calls.
-    fn set_daprd_token(&self, headers: &mut HeaderMap) {
-        match self.settings.daprd_token.header() {
-            Some(token) => drop(headers.insert(TOKEN, token)),
-            None if self.settings.tokens.is_some() => drop(headers.remove(TOKEN)),
-            None => {}
-        }
-    }
 }
 
-/// Marks a service invocation, so that the forwarder does not mistake it for an event.
-pub(crate) fn mark_invocation(parts: &mut Parts) {
+/// Prepares an authenticated request for daprd.
+pub(crate) fn prepare_for_daprd(parts: &mut Parts, daprd_token: &DaprdToken) {
+    if let Some(token) = daprd_token.header() {
+        parts.headers.insert(TOKEN, token);
+    }
+    // The forwarder must not mistake an invocation for an event.
     if route::is_invocation(parts.uri.path(), &parts.headers) {
         let mark = HeaderValue::from_static("1");
         parts.headers.insert(route::INVOKED, mark);
+    }
+    if let Some(worker) = parts.extensions.get::<Worker>() {
+        worker.keep_connection();
     }
 }
 

@@ -28,7 +28,7 @@ use crate::{
     upstream::Upstream,
 };
 
-pub(crate) use call::mark_invocation;
+pub(crate) use call::prepare_for_daprd;
 pub use tokens::{DaprdToken, TokenFile};
 
 /// Timeout for the first request on a connection. It is long because some clients connect well

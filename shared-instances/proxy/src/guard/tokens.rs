@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 use trilby_proxy_core::token::Tokens;
 
-use crate::files;
+use crate::{files, headers};
 
 /// The valid API tokens, one per line in each file. Clones share the same tokens.
 #[derive(Clone, Debug)]
@@ -77,14 +77,7 @@ impl TokenFile {
 impl DaprdToken {
     /// Sets the token. Clears it if `token` is empty or is not a valid header value.
     pub fn set(&self, token: &str) {
-        let header = HeaderValue::from_str(token.trim()).ok();
-        let header = header
-            .filter(|header| !header.is_empty())
-            .map(|mut header| {
-                header.set_sensitive(true);
-                header
-            });
-        *self.0.write() = header;
+        *self.0.write() = headers::token(token);
     }
 
     /// Reads the token from a file once.

@@ -4,7 +4,6 @@ use std::{sync::Arc, time::Duration};
 
 use http::{Request, Response};
 use hyper::{
-    body::Incoming,
     client::conn::http2::Builder,
     upgrade::{self, OnUpgrade},
 };
@@ -15,10 +14,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 use trilby_crds::shared_instance::Client;
+use trilby_proxy_core::access::ActorTypes;
 use trilby_runtime::{BoxError, chain};
 use trilby_tunnel::{ClientState, Hello, Link, Welcome};
 
-use super::{Hosted, HostedApp, call::Rejected, keys::KeyPermit};
+use super::{Hosted, HostedApp, keys::KeyPermit, rejected::Rejected};
 use crate::{body::Body, forwarder::TunnelEndpoint, response::Rejection};
 
 /// Timeout for sending the response that upgrades the connection.
@@ -36,12 +36,16 @@ impl Hosted {
     /// forwarding.
     pub(super) fn connect(
         self: &Arc<Self>,
-        mut request: Request<Incoming>,
-        permit: Option<KeyPermit>,
+        mut request: Request<Body>,
+        permit: Option<Arc<KeyPermit>>,
     ) -> Result<Response<Body>, Rejected> {
         let invalid = |error| Rejected::new(Rejection::Invalid, error);
         let hello = Hello::read(request.headers()).map_err(invalid)?;
-        let key = permit.as_ref().map(receiving_key).transpose()?;
+        let grant = permit.as_ref().map(|permit| permit.0.grant());
+        let key = grant.as_ref().map(|grant| grant.name.to_string());
+        let actor_types = grant.map_or(ActorTypes::All, |grant| {
+            ActorTypes::Only(grant.actor_types.clone())
+        });
         let welcome = self.welcome(&hello)?;
         let client = Client {
             name: hello.name,
@@ -49,7 +53,9 @@ impl Hosted {
             replaces_pods: hello.replace,
             ready: false,
         };
-        let endpoint = self.forwarder.open_tunnel(client, &hello.session);
+        let endpoint = self
+            .forwarder
+            .open_tunnel(client, &hello.session, actor_types);
         let endpoint = endpoint.map_err(|error| Rejected::new(Rejection::Exhausted, error))?;
         let name = endpoint.name.clone();
         let response = trilby_tunnel::accept(request.headers(), &Welcome { name, ..welcome });
@@ -99,7 +105,7 @@ impl Hosted {
         self: Arc<Self>,
         upgrade: OnUpgrade,
         endpoint: TunnelEndpoint,
-        permit: Option<KeyPermit>,
+        permit: Option<Arc<KeyPermit>>,
     ) {
         let revoked = permit.as_ref().map(|permit| permit.0.revoked.clone());
         let key = permit.as_ref().map(|permit| permit.0.grant().name.clone());
@@ -130,13 +136,9 @@ impl Hosted {
     }
 }
 
-/// Returns the name of the key, if the key may open tunnels.
-fn receiving_key(permit: &KeyPermit) -> Result<String, Rejected> {
-    let grant = permit.0.grant();
-    let message =
-        "this API key may not receive calls; to allow that, set spec.receive of the ApiKey";
-    let name = grant.receives.then(|| grant.name.to_string());
-    name.ok_or_else(|| Rejected::new(Rejection::Denied, message))
+/// Returns true if the request asks for a tunnel.
+pub(super) fn is_tunnel(request: &Request<Body>) -> bool {
+    request.uri().path() == trilby_tunnel::PATH
 }
 
 /// Runs the HTTP/2 connection in a tunnel, and follows the client's readiness.

@@ -6,7 +6,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     pin::pin,
-    sync::{Arc, Weak, atomic::AtomicUsize},
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 
@@ -25,7 +25,7 @@ use trilby_proxy_core::{
     route::TOKEN,
 };
 
-use super::{call::Rejected, metered::Revocable};
+use super::{metered::Revocable, rejected::Rejected};
 use crate::{
     body::Body,
     metrics::{KeyMeter, KeyMetrics},
@@ -61,8 +61,6 @@ pub(super) struct Key {
     pub(super) revoked: CancellationToken,
     /// The bodies of the key's requests and responses.
     bodies: Mutex<Vec<Weak<Revocable>>>,
-    /// Number of bytes that the proxy holds in order to check the key's messages.
-    pub(super) buffered: AtomicUsize,
     /// Has its own HTTP/2 connection to daprd, so that a slow reader cannot block other keys.
     pub(super) upstream: Upstream,
     pub(super) meter: KeyMeter,
@@ -155,7 +153,6 @@ impl Keys {
             budget: Mutex::default(),
             revoked: CancellationToken::new(),
             bodies: Mutex::default(),
-            buffered: AtomicUsize::new(0),
             upstream: self.upstream.with_own_http2(),
             meter: self.metrics.meter(&grant.name),
         })
@@ -192,16 +189,11 @@ impl Keys {
             .ok_or_else(|| Rejected::new(Rejection::Unauthenticated, invalid))
     }
 
-    /// Admits a request of a key that has not expired and is within its limits.
+    /// Admits a request of a key that is within its limits.
     pub(super) fn begin(&self, key: &Arc<Key>) -> Result<KeyPermit, Rejected> {
-        let (grant, now) = (key.grant(), trilby_runtime::now());
-        if let Some(expiry) = grant.expires_at.filter(|_| grant.is_expired(now)) {
-            let message = format!("the API key expired at {expiry}; create a new key");
-            return Err(Rejected::new(Rejection::Unauthenticated, message));
-        }
-        let admitted = key.budget.lock().begin(grant.limits, Instant::now());
+        let admitted = key.budget.lock().begin(key.grant().limits, Instant::now());
         admitted.map_err(|limit| Rejected::new(Rejection::Exhausted, limit))?;
-        self.record_use(&key.uid, now);
+        self.record_use(&key.uid, trilby_runtime::now());
         Ok(KeyPermit(key.clone()))
     }
 

@@ -5,13 +5,21 @@
 //! - The key port requires an API key for every request, including health checks. It never accepts
 //!   the tokens of the app's pods.
 //! - The port-forward port listens on loopback and requires no key. A user who may forward ports can
-//!   already reach daprd's own loopback ports.
+//!   use the whole API. Its connections start with a [`preface`], which daprd cannot send.
+//!
+//! The module `stack` lists the layers through which a request passes.
 
-mod call;
+mod authenticate;
+mod authorize;
 mod connect;
+mod dispatch;
 mod keys;
+mod limit;
 mod metered;
+mod observe;
 mod peers;
+mod rejected;
+mod stack;
 mod usage;
 
 use std::{
@@ -23,14 +31,18 @@ use std::{
 use http::{Request, Response};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
+use tokio::io::AsyncReadExt;
 use tokio_rustls::TlsAcceptor;
-use trilby_net::Listener;
+use tower::ServiceExt;
+use trilby_model::shared::{key::TokenDigest, preface};
+use trilby_net::{Listener, Quota, Socket};
 use trilby_proxy_core::limits::{Bounds, Limits};
 
 use crate::{
     body::Body,
     forwarder::{Forwarder, protocol},
     guard::{DaprdToken, FIRST_CALL_TIMEOUT},
+    headers,
     metrics::{GaugeGuard, Metrics, Side},
     server::{App, ConnectionLifetime, Server},
     upstream::Upstream,
@@ -38,6 +50,7 @@ use crate::{
 
 pub use keys::Keys;
 pub use peers::Peers;
+use stack::Stack;
 pub use usage::report_usage;
 
 /// Limits for each client address. They are high, because all clients behind a Gateway share its
@@ -50,6 +63,8 @@ const BOUNDS: Bounds = Bounds {
 /// Settings of the listeners.
 #[derive(Debug)]
 pub struct Settings {
+    /// ID of the app.
+    pub app_id: String,
     /// Namespace of the app.
     pub namespace: String,
     /// Name of this pod.
@@ -101,6 +116,8 @@ pub struct Hosted {
     peers: Arc<Peers>,
     forwarder: Arc<Forwarder>,
     limits: Mutex<Limits>,
+    /// Bytes of the messages that are held for a check, by the name of their key.
+    buffers: Quota<Arc<str>>,
     upstream: Upstream,
     metrics: Metrics,
 }
@@ -109,6 +126,7 @@ pub struct Hosted {
 struct HostedPort {
     hosted: Arc<Hosted>,
     authorization: Authorization,
+    stack: Stack<Request<Body>>,
 }
 
 /// A client's connection. It counts toward the limit of the client's address until it is dropped.
@@ -116,6 +134,8 @@ struct HostedPort {
 struct Connection {
     hosted: Arc<Hosted>,
     ip: IpAddr,
+    /// The token that the connection's preface named.
+    token: Option<TokenDigest>,
     _open: GaugeGuard,
 }
 
@@ -129,6 +149,7 @@ impl Hosted {
             keys: Keys::new(upstream.clone(), metrics.keys.clone()),
             peers: Arc::default(),
             limits: Mutex::new(Limits::new(BOUNDS)),
+            buffers: Quota::new(settings.max_body.min(1 << 30) * 2),
             settings,
             forwarder,
             upstream,
@@ -156,6 +177,7 @@ impl Hosted {
     ) {
         let server = Server {
             app: HostedPort {
+                stack: stack::build(&self, authorization),
                 hosted: self,
                 authorization,
             },
@@ -184,15 +206,37 @@ impl App for HostedPort {
         Some(Connection {
             hosted: hosted.clone(),
             ip,
+            token: None,
             _open: GaugeGuard::new(hosted.metrics.connections(Side::Api)),
         })
     }
 
-    async fn call(&self, _: Arc<Connection>, request: Request<Incoming>) -> Response<Body> {
-        let (hosted, protocol) = (&self.hosted, protocol(&request));
-        let response = hosted.respond(self.authorization, request).await;
-        let status = response.status();
-        hosted.metrics.responded(Side::Api, protocol, status);
+    async fn read_preface(&self, connection: &mut Connection, socket: &mut Socket) -> bool {
+        if self.authorization == Authorization::Key {
+            return true;
+        }
+        let mut bytes = [0; preface::LEN];
+        let read = socket.read_exact(&mut bytes).await;
+        connection.token = read.ok().and_then(|_| preface::parse(&bytes));
+        connection.token.is_some()
+    }
+
+    async fn call(
+        &self,
+        connection: Arc<Connection>,
+        request: Request<Incoming>,
+    ) -> Response<Body> {
+        let protocol = protocol(&request);
+        let is_grpc = headers::is_grpc(request.headers());
+        let mut request = request.map(Body::new);
+        if let Some(token) = connection.token {
+            request.extensions_mut().insert(token);
+        }
+        let outcome = self.stack.clone().oneshot(request).await;
+        let response = outcome.unwrap_or_else(|rejected| rejected.response(is_grpc));
+        self.hosted
+            .metrics
+            .responded(Side::Api, protocol, response.status());
         response
     }
 }

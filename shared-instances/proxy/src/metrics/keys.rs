@@ -8,7 +8,7 @@ use prometheus_client::{
     metrics::{counter::Counter, family::Family},
     registry::Registry,
 };
-use trilby_proxy_core::building_block;
+use trilby_proxy_core::api::Call;
 
 use super::class;
 use crate::response::GRPC_STATUS;
@@ -110,7 +110,7 @@ impl KeyMeter {
         for labels in byte_labels(&self.key) {
             self.metrics.bytes.remove(&labels);
         }
-        for api in building_block::all() {
+        for api in Call::labels() {
             for code in CLASSES.into_iter().chain(REJECTIONS).chain([GRPC_ERROR]) {
                 self.metrics.requests.remove(&self.labels(api, code));
             }

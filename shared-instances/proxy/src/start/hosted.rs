@@ -26,7 +26,7 @@ impl Proxy {
         let (Some(client), Some(names)) = (client, &flags.instance) else {
             return Ok(());
         };
-        let settings = self.flags.hosted_settings(daprd_token);
+        let settings = self.flags.hosted_settings(names.app_id(), daprd_token);
         let hosted = Hosted::new(settings, self.forwarder.clone(), self.metrics.clone());
         let pod_ip = self.flags.guard.guard_listen_address.as_str();
         let ports = [

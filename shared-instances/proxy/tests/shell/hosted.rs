@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use trilby_crds::api_key::Limits;
+use trilby_crds::api_key::{BuildingBlock, Limits};
 use trilby_k8s::Event;
 use trilby_model::shared::key::TokenDigest;
 use trilby_proxy::{
@@ -41,6 +41,8 @@ pub(crate) fn grant(name: &str) -> Grant {
             requests_per_second: 100_000,
             concurrent: 100,
         },
+        building_blocks: BuildingBlock::ALL.into(),
+        actor_types: Arc::default(),
         allow: [].into(),
         receives: true,
     }
@@ -55,6 +57,7 @@ impl HostedProxy {
         forwarding: &Forwarding,
     ) -> Self {
         let settings = Settings {
+            app_id: "orders".to_owned(),
             namespace: "shop".to_owned(),
             pod: pod.to_owned(),
             daprd_http: daprd,

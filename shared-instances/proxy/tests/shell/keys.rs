@@ -212,7 +212,7 @@ async fn denied_requests_and_shutdown_never_reach_daprd() {
         denied.status == 403
             && String::from_utf8_lossy(&denied.body).contains("add Urls to spec.allow")
     );
-    assert_eq!(post(&caller, "key", "/v1.0/shutdown", "").await.status, 204);
+    assert_eq!(post(&caller, "key", "/v1.0/shutdown", "").await.status, 403);
     let (path, headers) = (
         "/dapr.proto.runtime.v1.Dapr/GetSecret",
         [GRPC, ("dapr-api-token", "key")],
@@ -227,9 +227,13 @@ async fn denied_requests_and_shutdown_never_reach_daprd() {
         .await;
     assert_eq!(denied.headers["grpc-status"], "7");
     let too_large = caller
-        .call("POST", path, &headers, vec![0; 2 * MAX_BODY])
+        .call("POST", path, &headers, &b"\0\0\0\x10\0"[..])
         .await;
     assert_eq!(too_large.headers["grpc-status"], "8");
+    for unreadable in [&b"\0\0\0\0\0\0\0\0\0\0"[..], b"\0\0\0\0\x07\x0a", b""] {
+        let denied = caller.call("POST", path, &headers, unreadable).await;
+        assert_eq!(denied.headers["grpc-status"], "7", "{unreadable:?}");
+    }
     assert_eq!(daprd.requests(), []);
     let allowed = &b"\0\0\0\0\x07\x0a\x05vault"[..];
     assert_eq!(
@@ -263,4 +267,59 @@ async fn large_body_is_refused_before_its_end(#[case] rest: String) {
         .unwrap()
         .unwrap();
     assert_eq!(&status, b"HTTP/1.1 413");
+}
+
+#[tokio::test]
+async fn concurrent_large_messages_wait_instead_of_failing() {
+    let (_daprd, _proxy, caller) = start([grant("key")]).await;
+    // A `StartInstance` message with an input of 900 bytes.
+    let message = [&[0, 0, 0, 3, 0x87, 0x22, 0x84, 0x07][..], &[b'x'; 900]].concat();
+    assert!(message.len() > MAX_BODY / 2);
+    let headers = [GRPC, ("dapr-api-token", "key")];
+    let call = || {
+        caller.call(
+            "POST",
+            "/TaskHubSidecarService/StartInstance",
+            &headers,
+            message.clone(),
+        )
+    };
+    for response in futures::future::join_all((0..50).map(|_| call())).await {
+        assert_eq!(response.body, message);
+    }
+}
+
+/// A Gateway sends the canceled requests of an anonymous client on a connection that keys share.
+#[tokio::test]
+async fn flood_of_canceled_requests_does_not_close_the_connection() {
+    const HEADERS: u8 = 1;
+    const RST_STREAM: u8 = 3;
+    const SETTINGS: u8 = 4;
+    const PING: u8 = 6;
+    const GOAWAY: u8 = 7;
+    let frame = |kind: u8, flags: u8, stream: u32, payload: &[u8]| {
+        let head = [0, 0, u8::try_from(payload.len()).unwrap(), kind, flags];
+        [&head[..], &stream.to_be_bytes(), payload].concat()
+    };
+    let (_daprd, proxy, _) = start([grant("key")]).await;
+    let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    bytes.extend(frame(SETTINGS, 0, 0, &[]));
+    for stream in (1..4_000).step_by(2) {
+        // `POST http:/` from HPACK's static table, and the error code CANCEL.
+        bytes.extend(frame(HEADERS, 4, stream, &[0x83, 0x86, 0x84]));
+        bytes.extend(frame(RST_STREAM, 0, stream, &[0, 0, 0, 8]));
+    }
+    bytes.extend(frame(PING, 0, 0, &[0; 8]));
+    let mut connection = TcpStream::connect(proxy.address).await.unwrap();
+    connection.write_all(&bytes).await.unwrap();
+    let mut head = [0; 9];
+    while head[3] != PING {
+        timeout(DEADLINE, connection.read_exact(&mut head))
+            .await
+            .unwrap()
+            .unwrap();
+        assert_ne!(head[3], GOAWAY);
+        let mut payload = vec![0; u16::from_be_bytes([head[1], head[2]]).into()];
+        connection.read_exact(&mut payload).await.unwrap();
+    }
 }

@@ -1,11 +1,12 @@
 use std::{collections::VecDeque, sync::Mutex};
 
 use rstest::rstest;
+use trilby_proxy::forwarder::AppKind;
 
 use crate::{
     backend::{Backend, reply},
     client::{Caller, Http},
-    setup::{ForwarderOptions, bare, forwarding},
+    setup::{DEADLINE, ForwarderOptions, bare, forwarding},
 };
 
 /// Starts an ingress that responds with these statuses in turn, and a forwarder for it.
@@ -16,7 +17,9 @@ async fn behind_ingress(statuses: &[u16]) -> (Backend, Caller) {
     let ingress = Backend::start(respond).await;
     let options = ForwarderOptions {
         endpoints: bare(&[ingress.address]),
-        knative: true,
+        kind: AppKind::Knative {
+            startup_timeout: DEADLINE,
+        },
         ..ForwarderOptions::default()
     };
     (

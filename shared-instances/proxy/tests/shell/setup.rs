@@ -13,7 +13,7 @@ use trilby_net::Listener;
 use trilby_proxy::{
     endpoints::Host,
     exclusive::Exclusive,
-    forwarder::{Checks, Forwarder, Settings},
+    forwarder::{AppKind, Checks, Forwarder, Settings},
     guard::{self, DaprdToken, Guard},
     metrics::Metrics,
     server::ConnectionLifetime,
@@ -31,11 +31,10 @@ pub(crate) struct ForwarderOptions {
     pub(crate) hold: Duration,
     pub(crate) held: usize,
     pub(crate) host: Option<Host>,
-    pub(crate) knative: bool,
+    pub(crate) kind: AppKind,
     pub(crate) checks: Option<Checks>,
     pub(crate) exclusive: Option<Arc<Exclusive>>,
-    /// If set, the app has no pods, and startup requests wait this long for a client.
-    pub(crate) client_wait: Option<Duration>,
+    pub(crate) app_token: Option<&'static str>,
 }
 
 impl Default for ForwarderOptions {
@@ -46,10 +45,10 @@ impl Default for ForwarderOptions {
             hold: DEADLINE,
             held: 100,
             host: None,
-            knative: false,
+            kind: AppKind::Pods,
             checks: None,
             exclusive: None,
-            client_wait: None,
+            app_token: None,
         }
     }
 }
@@ -89,11 +88,10 @@ pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
         },
         connect: Duration::from_secs(1),
         authority: options.host.as_ref().map(Host::authority),
-        knative: options.knative,
+        kind: options.kind,
+        app_token: options.app_token.map(|token| token.parse().unwrap()),
         checks: options.checks,
         exclusive: options.exclusive,
-        clients_only: options.client_wait.is_some(),
-        client_wait: options.client_wait,
     };
     let forwarder = Forwarder::new(settings, Metrics::default());
     forwarder.set_endpoints(options.endpoints);

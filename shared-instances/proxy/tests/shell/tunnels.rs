@@ -1,6 +1,6 @@
 //! Tests the proxy together with the client of `trilby connect`.
 
-use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
+use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 
 use rstest::rstest;
 use tokio::{
@@ -8,7 +8,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 use trilby_connect::{LocalApp, Route, Session};
-use trilby_proxy::hosted::HostedApp;
+use trilby_proxy::{forwarder::AppKind, hosted::HostedApp};
 use trilby_proxy_core::keys::Grant;
 use trilby_tunnel::Hello;
 
@@ -275,7 +275,7 @@ async fn balancer(backends: [SocketAddr; 6]) -> SocketAddr {
 async fn startup_request_waits_for_an_expected_client_but_not_forever() {
     let waiting = async |wait| {
         let options = ForwarderOptions {
-            client_wait: Some(wait),
+            kind: AppKind::Clients { wait },
             hold: Duration::from_hours(1),
             ..ForwarderOptions::default()
         };
@@ -292,4 +292,69 @@ async fn startup_request_waits_for_an_expected_client_but_not_forever() {
         assert_eq!(daprd.get("/dapr/subscribe").await.status, 207);
     })
     .await;
+}
+
+#[tokio::test]
+async fn client_hosts_only_the_actor_types_of_its_key() {
+    let pod = named("pod").await;
+    let config = r#"{"entities":["allowed","foreign"]}"#;
+    let app = named(config).await;
+    let forwarding = forwarder_for(&[pod.address]).await;
+    let proxy = proxy("pod", HTTP_APP, &forwarding).await;
+    let actor_types = Arc::new(["allowed".to_owned()].into());
+    proxy.set_keys([Grant {
+        actor_types,
+        ..grant("key")
+    }]);
+    let daprd = Caller::new(forwarding.address, Http::One);
+    let hosts = async |actor_type: &str| {
+        let mut seen = BTreeSet::new();
+        for id in 0..40 {
+            let path = format!("/actors/{actor_type}/{id}/method/m");
+            seen.insert(daprd.call("PUT", &path, &[], "").await.body);
+        }
+        seen.len()
+    };
+    while_connected(client(proxy.address, app.address, false), async {
+        until_served_by(&daprd, &["pod", config]).await;
+        assert_eq!(hosts("allowed").await, 2);
+        assert_eq!(hosts("foreign").await, 1);
+        forwarding.forwarder.set_endpoints(Vec::new());
+        assert_eq!(
+            daprd.get("/dapr/config").await.body,
+            r#"{"entities":["allowed"]}"#
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn pods_get_the_app_token_and_clients_do_not() {
+    let pod = Backend::echo().await;
+    let app = Backend::echo().await;
+    let options = ForwarderOptions {
+        app_token: Some("of-the-cluster"),
+        ..ForwarderOptions::default()
+    };
+    let forwarding = forwarding(options).await;
+    let proxy = proxy("pod", HTTP_APP, &forwarding).await;
+    let daprd = Caller::new(forwarding.address, Http::One);
+    while_connected(client(proxy.address, app.address, false), async {
+        daprd.get("/").await;
+    })
+    .await;
+    assert_eq!(app.requests()[0].headers["dapr-api-token"], "local");
+    let endpoint = trilby_proxy_core::endpoint::Endpoint::bare(pod.address);
+    forwarding.forwarder.set_endpoints(vec![endpoint]);
+    until("the pod receives a call", async || {
+        daprd
+            .call("GET", "/", &[("dapr-api-token", "forged")], "")
+            .await;
+        !pod.requests().is_empty()
+    })
+    .await;
+    assert_eq!(
+        pod.requests()[0].headers["dapr-api-token"],
+        "of-the-cluster"
+    );
 }

@@ -45,6 +45,16 @@ rules:
       expression: request.resource.resource == 'components'
     - name: current
       expression: "request.operation == 'DELETE' ? oldObject : object"
+    - name: settings
+      expression: "variables.isComponent ? object.?spec.?metadata.orValue([]) : []"
+    - name: allowedSettings
+      expression: >-
+        {{ include "shared.settingsByType" . }}
+    # daprd ignores the case of names.
+    - name: refusedSettings
+      expression: >-
+        variables.settings.map(entry, string(entry.name)).filter(name, !(object.spec.type in variables.allowedSettings)
+        || !(name.lowerAscii() in variables.allowedSettings[object.spec.type]))
   validations:
     - expression: >-
         !variables.isComponent
@@ -52,12 +62,13 @@ rules:
         || !variables.isTenant
       message: {{ printf "tenants may not use this type of Component; choose one of %s" (join ", " .Values.managedMode.componentTypes) | quote }}
       reason: Forbidden
-    - expression: >-
-        !variables.isComponent
-        || object.?spec.?metadata.orValue([]).all(entry,
-        !has(entry.envRef) && entry.name.matches('^[ -~]*$') && !entry.name.matches('(?i)path|file'))
-        || !variables.isTenant
-      message: envRef, and settings that name a path or a file, read from daprd's pod, which tenants may not do; use secretKeyRef or value
+    - expression: variables.refusedSettings.size() == 0 || !variables.isTenant
+      messageExpression: >-
+        'tenants may not use the setting ' + variables.refusedSettings[0] + ' with this type of Component;
+        remove it, or ask an administrator to add it to dapr_shared.managedMode.extraComponentSettings'
+      reason: Forbidden
+    - expression: variables.settings.all(entry, !has(entry.envRef)) || !variables.isTenant
+      message: envRef reads from daprd's pod, which tenants may not do; use secretKeyRef or value
       reason: Forbidden
     - expression: >-
         variables.isComponent

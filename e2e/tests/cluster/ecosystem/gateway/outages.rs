@@ -47,7 +47,11 @@ struct Client<'a> {
 fn no_event_is_lost_when_client_instance_gateway_and_network_fail() {
     with_gateway(&["orders"], |apps, laptop| {
         apps.kube.apply(RESOURCES).unwrap();
-        let key = create_key(apps, "laptop", "--app-id orders --receive http");
+        let key = create_key(
+            apps,
+            "laptop",
+            "--app-id orders --receive http --actor-types local",
+        );
         let client = Client { laptop, key };
         // The app runs apart from the client, so that its record of events outlives the client.
         let mut app = laptop.command(PROGRAMS.join("testapp"), &BTreeMap::new());

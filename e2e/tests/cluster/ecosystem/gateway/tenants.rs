@@ -48,17 +48,17 @@ fn tenant_uses_dapr_but_cannot_reach_its_pods() {
             ),
             (
                 component(
-                    "pubsub.in-memory",
-                    &json!([{"name": "a", "envRef": "HOME"}]),
+                    "pubsub.redis",
+                    &json!([{"name": "redisHost", "envRef": "HOME"}]),
                 ),
                 "envRef",
             ),
             (
                 component(
-                    "state.redis",
-                    &json!([{"name": "tokenPath", "value": "/var"}]),
+                    "pubsub.jetstream",
+                    &json!([{"name": "tls_client_key", "value": "/dev/zero"}]),
                 ),
-                "a path or a file",
+                "tls_client_key",
             ),
             (
                 secret("minted", "kubernetes.io/service-account-token"),

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Container, VolumeMount};
-use trilby_model::shared::{APP_TOKEN, FORWARDER_PORT};
+use k8s_openapi::api::core::v1::{Container, EnvVar, VolumeMount};
+use trilby_model::shared::{DAPRD_TOKEN, FORWARDER_PORT, key::API_TOKEN};
 
 use super::{Channel, Instance, stop};
 use crate::{
     InjectionInputs, SecurityDefaults, SidecarConfig, Warning,
     options::{Options, from_secret},
+    shared::binding,
     sidecar::{Health, PodSecurity, Sidecar},
     volumes,
 };
@@ -94,12 +95,27 @@ impl Daprd<'_> {
             },
         };
         let mut container = sidecar.container();
-        if options.container.app_token_secret.is_empty() {
-            let secret = self.instance.names.token_secret();
-            let token = from_secret("APP_API_TOKEN", &secret, APP_TOKEN);
-            container.env.get_or_insert_default().push(token);
+        let env = container.env.get_or_insert_default();
+        env.push(self.api_token());
+        // Otherwise the proxy adds this token, because daprd sends it to every URL that it invokes.
+        if matches!(self.channel, Channel::Direct { .. }) {
+            env.push(self.app_token());
         }
         container
+    }
+
+    /// Returns the variable with the token that daprd requires from the proxy. It keeps daprd's own
+    /// requests, such as those of Components, away from its API on loopback.
+    pub(super) fn api_token(&self) -> EnvVar {
+        from_secret(API_TOKEN, &self.instance.names.token_secret(), DAPRD_TOKEN)
+    }
+
+    /// Returns the variable with the token that the app requires.
+    pub(super) fn app_token(&self) -> EnvVar {
+        binding::app_token(
+            &self.instance.names,
+            &self.options.container.app_token_secret,
+        )
     }
 
     /// Returns the options, adjusted so that only the proxy can reach daprd's HTTP and gRPC APIs.
@@ -120,6 +136,7 @@ impl Daprd<'_> {
         container.seccomp_profile.clear();
         // The proxy checks API tokens instead of daprd. It also accepts the token in this Secret.
         container.api_token_secret.clear();
+        container.app_token_secret.clear();
         if let Some(resources) = &self.instance.resources {
             container.resources = resources.clone();
         }

@@ -48,7 +48,7 @@ pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container 
         image_pull_policy: Some(config.pull_policy.as_str().into()),
         command: Some(vec![PROGRAM.into()]),
         args: Some(args(daprd)),
-        env: Some(env()),
+        env: Some(env(daprd)),
         ports: Some(ports()),
         // As a native sidecar, the proxy starts before daprd and stops after it.
         restart_policy: Some("Always".into()),
@@ -63,8 +63,10 @@ pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container 
     }
 }
 
-fn env() -> Vec<EnvVar> {
+fn env(daprd: &Daprd<'_>) -> Vec<EnvVar> {
     vec![
+        daprd.api_token(),
+        daprd.app_token(),
         from_field("POD_IP", "status.podIP"),
         from_field("POD_NAME", "metadata.name"),
         from_field("NODE_NAME", "spec.nodeName"),

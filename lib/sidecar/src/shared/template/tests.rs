@@ -103,9 +103,9 @@ fn daprd_listens_to_apps_on_loopback_and_calls_the_proxy() {
     assert_eq!(daprd["livenessProbe"]["tcpSocket"], json!({"port": 3501}));
     assert_eq!(daprd.get("restartPolicy"), None);
     assert_eq!(variable(daprd, "NAMESPACE")["value"], "shop");
-    let token = json!({"secretKeyRef": {"name": "app1-shared-token", "key": "app-token"}});
-    assert_eq!(variable(daprd, "APP_API_TOKEN")["valueFrom"], token);
-    assert_eq!(*variable(daprd, "DAPR_API_TOKEN"), Value::Null);
+    let token = json!({"secretKeyRef": {"name": "app1-shared-token", "key": "daprd-token"}});
+    assert_eq!(variable(daprd, "DAPR_API_TOKEN")["valueFrom"], token);
+    assert_eq!(*variable(daprd, "APP_API_TOKEN"), Value::Null);
     let own_address = &variable(daprd, "DAPR_HOST_IP")["valueFrom"]["fieldRef"]["fieldPath"];
     assert_eq!(*own_address, "status.podIP");
 }
@@ -125,7 +125,10 @@ fn the_proxy_starts_first_and_stops_last() {
             "--healthz-port", "3511", "--metrics-port", "9091",
             "--api-token-file", "/var/run/secrets/trilby.dev/token/accepted",
             "--log-level", "info", "--log-as-json=false", "--enable-metrics=true"],
-        "env": [{"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
+        "env": [
+            {"name": "DAPR_API_TOKEN", "valueFrom": {"secretKeyRef": {"name": "app1-shared-token", "key": "daprd-token"}}},
+            {"name": "APP_API_TOKEN", "valueFrom": {"secretKeyRef": {"name": "app1-shared-token", "key": "app-token"}}},
+            {"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
             {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
             {"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}},
             {"name": "NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},
@@ -225,9 +228,12 @@ fn supports_user_provided_tokens() {
         ],
     );
     let (daprd, proxy) = (daprd(&pods), proxy(&pods));
-    assert_eq!(*variable(daprd, "DAPR_API_TOKEN"), Value::Null);
+    let required = variable(daprd, "DAPR_API_TOKEN");
+    assert_eq!(required["valueFrom"]["secretKeyRef"]["key"], "daprd-token");
+    assert_eq!(variable(proxy, "DAPR_API_TOKEN"), required);
+    assert_eq!(*variable(daprd, "APP_API_TOKEN"), Value::Null);
     let app_token = json!({"secretKeyRef": {"name": "app-secret", "key": "token"}});
-    assert_eq!(variable(daprd, "APP_API_TOKEN")["valueFrom"], app_token);
+    assert_eq!(variable(proxy, "APP_API_TOKEN")["valueFrom"], app_token);
     let files = "--api-token-file /var/run/secrets/trilby.dev/token/accepted \
                  --api-token-file /var/run/secrets/trilby.dev/own-token/token ";
     assert!(args(proxy).contains(files), "{}", args(proxy));

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests may panic")]
 
+mod access;
 mod actors;
 mod app_config_drift;
 mod exclusive;

@@ -88,7 +88,7 @@ fn skips_endpoints_that_are_not_ready(#[case] state: State) {
         ..Endpoint::bare(address(1))
     }]);
     assert_eq!(pool.choose(now()), Err(Unavailable::Empty));
-    assert_eq!(pool.owner(7, now()), Err(Unavailable::Empty));
+    assert_eq!(pool.owner(7, |_| true, now()), Err(Unavailable::Empty));
     assert!(
         pool.app_is_healthy(),
         "an app that is scaled to zero is healthy"
@@ -136,11 +136,14 @@ fn backs_off_from_endpoint_that_refused_connection() {
 #[test]
 fn refused_connection_does_not_change_owner() {
     let (mut pool, now) = (equal_endpoints(5), now());
-    let owner = pool.owner(42, now).unwrap();
+    let owner = pool.owner(42, |_| true, now).unwrap();
     pool.refused(owner, now);
     let until = now + REFUSED_BACKOFF;
-    assert_eq!(pool.owner(42, now), Err(Unavailable::Refusing { until }));
-    assert_eq!(pool.owner(42, until), Ok(owner));
+    assert_eq!(
+        pool.owner(42, |_| true, now),
+        Err(Unavailable::Refusing { until })
+    );
+    assert_eq!(pool.owner(42, |_| true, until), Ok(owner));
 }
 
 #[test]

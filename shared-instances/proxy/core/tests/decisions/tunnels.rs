@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Instant};
 
 use trilby_crds::shared_instance::Client;
 use trilby_proxy_core::{
+    access::ActorTypes,
     app_config_drift::{AppConfigDrift, Digest, deciding, expects_client},
     endpoint::Endpoint,
     pool::{Locality, Pool},
@@ -59,15 +60,21 @@ fn receivers(tunnels: &Tunnels) -> BTreeSet<SocketAddr> {
 #[test]
 fn client_shares_calls_with_a_pod_on_the_same_node() {
     let mut tunnels = Tunnels::default();
-    let (tunnel, _) = tunnels.open(client("desk", false), "1").unwrap();
+    let (tunnel, _) = tunnels
+        .open(client("desk", false), "1", ActorTypes::All)
+        .unwrap();
     assert_eq!(receivers(&tunnels), [pod().address, tunnel].into());
 }
 
 #[test]
 fn client_replaces_pods_only_while_it_is_ready() {
     let mut tunnels = Tunnels::default();
-    let (beside, _) = tunnels.open(client("other", false), "1").unwrap();
-    let (tunnel, _) = tunnels.open(client("desk", true), "2").unwrap();
+    let (beside, _) = tunnels
+        .open(client("other", false), "1", ActorTypes::All)
+        .unwrap();
+    let (tunnel, _) = tunnels
+        .open(client("desk", true), "2", ActorTypes::All)
+        .unwrap();
     assert_eq!(receivers(&tunnels), [tunnel].into());
     tunnels.set_ready(tunnel, false);
     assert_eq!(receivers(&tunnels), [pod().address, beside].into());
@@ -76,12 +83,16 @@ fn client_replaces_pods_only_while_it_is_ready() {
 #[test]
 fn second_client_with_the_same_name_gets_a_number_and_no_actors() {
     let mut tunnels = Tunnels::default();
-    let (first, _) = tunnels.open(client("desk", false), "1").unwrap();
-    let (second, name) = tunnels.open(client("desk", false), "2").unwrap();
+    let (first, _) = tunnels
+        .open(client("desk", false), "1", ActorTypes::All)
+        .unwrap();
+    let (second, name) = tunnels
+        .open(client("desk", false), "2", ActorTypes::All)
+        .unwrap();
     assert_eq!(name, "desk-2");
     assert!(receivers(&tunnels).is_superset(&[first, second].into()));
     let pool = pool(&tunnels, &[]);
-    assert!((0..100).all(|actor| pool.owner(actor, now()) == Ok(first)));
+    assert!((0..100).all(|actor| pool.owner(actor, |_| true, now()) == Ok(first)));
 }
 
 #[test]
@@ -91,19 +102,34 @@ fn only_the_same_credentials_replace_a_session_or_use_up_tunnels() {
         key: Some("laptop".to_owned()),
         ..client("desk", false)
     };
-    let (stale, _) = tunnels.open(client("desk", false), "0").unwrap();
+    let (stale, _) = tunnels
+        .open(client("desk", false), "0", ActorTypes::All)
+        .unwrap();
     for session in 0..10 {
-        tunnels.open(with_key(), &session.to_string()).unwrap();
+        tunnels
+            .open(with_key(), &session.to_string(), ActorTypes::All)
+            .unwrap();
     }
-    assert_eq!(tunnels.open(with_key(), "10"), Err(TooManyTunnels));
+    assert_eq!(
+        tunnels.open(with_key(), "10", ActorTypes::All),
+        Err(TooManyTunnels)
+    );
     assert!(tunnels.is_open(stale));
-    assert_eq!(tunnels.open(client("desk", false), "0").unwrap().1, "desk");
+    assert_eq!(
+        tunnels
+            .open(client("desk", false), "0", ActorTypes::All)
+            .unwrap()
+            .1,
+        "desk"
+    );
     assert!(!tunnels.is_open(stale));
 }
 
 #[test]
 fn client_changes_the_configuration_only_without_ready_pods() {
-    let (tunnel, _) = Tunnels::default().open(client("desk", false), "1").unwrap();
+    let (tunnel, _) = Tunnels::default()
+        .open(client("desk", false), "1", ActorTypes::All)
+        .unwrap();
     assert_eq!(deciding(vec![pod().address, tunnel]), [pod().address]);
     let mut drift = AppConfigDrift::default();
     drift.record_daprd("subscribe", Digest::UNANSWERED);

@@ -1,0 +1,328 @@
+//! Tests what an API key may do. The cluster tests send such requests to a real daprd.
+
+use std::sync::Arc;
+
+use http::{HeaderMap, HeaderName, Uri};
+use prost::encoding::bytes;
+use rstest::rstest;
+use serde_json::{Value, json};
+use trilby_crds::api_key::{
+    ApiKey, BuildingBlock,
+    Permission::{self, CrossAppWorkflows, KubernetesSecrets, OtherNamespaces, OwnApp, Urls},
+};
+use trilby_proxy_core::{
+    access::{Access, ActorTypes, Denied},
+    api::{
+        Call, Refusal,
+        table::{DAPR, TASK_HUB},
+    },
+    keys::Grant,
+};
+
+/// A request of a key of the app `orders` in the namespace `shop`.
+struct Request {
+    call: Call,
+    message: Vec<u8>,
+}
+
+fn header_map(headers: &str) -> HeaderMap {
+    let pairs = headers.lines().filter_map(|line| line.split_once(": "));
+    let pairs =
+        pairs.map(|(name, value)| (name.parse::<HeaderName>().unwrap(), value.parse().unwrap()));
+    pairs.collect()
+}
+
+/// Returns an HTTP request. `line` has its method and its path.
+fn http(line: &str, headers: &str) -> Request {
+    let (method, path) = line.split_once(' ').unwrap();
+    let uri = Uri::builder().path_and_query(path).build().unwrap();
+    let call = Call::of_http(&method.parse().unwrap(), &uri, &header_map(headers));
+    Request {
+        call,
+        message: Vec::new(),
+    }
+}
+
+fn proxied(path: &str, headers: &str) -> Request {
+    let uri = Uri::builder().path_and_query(path).build().unwrap();
+    let call = Call::of_grpc(&uri, &header_map(headers));
+    Request {
+        call,
+        message: Vec::new(),
+    }
+}
+
+fn grpc(service: &str, method: &str, fields: &[Vec<u8>]) -> Request {
+    let request = proxied(
+        &format!("{service}{method}"),
+        "content-type: application/grpc",
+    );
+    Request {
+        message: fields.concat(),
+        ..request
+    }
+}
+
+fn field(number: u32, value: impl Into<Vec<u8>>) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    bytes::encode(number, &value.into(), &mut encoded);
+    encoded
+}
+
+fn hosts(types: &[&str]) -> Request {
+    let types: Vec<u8> = types.iter().flat_map(|name| field(1, *name)).collect();
+    grpc(DAPR, "SubscribeActorEventsAlpha1", &[field(1, types)])
+}
+
+/// Returns the result of a workflow step whose second action has a router with these fields.
+fn routed(router: &[Vec<u8>]) -> Request {
+    let actions = [field(2, field(2, "")), field(2, field(9, router.concat()))];
+    grpc(TASK_HUB, "CompleteOrchestratorTask", &actions)
+}
+
+fn acting(action: Vec<u8>) -> Request {
+    grpc(TASK_HUB, "CompleteWorkflowTask", &[field(2, action)])
+}
+
+fn grant(spec: &Value) -> Grant {
+    let key =
+        json!({"metadata": {"name": "key"}, "spec": spec, "status": {"digest": "00".repeat(32)}});
+    Grant::of(&serde_json::from_value::<ApiKey>(key).unwrap()).unwrap()
+}
+
+impl Request {
+    fn check(&self, spec: &Value) -> Result<(), Denied> {
+        let grant = &grant(spec);
+        let access = Access {
+            app_id: "orders",
+            namespace: "shop",
+            grant,
+        };
+        access.check(&self.call)?;
+        match self.call {
+            Call::Message(_, rule) => access.check_operation(&rule.read(&self.message)?),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[rstest]
+#[case(http("GET /v1.0/invoke/https://169.254.169.254/method/x", ""), Urls)]
+#[case(http("GET /v1.0/invoke/http%3A%2F%2Fhost/method/x", ""), Urls)]
+#[case(
+    http("GET /%2Fv1.0/invoke/http://host/method/x", "dapr-app-id: cart"),
+    Urls
+)]
+#[case(http("GET /x", "dapr-app-id: http://host"), Urls)]
+#[case(http("GET /x", "dapr-app-id: cart\ndapr-app-id: http://host"), Urls)]
+#[case(
+    proxied("/a.B/C", "dapr-app-id: cart\ndapr-callee-app-id: http://host"),
+    Urls
+)]
+#[case(grpc(DAPR, "InvokeService", &[field(1, "cart"), field(1, "http://host")]), Urls)]
+#[case(http("GET /v1.0/invoke/a.bank/method/x", ""), OtherNamespaces)]
+#[case(http("GET //v1.0//%69nvoke/a%2Ebank/method/x", ""), OtherNamespaces)]
+#[case(http("GET /x", "dapr-app-id: a.bank"), OtherNamespaces)]
+#[case::basic(
+    http("GET /x", "authorization: Basic ZGFwci1hcHAtaWQ6YS5iYW5r"),
+    OtherNamespaces
+)]
+#[case::upper(
+    http("GET /x", "authorization: Basic REFQUi1BUFAtSUQ6YS5iYW5r"),
+    OtherNamespaces
+)]
+#[case::trailing_bits(
+    http("GET /x", "authorization: Basic ZGFwci1hcHAtaWQ6YWIuYmFua3=="),
+    OtherNamespaces
+)]
+#[case(grpc(DAPR, "InvokeService", &[field(1, "a.bank")]), OtherNamespaces)]
+#[case(routed(&[field(2, "orders"), field(3, "bank")]), OtherNamespaces)]
+#[case(http("GET /v1.0/secrets/kubernetes/name", ""), KubernetesSecrets)]
+#[case(http("GET /v1.0/secrets//%6Bubernetes/bulk/", ""), KubernetesSecrets)]
+#[case(grpc(DAPR, "GetSecret", &[field(1, "vault"), field(1, "kubernetes")]), KubernetesSecrets)]
+#[case(http("POST /v1.0/invoke/orders/method/events", ""), OwnApp)]
+#[case(http("POST /events", "dapr-app-id: Orders.shop"), OwnApp)]
+#[case(proxied("/a.B/C", "dapr-app-id: orders.bank"), OwnApp)]
+#[case(routed(&[field(2, "billing")]), CrossAppWorkflows)]
+#[case(
+    http("POST /v1.0-alpha1/state/store/query", ""),
+    Permission::StateQueries
+)]
+#[case(grpc(DAPR, "QueryStateAlpha1", &[]), Permission::StateQueries)]
+fn needs_permission(#[case] request: Request, #[case] needed: Permission) {
+    let others: Vec<_> = Permission::ALL
+        .into_iter()
+        .filter(|other| *other != needed)
+        .collect();
+    assert_eq!(
+        request.check(&json!({"allow": others})),
+        Err(Denied::Permission(needed))
+    );
+    assert_eq!(request.check(&json!({"allow": Permission::ALL})), Ok(()));
+}
+
+#[rstest]
+#[case(
+    http("GET /v1.0/invoke/cart/method/http://not.a/target", ""),
+    BuildingBlock::Invoke
+)]
+#[case(
+    http("GET /v1.0/invoke/cart.shop/method/x", "authorization: Bearer a.b"),
+    BuildingBlock::Invoke
+)]
+#[case(http("PATCH /v1/orders", "dapr-app-id: cart"), BuildingBlock::Invoke)]
+#[case(
+    proxied("/shop.v1.Cart/Add", "dapr-app-id: cart"),
+    BuildingBlock::Invoke
+)]
+#[case(http("GET /v1.0/secrets/vault/kubernetes", ""), BuildingBlock::Secrets)]
+#[case(
+    http("GET /v1.0/state/store/v1.0%2Finvoke%2Fa.b%2Fmethod%2Fx", ""),
+    BuildingBlock::State
+)]
+#[case(
+    http("GET /v1.0/state/store/a|b?consistency=strong", ""),
+    BuildingBlock::State
+)]
+#[case(http("POST /v1.0/publish/broker/orders/eu", ""), BuildingBlock::PubSub)]
+#[case(http("PUT /v1.0/actors/cart/7/method/add", ""), BuildingBlock::Actors)]
+#[case(
+    http("POST /v1.0/workflows/dapr/order/start?instanceID=7", ""),
+    BuildingBlock::Workflows
+)]
+#[case(grpc(TASK_HUB, "TerminateInstance", &[field(1, "7"), field(2, "")]), BuildingBlock::Workflows)]
+#[case(routed(&[field(1, "anything"), field(2, "orders")]), BuildingBlock::Workflows)]
+#[case(acting(field(6, field(5, field(17, "")))), BuildingBlock::Workflows)]
+fn needs_only_its_building_block(#[case] request: Request, #[case] block: BuildingBlock) {
+    assert_eq!(request.call.label(), block.as_str());
+    assert_eq!(request.check(&json!({})), Ok(()));
+    assert_eq!(request.check(&json!({"buildingBlocks": [block]})), Ok(()));
+    let denied = request.check(&json!({"buildingBlocks": []}));
+    assert_eq!(denied, Err(Denied::BuildingBlock(block)));
+}
+
+#[rstest]
+#[case::later_route(http("PUT /v1.0-alpha1/binarystore/a/b", "dapr-app-id: cart"))]
+#[case::later_version(http("GET /v2.0/state/a/b", "dapr-app-id: cart"))]
+#[case::later_verb(http("PATCH /v1.0/state/a/b", ""))]
+#[case::later_method(proxied("/dapr.proto.runtime.v1.Dapr/Search", "dapr-app-id: cart"))]
+#[case::later_service(proxied("/dapr.proto.runtime.v2.Dapr/GetState", "dapr-app-id: cart"))]
+#[case::later_workflow_method(proxied("/TaskHubSidecarService/Rewind", "dapr-app-id: cart"))]
+#[case::later_parameter(http("POST /v1.0/workflows/dapr/7/purge?appID=billing", ""))]
+#[case::later_field(grpc(DAPR, "PurgeWorkflowBeta1", &[field(1, "7"), field(3, "billing")]))]
+#[case::no_target(http("GET /orders", ""))]
+#[case::no_grpc_target(proxied("/shop.Cart/Add", "dapr-app-id: "))]
+#[case::internal(proxied(
+    "/dapr.proto.internals.v1.ServiceInvocation/CallLocal",
+    "dapr-app-id: cart"
+))]
+#[case::internal_spelled(proxied(
+    "//dapr.proto.internals.v1.ServiceInvocation/CallLocal",
+    "dapr-app-id: cart"
+))]
+#[case::callback(proxied("/dapr.proto.runtime.v1.AppCallback/OnTopicEvent", "dapr-app-id: cart"))]
+#[case::query(proxied("/dapr.proto.runtime.v1.Dapr/GetState?", "dapr-app-id: cart"))]
+#[case::codec(proxied(
+    "/dapr.proto.runtime.v1.Dapr/GetSecret",
+    "content-type: application/grpc+json"
+))]
+#[case::workflow_actor(http("POST /v1.0/actors/%64apr.internal.shop.a.workflow/7/method/x", ""))]
+#[case::workflow_actor_grpc(grpc(DAPR, "InvokeActor", &[field(1, "a"), field(1, "dapr.internal.a")]))]
+#[case::reminder(http("PUT /v1.0/actors/cart/7/method/remind%2Fx", ""))]
+#[case::timer(grpc(DAPR, "InvokeActor", &[field(1, "cart"), field(3, "timer%2fx")]))]
+#[case::metadata(http("PUT /v1.0/metadata/a", ""))]
+#[case::metadata_grpc(grpc(DAPR, "SetMetadata", &[]))]
+#[case::shutdown(http("POST /v1.0/shutdown/", ""))]
+#[case::dots(http("GET /x/../v1.0/secrets/kubernetes/name", "dapr-app-id: cart"))]
+#[case::dots_in_method(http("POST /v1.0/invoke/cart/method/../../../shutdown", ""))]
+#[case::decoded_first(http("GET /v1.0/state/a/..%2F..%2Fsecrets%2Fkubernetes%2Fname|", ""))]
+#[case::twice_encoded(http("GET /v1.0/invoke/a%252Ebank/method/x", ""))]
+#[case::address(http("GET /v1.0/invoke/host:80%23/method/x", ""))]
+#[case::no_types(hosts(&[]))]
+#[case::types_discarded(grpc(DAPR, "SubscribeActorEventsAlpha1", &[field(1, field(1, "cart")), field(2, ""), field(1, "")]))]
+#[case::truncated(grpc(DAPR, "GetSecret", &[vec![0x0a, 0x05]]))]
+#[case::forged_child(acting(field(6, field(5, [field(9, ""), field(30, field(2, "billing"))].concat()))))]
+#[case::send_event(acting(field(5, "")))]
+#[case::actor_caller(grpc(DAPR, "InvokeActor", &[field(5, field(1, "Dapr-Caller-App-Id"))]))]
+fn is_refused_for_every_key(#[case] request: Request) {
+    let spec = json!({"allow": Permission::ALL, "receive": {}, "actorTypes": ["cart"]});
+    let checked = request.check(&spec);
+    assert!(matches!(checked, Err(Denied::Refused(_))), "{checked:?}");
+}
+
+#[rstest]
+#[case(hosts(&["cart", "basket"]))]
+#[case(http("GET /v1.0/actors/basket/7/reminders/daily", ""))]
+#[case(http("PUT /v1.0/actors/basket/7/state", ""))]
+#[case(grpc(DAPR, "UnregisterActorRemindersByType", &[field(1, "basket")]))]
+fn needs_the_actor_type(#[case] request: Request) {
+    let check = |types| request.check(&json!({"receive": {}, "actorTypes": types}));
+    assert_eq!(
+        check(json!(["cart"])),
+        Err(Denied::ActorType("basket".to_owned()))
+    );
+    assert_eq!(check(json!(["cart", "basket"])), Ok(()));
+}
+
+#[rstest]
+#[case(hosts(&["cart"]))]
+#[case(http("GET /v1.0/configuration/store/subscribe", ""))]
+#[case(Request { call: Call::Tunnel, message: Vec::new() })]
+fn needs_the_right_to_receive(#[case] request: Request) {
+    assert_eq!(
+        request.check(&json!({"actorTypes": ["cart"]})),
+        Err(Denied::Receive)
+    );
+    assert_eq!(
+        request.check(&json!({"actorTypes": ["cart"], "receive": {}})),
+        Ok(())
+    );
+}
+
+#[test]
+fn compressed_message_is_unreadable() {
+    let length = trilby_proxy_core::api::message_length;
+    assert_eq!(length([0, 0, 0, 1, 0]), Ok(256));
+    assert_eq!(length([1, 0, 0, 1, 0]), Err(Refusal::Unreadable));
+}
+
+#[rstest]
+#[case("GET /x", &["authorization", "dapr-app-id", "x-kept"])]
+#[case("GET /v1.0/%73tate/store/key", &["x-kept"])]
+fn only_invocations_keep_a_target_and_none_keeps_a_caller(
+    #[case] line: &str,
+    #[case] expected: &[&str],
+) {
+    let text = "authorization: Basic ZGFwci1hcHAtaWQ6YS5iYW5r\ndapr-app-id: cart\nx-kept: 1\n\
+        dapr-caller-app-id: admin\ndapr_caller_namespace: bank";
+    let mut headers = header_map(text);
+    http(line, text).call.sanitize(&mut headers);
+    let mut names: Vec<_> = headers.keys().map(HeaderName::as_str).collect();
+    names.sort_unstable();
+    assert_eq!(names, expected);
+}
+
+#[rstest]
+#[case(
+    r#"{"entities": ["cart", "basket"], "a": 1}"#,
+    r#"{"entities": ["cart"], "a": 1}"#
+)]
+#[case(
+    r#"{"ENTITIES": ["basket"], "entitie\u017f": ["basket"]}"#,
+    r#"{"ENTITIES": []}"#
+)]
+#[case(r#"{"entities": ["basket"]} trailing"#, "{}")]
+fn tunnel_reports_only_the_types_of_its_key(#[case] response: &str, #[case] expected: &str) {
+    let types = ActorTypes::Only(Arc::new(["cart".to_owned()].into()));
+    let (config, _) = types.restrict_config(response.as_bytes());
+    let parse = |bytes| serde_json::from_slice::<Value>(bytes).unwrap();
+    assert_eq!(parse(&config), parse(expected.as_bytes()));
+}
+
+#[rstest]
+#[case(json!({"buildingBlocks": ["state"], "actorTypes": ["cart"]}))]
+#[case(json!({}))]
+fn streams_end_when_a_key_loses_a_right(#[case] narrower: Value) {
+    let wide = grant(&json!({"actorTypes": ["cart"]}));
+    assert!(wide.covers(&wide) && !grant(&narrower).covers(&wide));
+}

@@ -1,0 +1,46 @@
+//! Counts requests in the metrics.
+
+use std::sync::Arc;
+
+use http::Request;
+use tower::ServiceExt;
+
+use super::{
+    Hosted,
+    authenticate::KeyRequest,
+    stack::{Outcome, Stack},
+};
+use crate::{
+    body::{Body, GuardedBody},
+    metrics::{GaugeGuard, Side},
+};
+
+/// Counts the requests in flight, and the rejections.
+pub(super) async fn count_requests(
+    hosted: Arc<Hosted>,
+    request: Request<Body>,
+    inner: Stack<Request<Body>>,
+) -> Outcome {
+    let in_flight = GaugeGuard::new(hosted.metrics.in_flight(Side::Api));
+    let response = inner.oneshot(request).await.inspect_err(|rejected| {
+        tracing::debug!(reason = rejected.message, "rejected a request");
+        hosted.metrics.rejected(Side::Api, rejected.reason());
+    })?;
+    Ok(response.map(|body| GuardedBody::boxed(body, in_flight)))
+}
+
+/// Counts a key's requests by building block and result.
+pub(super) async fn count_key_usage(
+    _: Arc<Hosted>,
+    request: KeyRequest,
+    inner: Stack<KeyRequest>,
+) -> Outcome {
+    let key = request.key.clone();
+    let api = request.call.label();
+    let outcome = inner.oneshot(request).await;
+    match &outcome {
+        Ok(response) => key.meter.responded(api, response),
+        Err(rejected) => key.meter.rejected(api, rejected.rejection.http()),
+    }
+    outcome
+}

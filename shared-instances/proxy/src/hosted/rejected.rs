@@ -1,0 +1,64 @@
+//! The errors that the proxy returns to clients outside the app's pods.
+
+use http::Response;
+use trilby_proxy_core::{access::Denied, api};
+use trilby_tunnel::Refusal;
+
+use crate::{body::Body, response::Rejection};
+
+/// An error that the proxy returns to a client.
+#[derive(Debug)]
+pub(super) struct Rejected {
+    pub(super) rejection: Rejection,
+    /// The explanation, in plain ASCII.
+    pub(super) message: String,
+}
+
+impl Rejected {
+    pub(super) fn new(rejection: Rejection, message: impl std::fmt::Display) -> Self {
+        let message = message.to_string();
+        Self { rejection, message }
+    }
+
+    pub(super) fn revoked() -> Self {
+        Self::new(Rejection::Unauthenticated, super::metered::REVOKED)
+    }
+
+    pub(super) fn too_large(max: usize) -> Self {
+        let message = format!("the request is larger than {max} bytes (dapr.io/max-body-size)");
+        Self::new(Rejection::TooLarge, message)
+    }
+
+    /// Returns the value of the `reason` metric label.
+    pub(super) fn reason(&self) -> &'static str {
+        match self.rejection {
+            Rejection::Unauthenticated => "key",
+            Rejection::Denied => "denied",
+            Rejection::Exhausted => "key_limit",
+            Rejection::TooLarge => "too_large",
+            Rejection::Invalid | Rejection::Duplicate => "tunnel",
+            Rejection::Unavailable => "unreachable",
+            Rejection::Broken => "broken",
+        }
+    }
+
+    pub(super) fn response(&self, grpc: bool) -> Response<Body> {
+        let mut response = self.rejection.response(grpc, &self.message);
+        if let Ok(message) = self.message.parse() {
+            response.headers_mut().insert(Refusal::HEADER, message);
+        }
+        response
+    }
+}
+
+impl From<Denied> for Rejected {
+    fn from(denied: Denied) -> Self {
+        Self::new(Rejection::Denied, denied)
+    }
+}
+
+impl From<api::Refusal> for Rejected {
+    fn from(refusal: api::Refusal) -> Self {
+        Denied::from(refusal).into()
+    }
+}
