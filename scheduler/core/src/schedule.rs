@@ -95,6 +95,8 @@ impl FromStr for Schedule {
         match schedule.trim_start().strip_prefix("@every ") {
             Some(_) if zoned.is_some() => Err(ScheduleError::ZoneOfEvery(text.to_owned())),
             Some(duration) => Ok(Self::Every(duration.parse()?)),
+            // Go's names for UTC and for the zone of the scheduler's container, which is UTC too.
+            None if matches!(zone, "" | "Local") => Cron::parse("UTC", schedule).map(Self::Cron),
             None => Cron::parse(zone, schedule).map(Self::Cron),
         }
     }
@@ -158,6 +160,9 @@ mod tests {
         "2026-01-02T00:00:00Z"
     )]
     #[case::cron_zone("CRON_TZ=UTC\t@daily", "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")]
+    #[case::local_zone("CRON_TZ=Local @daily", "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")]
+    #[case::empty_zone("CRON_TZ= @daily", "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z")]
+    #[case::range_from_wildcard("*-5 * * * * *", "2026-01-01T00:00:07Z", "2026-01-01T00:00:08Z")]
     #[case::half_hour_zone(
         "TZ=Asia/Kolkata @hourly",
         "2026-01-01T00:00:00Z",

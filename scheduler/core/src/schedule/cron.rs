@@ -227,7 +227,8 @@ impl Bounds {
             Some((range, step)) => (range, Some(step.parse::<usize>().ok()?)),
             None => (item, None),
         };
-        let star = matches!(range, "*" | "?");
+        // Dapr ignores the end of a range that starts with a wildcard, as in `*-59`.
+        let star = matches!(range.split('-').next(), Some("*" | "?"));
         let (first, last) = match range.split_once('-') {
             _ if star => (self.min, self.max),
             Some((first, last)) => (self.value(first)?, self.value(last)?),

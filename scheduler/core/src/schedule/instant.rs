@@ -1,10 +1,6 @@
 //! Parses due times and TTLs into timestamps.
 
-use jiff::{
-    SignedDuration, Span, Timestamp,
-    civil::{Date, DateTime},
-    tz::TimeZone,
-};
+use jiff::{SignedDuration, Span, Timestamp, civil::Date, fmt::temporal::Pieces, tz::TimeZone};
 use trilby_config::GoDuration;
 
 use super::MAX_LENGTH;
@@ -17,11 +13,11 @@ use super::MAX_LENGTH;
 )]
 pub struct InstantError(String);
 
-/// Parses `text` as a timestamp, or as a duration relative to `base`.
+/// Parses `text` as a timestamp, or as a duration relative to `base`. A time after the end of the
+/// range of [`Timestamp`] becomes [`Timestamp::MAX`].
 ///
 /// # Errors
-/// Fails if the text is neither a timestamp nor a duration, is longer than [`MAX_LENGTH`], or
-/// denotes a time after the year 9999.
+/// Fails if the text is neither a timestamp nor a duration, or is longer than [`MAX_LENGTH`].
 pub fn instant(text: &str, base: Timestamp) -> Result<Timestamp, InstantError> {
     if text.len() > MAX_LENGTH {
         let start = &text[..text.floor_char_boundary(MAX_LENGTH)];
@@ -32,18 +28,28 @@ pub fn instant(text: &str, base: Timestamp) -> Result<Timestamp, InstantError> {
         let duration = SignedDuration::from_nanos(duration.as_nanos());
         base.checked_add(duration).ok()
     };
-    let date = text.parse().ok().or_else(|| last_day(text));
+    let padded = with_two_digit_hour(text);
+    let date = padded.parse().ok().or_else(|| last_day(&padded));
     let found = date.or_else(duration).or_else(|| after_iso8601(text, base));
     found.ok_or_else(|| InstantError(text.to_owned()))
 }
 
-/// Returns [`Timestamp::MAX`] for a UTC time on the last day of the year 9999.
+/// Pads an hour of one digit, which Go accepts in an RFC 3339 time.
+fn with_two_digit_hour(text: &str) -> String {
+    match text.split_once('T') {
+        Some((date, time)) if time.find(':') == Some(1) => format!("{date}T0{time}"),
+        _ => text.to_owned(),
+    }
+}
+
+/// Returns [`Timestamp::MAX`] for a time on the last day of the year 9999.
 ///
-/// A workflow sets its timer to that day when it waits indefinitely for an event. [`Timestamp`]
-/// cannot represent that day, because its range ends one day earlier.
+/// A workflow sets its timer to that day when it waits indefinitely for an event, and .NET programs
+/// use it for "never". [`Timestamp`] cannot represent that day, because its range ends one day earlier.
 fn last_day(text: &str) -> Option<Timestamp> {
-    let local: DateTime = text.strip_suffix('Z')?.parse().ok()?;
-    (local.year() == DateTime::MAX.year()).then_some(Timestamp::MAX)
+    let pieces = Pieces::parse(text).ok()?;
+    (pieces.offset().is_some() && pieces.date().year() == Date::MAX.year())
+        .then_some(Timestamp::MAX)
 }
 
 /// Adds an ISO 8601 duration to `base`. The format is `P[nY][nM][nW][nD][T[nH][nM][nS]]`, with an
@@ -76,9 +82,10 @@ fn after_iso8601(text: &str, base: Timestamp) -> Option<Timestamp> {
             _ => return None,
         }
     }
-    add_date(base, months, days)?
-        .checked_add(SignedDuration::from_secs(seconds))
-        .ok()
+    let time = add_date(base, months, days);
+    let time = time.and_then(|time| time.checked_add(SignedDuration::from_secs(seconds)).ok());
+    let is_forward = months >= 0 && days >= 0 && seconds >= 0;
+    time.or(is_forward.then_some(Timestamp::MAX))
 }
 
 /// Splits `text` into the next number, its designator, and the remaining text.
@@ -113,6 +120,9 @@ mod tests {
     #[case::date("2024-04-24T11:42:22Z", "2024-04-24T11:42:22Z")]
     #[case::offset("2024-04-24T11:42:22.5+02:00", "2024-04-24T09:42:22.5Z")]
     #[case::never("9999-12-31T23:59:59.999999999Z", Timestamp::MAX)]
+    #[case::never_in_dotnet("9999-12-31T23:59:59.9999999+00:00", Timestamp::MAX)]
+    #[case::after_year_9999("P9999Y", Timestamp::MAX)]
+    #[case::short_hour("2040-01-01T1:00:00Z", "2040-01-01T01:00:00Z")]
     #[case::go("1h30m", "2026-01-31T13:30:00Z")]
     #[case::zero("0", "2026-01-31T12:00:00Z")]
     #[case::past("-12h", "2026-01-31T00:00:00Z")]
@@ -133,7 +143,7 @@ mod tests {
     #[case::repetition("R5/PT1S")]
     #[case::date_designator_in_time_part("PT1Y")]
     #[case::fraction("PT1.5S")]
-    #[case::after_year_9999("P9999Y")]
+    #[case::before_the_range("P-99999Y")]
     #[case::no_such_day("2026-02-30T00:00:00Z")]
     fn rejects_invalid_time(#[case] text: &str) {
         let base = "2026-01-31T12:00:00Z".parse().unwrap();
