@@ -113,7 +113,7 @@ fn key_cannot_touch_the_workflows_of_another_app() {
         );
         let later = Request::http("POST", "/v1.0/workflows/dapr/7/purge?appID=back");
         key.assert_denied(&later, "Dapr 1.18");
-        let child = field(2, field(9, field(2, "back")));
+        let child = field(2, [field(3, ""), field(9, field(2, "back"))].concat());
         let result = Request::grpc("/TaskHubSidecarService/CompleteOrchestratorTask", child);
         key.assert_denied(&result, "add CrossAppWorkflows to spec.allow");
     });
@@ -126,6 +126,21 @@ fn key_cannot_forge_the_caller_or_call_the_internal_api() {
         let forged =
             Request::get("/v1.0/invoke/back/method/headers").header("Dapr-Caller-App-Id: admin");
         let seen = key.assert_gets(&forged, "dapr-caller-app-id=outside");
+        assert!(!seen.contains("admin"), "{seen}");
+        // The method `headers`, with a body and the HTTP verb POST.
+        let call = [
+            field(1, "headers"),
+            field(2, field(2, "hi")),
+            field(4, [0x08, 3]),
+        ];
+        let forged = Request::dapr(
+            "InvokeService",
+            [field(1, "back"), field(3, call.concat())].concat(),
+        );
+        let seen = key.assert_gets(
+            &forged.header("dapr-caller-app-id: admin"),
+            "dapr-caller-app-id=outside",
+        );
         assert!(!seen.contains("admin"), "{seen}");
         for method in [
             "CallLocal",

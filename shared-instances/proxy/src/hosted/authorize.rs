@@ -4,6 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
+use http::header::CONTENT_LENGTH;
+use http_body_util::BodyExt;
 use tokio::time::timeout;
 use tower::ServiceExt;
 use trilby_net::Share;
@@ -53,13 +55,11 @@ pub(super) async fn authorize(
             .await
             .map_err(|_| too_slow())??;
         access.check_operation(&rule.read(&received.bytes[GRPC_PREFIX_BYTES..received.end])?)?;
-        let checked = Bytes::from_owner(received);
-        *body = if rule.is_client_stream() {
-            let rest = std::mem::take(body).into_data_stream();
-            Body::from_stream(stream::iter([Ok(checked)]).chain(rest))
-        } else {
-            checked.into()
-        };
+        let checked = stream::iter([Ok(Bytes::from_owner(received))]);
+        // The body must have no known length. daprd would pass a `content-length` on to an HTTP app,
+        // together with a shorter body.
+        *body = Body::from_stream(checked.chain(std::mem::take(body).into_data_stream()));
+        request.http.headers_mut().remove(CONTENT_LENGTH);
     }
     request.call.sanitize(request.http.headers_mut());
     inner.oneshot(admitted).await
@@ -94,9 +94,12 @@ async fn receive(
 
 /// Reads until `bytes` has at least `length` bytes, or until the body ends.
 async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Result<(), Refusal> {
-    while bytes.len() < length
-        && let Some(frame) = http_body_util::BodyExt::frame(body).await
-    {
+    while bytes.len() < length {
+        let Some(frame) = body.frame().await else {
+            // A body must not be polled after its end.
+            *body = Body::empty();
+            break;
+        };
         let frame = frame.map_err(|_| Refusal::Unreadable)?;
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
     }

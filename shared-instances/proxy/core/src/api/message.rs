@@ -4,9 +4,11 @@
 //! `orchestrator_service.proto` of the workflow engine). The decoder merges repeated fields in the
 //! same way as daprd's.
 
+use std::ops::RangeInclusive;
+
 use prost::{
     DecodeError, Message,
-    encoding::{DecodeContext, decode_key, skip_field},
+    encoding::{DecodeContext, WireType, decode_key, skip_field},
 };
 
 use super::{Operation, Refusal, Target, table::Rule, target};
@@ -46,6 +48,12 @@ struct ActorTypes {
 struct WorkflowAction {
     #[prost(message, optional, tag = "9")]
     router: Option<TaskRouter>,
+}
+
+#[derive(Message)]
+struct Completion {
+    #[prost(int32, tag = "1")]
+    status: i32,
 }
 
 #[derive(Message)]
@@ -119,13 +127,20 @@ impl From<DecodeError> for Refusal {
 fn hosted_types(message: &[u8]) -> Result<Vec<String>, Refusal> {
     // The message is a `oneof`, in which another field would discard the earlier types.
     let mut fields = Fields(message);
-    let (Some(Ok((1, registration))), None) = (fields.next(), fields.next()) else {
+    let (
+        Some(Ok(Field {
+            number: 1,
+            message: Some(registration),
+        })),
+        None,
+    ) = (fields.next(), fields.next())
+    else {
         return Err(Refusal::Unreadable);
     };
-    if Fields(content(registration)?).nth(MAX_ELEMENTS).is_some() {
+    if Fields(registration).nth(MAX_ELEMENTS).is_some() {
         return Err(Refusal::Unreadable);
     }
-    let types = ActorTypes::decode_length_delimited(registration)?.names;
+    let types = ActorTypes::decode(registration)?.names;
     if types.is_empty() {
         return Err(Refusal::Forbidden("names no actor type to host"));
     }
@@ -159,28 +174,61 @@ fn workflow_targets(message: &[u8]) -> Result<Vec<Target>, Refusal> {
     Ok(targets)
 }
 
-/// Accepts only the actions that SDKs send (`backend/runtimestate/applier.go` of the workflow engine).
+/// Accepts only the actions that SDKs send. Others can make daprd panic (workflow engine:
+/// `backend/runtimestate/applier.go`).
 fn check_action(action: &[u8]) -> Result<(), Refusal> {
-    /// All fields except `sendEvent`, which daprd does not support and which can make it panic.
-    const ACTION_FIELDS: [u32; 9] = [1, 2, 3, 4, 6, 7, 9, 10, 11];
+    const ID_AND_ROUTER: [u32; 2] = [1, 9];
+    /// All types of actions except `sendEvent`, which daprd does not support.
+    const TYPES: [u32; 7] = [2, 3, 4, 6, 7, 10, 11];
     const COMPLETION: u32 = 6;
-    const CARRYOVER_EVENTS: u32 = 5;
-    /// The fields of a raised event. daprd copies any event into the history, and a recursive purge
-    /// would follow a forged child workflow into another app.
-    const EVENT_FIELDS: [u32; 4] = [1, 2, 17, 30];
 
-    check_fields(action, |number| ACTION_FIELDS.contains(&number))?;
-    for completion in nested(action, COMPLETION) {
-        for event in nested(completion?, CARRYOVER_EVENTS) {
-            check_fields(event?, |number| EVENT_FIELDS.contains(&number))?;
-        }
+    if !TYPES.iter().any(|number| has_message(action, *number)) {
+        return Err(Refusal::Forbidden(
+            "has a workflow action that daprd does not support",
+        ));
     }
-    Ok(())
+    check_fields(action, |number| {
+        TYPES.contains(&number) || ID_AND_ROUTER.contains(&number)
+    })?;
+    nested(action, COMPLETION).try_for_each(|completion| check_completion(completion?))
+}
+
+fn check_completion(completion: &[u8]) -> Result<(), Refusal> {
+    /// From `COMPLETED` to `TERMINATED`.
+    const FINAL_STATUSES: RangeInclusive<i32> = 1..=5;
+    const CARRYOVER_EVENTS: u32 = 5;
+    const EVENT_RAISED: u32 = 17;
+    const ID_TIME_AND_ROUTER: [u32; 3] = [1, 2, 30];
+
+    if !FINAL_STATUSES.contains(&Completion::decode(completion)?.status) {
+        return Err(Refusal::Forbidden(
+            "completes a workflow with an invalid status",
+        ));
+    }
+    // daprd copies any event into the history, and a recursive purge would follow a forged child
+    // workflow into another app.
+    nested(completion, CARRYOVER_EVENTS).try_for_each(|event| {
+        let event = event?;
+        if !has_message(event, EVENT_RAISED) {
+            return Err(Refusal::Forbidden(
+                "carries over an event that is not a raised event",
+            ));
+        }
+        check_fields(event, |number| {
+            number == EVENT_RAISED || ID_TIME_AND_ROUTER.contains(&number)
+        })
+    })
+}
+
+fn has_message(message: &[u8], number: u32) -> bool {
+    nested(message, number)
+        .next()
+        .is_some_and(|field| field.is_ok())
 }
 
 fn check_fields(message: &[u8], is_known: impl Fn(u32) -> bool) -> Result<(), Refusal> {
     for field in Fields(message) {
-        if !is_known(field?.0) {
+        if !is_known(field?.number) {
             return Err(Refusal::UnknownField);
         }
     }
@@ -188,32 +236,36 @@ fn check_fields(message: &[u8], is_known: impl Fn(u32) -> bool) -> Result<(), Re
 }
 
 /// Returns the messages in each field with this number.
-fn nested(message: &[u8], number: u32) -> impl Iterator<Item = Result<&[u8], DecodeError>> {
+fn nested(message: &[u8], number: u32) -> impl Iterator<Item = Result<&[u8], Refusal>> {
     Fields(message).filter_map(move |field| match field {
-        Ok((found, value)) => (found == number).then(|| content(value)),
-        Err(error) => Some(Err(error)),
+        Ok(field) => (field.number == number).then(|| field.message.ok_or(Refusal::Unreadable)),
+        Err(error) => Some(Err(error.into())),
     })
 }
 
-/// Returns the value of a length-delimited field without its length.
-fn content(mut value: &[u8]) -> Result<&[u8], DecodeError> {
-    prost::decode_length_delimiter(&mut value)?;
-    Ok(value)
+/// One field of a message.
+struct Field<'a> {
+    number: u32,
+    /// The field's content, if it is length-delimited.
+    message: Option<&'a [u8]>,
 }
 
-/// Iterates over the numbers and the encoded values of a message's fields. It ends after an error.
+/// Iterates over the fields of a message. It ends after an error.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Iterator for Fields<'a> {
-    type Item = Result<(u32, &'a [u8]), DecodeError>;
+    type Item = Result<Field<'a>, DecodeError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let mut rest = Some(std::mem::take(&mut self.0)).filter(|rest| !rest.is_empty())?;
         Some(decode_key(&mut rest).and_then(|(number, wire_type)| {
-            let value = rest;
+            let mut value = rest;
             skip_field(wire_type, number, &mut rest, DecodeContext::default())?;
             self.0 = rest;
-            Ok((number, &value[..value.len() - rest.len()]))
+            let is_message = wire_type == WireType::LengthDelimited;
+            let length = is_message.then(|| prost::decode_length_delimiter(&mut value));
+            let message = length.transpose()?.and_then(|length| value.get(..length));
+            Ok(Field { number, message })
         }))
     }
 }

@@ -76,12 +76,20 @@ fn hosts(types: &[&str]) -> Request {
 
 /// Returns the result of a workflow step whose second action has a router with these fields.
 fn routed(router: &[Vec<u8>]) -> Request {
-    let actions = [field(2, field(2, "")), field(2, field(9, router.concat()))];
+    let actions = [
+        field(2, field(2, "")),
+        field(2, [field(3, ""), field(9, router.concat())].concat()),
+    ];
     grpc(TASK_HUB, "CompleteOrchestratorTask", &actions)
 }
 
 fn acting(action: Vec<u8>) -> Request {
     grpc(TASK_HUB, "CompleteWorkflowTask", &[field(2, action)])
+}
+
+/// Returns a result that continues a workflow as new, and carries over an event with these fields.
+fn continuing(event: &[Vec<u8>]) -> Request {
+    acting(field(6, [vec![0x08, 2], field(5, event.concat())].concat()))
 }
 
 fn grant(spec: &Value) -> Grant {
@@ -192,7 +200,7 @@ fn needs_permission(#[case] request: Request, #[case] needed: Permission) {
 )]
 #[case(grpc(TASK_HUB, "TerminateInstance", &[field(1, "7"), field(2, "")]), BuildingBlock::Workflows)]
 #[case(routed(&[field(1, "anything"), field(2, "orders")]), BuildingBlock::Workflows)]
-#[case(acting(field(6, field(5, field(17, "")))), BuildingBlock::Workflows)]
+#[case(continuing(&[field(17, "")]), BuildingBlock::Workflows)]
 fn needs_only_its_building_block(#[case] request: Request, #[case] block: BuildingBlock) {
     assert_eq!(request.call.label(), block.as_str());
     assert_eq!(request.check(&json!({})), Ok(()));
@@ -241,7 +249,11 @@ fn needs_only_its_building_block(#[case] request: Request, #[case] block: Buildi
 #[case::no_types(hosts(&[]))]
 #[case::types_discarded(grpc(DAPR, "SubscribeActorEventsAlpha1", &[field(1, field(1, "cart")), field(2, ""), field(1, "")]))]
 #[case::truncated(grpc(DAPR, "GetSecret", &[vec![0x0a, 0x05]]))]
-#[case::forged_child(acting(field(6, field(5, [field(9, ""), field(30, field(2, "billing"))].concat()))))]
+#[case::forged_child(continuing(&[field(17, ""), field(9, ""), field(30, field(2, "billing"))]))]
+#[case::empty_event(continuing(&[]))]
+#[case::empty_action(acting(Vec::new()))]
+#[case::action_as_number(acting(vec![0x10, 0]))]
+#[case::invalid_status(acting(field(6, [0x08, 99])))]
 #[case::send_event(acting(field(5, "")))]
 #[case::actor_caller(grpc(DAPR, "InvokeActor", &[field(5, field(1, "Dapr-Caller-App-Id"))]))]
 fn is_refused_for_every_key(#[case] request: Request) {
