@@ -2210,7 +2210,8 @@ spec:
         && parent[?'namespace'].orValue(request.namespace) == "gateways")
     - name: attachesToListener
       expression: >-
-        variables.parents.exists(parent, "" in ['', parent.?sectionName.orValue("")])
+        variables.parents.exists(parent, "" == ''
+        || !has(parent.sectionName) || parent.sectionName == "")
     - name: hostnames
       expression: object.spec.?hostnames.orValue([])
     - name: coversKeys

@@ -212,12 +212,13 @@ async fn new_leader_waits_for_hosts_of_previous_leader() {
     );
 }
 
-/// Checks that a new leader keeps the hash ring of the previous leader, which is frozen. The
+/// Checks that, with holds, a new leader keeps the hash ring of the frozen previous leader. The
 /// existing sidecars stay connected to the frozen leader and keep running their actors. The new
 /// leader must therefore not assign actors to a new host.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_leader_serves_the_ring_of_a_frozen_leader() {
-    let replicas = start_with_leader().await;
+    let replicas = Replicas::start_with(&["--unreachable-host-timeout=2m"]);
+    replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
     let sidecars = Sidecars::start(SIDECARS, &replicas);
     sidecars.wait_until_settled(FAILOVER_TIMEOUT, None).await;
     replicas

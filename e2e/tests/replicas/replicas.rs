@@ -74,22 +74,27 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Replicas {
     pub(crate) fn start() -> Self {
+        Self::start_with(&[])
+    }
+
+    /// Starts the replicas with additional flags.
+    pub(crate) fn start_with(flags: &'static [&'static str]) -> Self {
         let [api] = free_ports().unwrap();
         let ports: Vec<_> = (1..=3).map(|index| Ports::free(index, api)).collect();
         let replicas = (0..3).map(|index| Replica {
             ports: ports[index],
-            running: Mutex::new(Running::start(Implementation::Trilby, index, &ports)),
+            running: Mutex::new(Running::start(Implementation::Trilby, index, &ports, flags)),
             restarts: AtomicUsize::new(0),
         });
         let all = Self {
             replicas: Arc::new(replicas.collect()),
             stopped: Arc::default(),
         };
-        all.watch(ports);
+        all.watch(ports, flags);
         all
     }
 
-    fn watch(&self, ports: Vec<Ports>) {
+    fn watch(&self, ports: Vec<Ports>, flags: &'static [&'static str]) {
         let (replicas, stopped) = (Arc::clone(&self.replicas), Arc::clone(&self.stopped));
         std::thread::spawn(move || {
             while !stopped.load(Ordering::Acquire) {
@@ -102,7 +107,7 @@ impl Replicas {
                         && !stopped.load(Ordering::Acquire)
                     {
                         replica.restarts.fetch_add(1, Ordering::Relaxed);
-                        *running = Running::start(implementation, index, &ports);
+                        *running = Running::start(implementation, index, &ports, flags);
                     }
                 }
             }
@@ -282,7 +287,12 @@ impl Ports {
 }
 
 impl Running {
-    fn start(implementation: Implementation, index: usize, ports: &[Ports]) -> Self {
+    fn start(
+        implementation: Implementation,
+        index: usize,
+        ports: &[Ports],
+        flags: &[&str],
+    ) -> Self {
         let peers = ports.iter().map(Ports::peer_address).enumerate();
         let peers: Vec<_> = peers
             .map(|(id, address)| format!("p{id}={address}"))
@@ -298,6 +308,7 @@ impl Running {
             .arg(format!("--metrics-port={}", own.metrics))
             .arg("--healthz-listen-address=127.0.0.1")
             .args(["--metadata-enabled=true", "--log-level=warn"])
+            .args(flags)
             .stdout(Stdio::null());
         let (implementation, child) = (Some(implementation), command.spawn().unwrap());
         Self {

@@ -320,7 +320,7 @@ fn only_invocations_keep_a_target_and_none_keeps_a_caller(
     r#"{"entities": ["cart"], "a": 1}"#
 )]
 #[case(
-    r#"{"ENTITIES": ["basket"], "entitie\u017f": ["basket"]}"#,
+    r#"{"ENTITIES": ["basket"], "\u0065ntiti\u0065\u017f": ["basket"]}"#,
     r#"{"ENTITIES": []}"#
 )]
 #[case(r#"{"entities": ["basket"]} trailing"#, "{}")]
