@@ -50,8 +50,11 @@ fn page() -> String {
             for route in entries.iter().flat_map(|entry| entry.routes) {
                 writeln!(page, "- `{route}`").unwrap();
             }
-            for entry in entries.iter().filter(|entry| !entry.methods.is_empty()) {
-                writeln!(page, "- {}", methods(entry)).unwrap();
+            for entry in entries {
+                let service = entry.service.strip_prefix(DAPR).unwrap_or(entry.service);
+                for method in entry.methods {
+                    writeln!(page, "- `{service}{method}`").unwrap();
+                }
             }
         }
     }
@@ -63,18 +66,6 @@ fn heading(entry: &Entry) -> String {
         (Some(block), _) => format!("`{}`", block.as_str()),
         (None, Rule::Refused(_)) => "Refused for every key".to_owned(),
         (None, _) => "Health checks and metadata".to_owned(),
-    }
-}
-
-fn methods(entry: &Entry) -> String {
-    let names: Vec<_> = entry
-        .methods
-        .iter()
-        .map(|name| format!("`{name}`"))
-        .collect();
-    match entry.service {
-        DAPR => names.join(", "),
-        service => format!("Of `{}`: {}", service.trim_matches('/'), names.join(", ")),
     }
 }
 
