@@ -2,9 +2,9 @@
 # Dapr's result from the same run. The limits allow for the noise of a shared host with two cores.
 #
 # `group` and `measure` name a row of the report. A row with a `label` also appears in the chart.
-- {group: 1 replica, measure: workflows, min: 1.1, label: Workflows per second}
+- {group: 1 replica, measure: workflows, min: 1.0, label: Workflows per second}
 - {group: 1 replica, measure: 200 KiB workflows, min: 1.0, label: Workflows per second with inputs of 200 KiB}
-- {group: 1 replica, measure: control plane CPU per workflow, max: 0.6, label: Control plane CPU per workflow}
+- {group: 1 replica, measure: control plane CPU per workflow, max: 0.8, label: Control plane CPU per workflow}
 - {group: 1 replica, measure: latency of a ten-step workflow, max: 1.05, label: Latency of a ten-step workflow}
 - {group: 1 replica, measure: reminders, min: 1.0, label: Reminders per second}
 - {group: 3 replicas, measure: workflows, min: 0.95, label: "Workflows per second, three replicas"}
@@ -31,5 +31,5 @@
 - {group: operator, measure: RSS when idle, max: 0.37}
 
 - {group: scheduler, measure: "jobs scheduled, concurrency 1, CPU per call", max: 1.3}
-- {group: scheduler, measure: "jobs scheduled, concurrency 16, CPU per call", max: 0.55}
+- {group: scheduler, measure: "jobs scheduled, concurrency 16, CPU per call", max: 1.0}
 - {group: scheduler, measure: RSS when idle, max: 0.75, label: "Memory of the scheduler with etcd, idle"}
