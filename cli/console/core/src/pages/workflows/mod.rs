@@ -5,7 +5,7 @@ mod instance;
 mod instances;
 mod runs;
 
-use trilby_model::shared::{GRPC_PORT, PORT_FORWARD_PORT, PROXY};
+use trilby_model::shared::{GRPC_PORT, Names, PORT_FORWARD_PORT};
 
 use crate::app::{self, Name};
 use crate::content::{Cell, Content, Part, Table, Tone};
@@ -71,12 +71,8 @@ pub(crate) fn sidecar(view: View<'_>, name: Name<'_>) -> Result<LoopbackPort, St
     let mut instances = view.shared_instances();
     let is_shared = instances.any(|(key, instance)| app::of_instance(key, instance) == name);
     // The daprd of a shared instance requires a token, which its proxy adds.
-    let port = if is_shared
-        && pod
-            .containers
-            .iter()
-            .any(|container| container.name == PROXY)
-    {
+    let is_instance = Names::of(name.1).is_ok_and(|names| *pod.owner.name == names.instance());
+    let port = if is_shared && is_instance {
         PORT_FORWARD_PORT
     } else {
         view.port(&pod.owner, "dapr.io/grpc-port")
