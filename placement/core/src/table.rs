@@ -134,7 +134,7 @@ impl Table {
     /// Removes the host `name` from a frozen actor type, unless the host is connected or held.
     ///
     /// Removing a host from a consistent hash ring moves only the actors of that host. A held host
-    /// therefore keeps all actors that it believes to own.
+    /// therefore keeps all actors that its last table assigned to it.
     pub(crate) fn prune(&mut self, entity: &str, name: &str) {
         self.change(entity, |hosts| {
             let is_connected = hosts.is_connected(name);
