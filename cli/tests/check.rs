@@ -143,10 +143,8 @@ impl Servers {
             "clusters": [], "users": [{"name": "u", "user": {}}], "contexts": []});
         let mut add = |name: &str, cluster: Value| {
             let context = json!({"cluster": name, "user": "u"});
-            let (clusters, contexts) = (
-                json!({"name": name, "cluster": cluster}),
-                json!({"name": name, "context": context}),
-            );
+            let clusters = json!({"name": name, "cluster": cluster});
+            let contexts = json!({"name": name, "context": context});
             config["clusters"].as_array_mut().unwrap().push(clusters);
             config["contexts"].as_array_mut().unwrap().push(contexts);
         };

@@ -159,7 +159,8 @@ impl fmt::Display for GoDuration {
 
 fn clock(nanos: u64) -> String {
     const MINUTE: u64 = 60 * 1_000_000_000;
-    let (hours, minutes) = (nanos / (60 * MINUTE), nanos / MINUTE % 60);
+    let hours = nanos / (60 * MINUTE);
+    let minutes = nanos / MINUTE % 60;
     let seconds = decimal(nanos % MINUTE, 1_000_000_000);
     match (hours, minutes) {
         (0, 0) => format!("{seconds}s"),

@@ -46,7 +46,8 @@ const ROUTES: &str = "trilby.dev/routes";
 /// error if `desired` is unknown or is already the object's version.
 pub fn convert(mut object: Value, desired: &str) -> Result<Value, ConversionError> {
     let text = |field: &str| object[field].as_str().unwrap_or_default().to_owned();
-    let (kind, from) = (text("kind"), text("apiVersion"));
+    let kind = text("kind");
+    let from = text("apiVersion");
     if kind != "Subscription" || ![OLDER, NEWER].contains(&from.as_str()) {
         return Err(ConversionError::Unknown {
             kind,

@@ -58,7 +58,8 @@ impl ApiProxy {
         let (method, body) = body.map_or(("GET", ""), |body| ("POST", body));
         let mut stream = UnixStream::connect(self.folder.path().join("socket"))?;
         stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-        let (length, mut response) = (body.len(), String::new());
+        let length = body.len();
+        let mut response = String::new();
         write!(
             stream,
             "{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{body}"

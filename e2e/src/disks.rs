@@ -26,7 +26,8 @@ const FOLDER: &str = ".cache/cluster/disks";
 pub fn provision(kube: &Kube, workspace: &Path) -> Result<()> {
     let volumes = kube.json(&["get", "persistentvolumes"])?;
     let volumes = volumes["items"].as_array().cloned().unwrap_or_default();
-    let (class, mut missing) = (kube.revision(), Vec::new());
+    let class = kube.revision();
+    let mut missing = Vec::new();
     for number in 0..VOLUME_COUNT {
         let name = &*format!("{}-{number}", class.unwrap_or("disk"));
         let volume = volumes

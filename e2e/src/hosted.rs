@@ -142,13 +142,11 @@ impl Drop for Background {
 /// # Errors
 /// Fails if the key does not become ready, or the call does not reach the process.
 pub fn demonstrate(programs: &Path, apps: &Apps<'_>) -> Result<String> {
-    let (cli, started) = (
-        Cli {
-            programs,
-            kube: apps.kube,
-        },
-        Instant::now(),
-    );
+    let cli = Cli {
+        programs,
+        kube: apps.kube,
+    };
+    let started = Instant::now();
     apps.kube
         .run(&["delete", "apikey", "laptop", "--ignore-not-found"])?;
     cli.create_key("laptop", "--app-id laptop --receive http")?;

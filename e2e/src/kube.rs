@@ -53,7 +53,8 @@ impl Kube {
     /// Returns a client for a context of the user's kubeconfig. The client uses kubectl and helm
     /// from `PATH`.
     pub fn context(name: &str) -> Self {
-        let (kubectl, helm) = ("kubectl".into(), "helm".into());
+        let kubectl = "kubectl".into();
+        let helm = "helm".into();
         Self {
             kubectl,
             helm,

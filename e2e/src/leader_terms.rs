@@ -27,7 +27,8 @@ impl<L: Clone + Debug + Ord> LeaderTerms<L> {
     /// Records that `leader` was observed as the leader at time `at`.
     pub fn record(&mut self, leader: L, at: Duration) {
         let (first, last) = self.0.entry(leader).or_insert((at, at));
-        (*first, *last) = ((*first).min(at), (*last).max(at));
+        *first = (*first).min(at);
+        *last = (*last).max(at);
     }
 
     /// Returns two leaders whose terms overlap, and the length of the overlap.

@@ -58,7 +58,9 @@ impl Outcome {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (calls, slowest, failed) = (self.calls, self.slowest, self.failed);
+        let calls = self.calls;
+        let slowest = self.slowest;
+        let failed = self.failed;
         write!(f, "{calls} calls, slowest {slowest:.2?}, {failed} failed")
     }
 }

@@ -70,7 +70,8 @@ fn call(apps: &Apps<'_>, app: &str, path: &str) -> Result<String> {
 }
 
 fn sidecars(apps: &Apps<'_>) -> Result<String> {
-    let (front, back) = (pod(apps.kube, "front")?, pod(apps.kube, "back")?);
+    let front = pod(apps.kube, "front")?;
+    let back = pod(apps.kube, "back")?;
     for name in [&front, &back] {
         let pod = apps.kube.json(&["get", "pod", name])?;
         let containers = pod["spec"]["containers"]

@@ -54,7 +54,8 @@ impl Tutorial {
         let mut is_skipped = false;
         let parts: Vec<&str> = page.split("\n```").collect();
         for pair in parts.chunks_exact(2) {
-            let (prose, block) = (pair[0], pair[1]);
+            let prose = pair[0];
+            let block = pair[1];
             if let Some(commands) = block.strip_prefix("shell\n") {
                 is_skipped = prose.contains(SKIP);
                 steps.extend((!is_skipped).then(|| Step {
@@ -144,7 +145,8 @@ fn matches(pattern: &str, line: &str) -> bool {
             text.split_whitespace().collect::<Vec<_>>().join(" ")
         )
     };
-    let (pattern, line) = (normalize(pattern), normalize(line));
+    let pattern = normalize(pattern);
+    let line = normalize(line);
     let mut parts = pattern.split("...");
     parts
         .try_fold(line.as_str(), |rest, part| Some(rest.split_once(part)?.1))

@@ -326,7 +326,8 @@ mod tests {
         #[case] minor: &str,
         #[case] expected: (u32, u32),
     ) {
-        let (major, minor) = (major.to_owned(), minor.to_owned());
+        let major = major.to_owned();
+        let minor = minor.to_owned();
         assert_eq!(Version { major, minor }.number(), expected);
     }
 }

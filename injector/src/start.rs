@@ -232,7 +232,8 @@ async fn follow_mtls(
 ) -> watch::Receiver<bool> {
     let enabled = mtls::read(kubernetes, namespace).await;
     let receiver = enabled.subscribe();
-    let (kubernetes, namespace) = (kubernetes.clone(), namespace.to_owned());
+    let kubernetes = kubernetes.clone();
+    let namespace = namespace.to_owned();
     process.spawn(
         "mtls",
         mtls::follow(kubernetes, namespace, enabled, process.stopping()),

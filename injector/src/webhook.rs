@@ -189,7 +189,8 @@ impl Webhook {
     }
 
     fn bind(&self, review: Review<'_>, binding: Binding) -> Response {
-        let (app_id, mode) = (binding.names().app_id().to_owned(), binding.mode());
+        let app_id = binding.names().app_id().to_owned();
+        let mode = binding.mode();
         match binding.bind(&self.config) {
             Ok(injection) => {
                 // The patch is empty if an earlier review already bound the pod.

@@ -86,7 +86,8 @@ async fn lists_only_metadata() {
             "metadata": {"resourceVersion": "1"}, "items": [item]}),
         )
     });
-    let (namespaces, stopping) = (Namespaces::default(), CancellationToken::new());
+    let namespaces = Namespaces::default();
+    let stopping = CancellationToken::new();
     let follow = namespaces
         .clone()
         .follow(api.namespaces(), stopping.clone());

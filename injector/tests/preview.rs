@@ -128,11 +128,10 @@ fn reports_problems_and_exit_code(
     #[case] error: &str,
 ) {
     let output = preview(objects);
-    let (text, errors) = (
-        String::from_utf8(output.stdout),
-        String::from_utf8(output.stderr),
-    );
-    let (text, errors) = (text.unwrap(), errors.unwrap());
+    let text = String::from_utf8(output.stdout);
+    let errors = String::from_utf8(output.stderr);
+    let text = text.unwrap();
+    let errors = errors.unwrap();
     assert_eq!(output.status.code(), Some(code), "{text}{errors}");
     assert!(
         text.contains(expected) && errors.contains(error),

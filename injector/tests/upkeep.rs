@@ -49,7 +49,8 @@ async fn polls_mtls_and_keeps_value_after_failed_read() {
         }
     });
     let enabled = mtls::read(&api, "ns").await;
-    let (mut seen, stopping) = (enabled.subscribe(), CancellationToken::new());
+    let mut seen = enabled.subscribe();
+    let stopping = CancellationToken::new();
     assert!(*seen.borrow());
     let follow = mtls::follow(api, "ns".into(), enabled, stopping.clone());
     let observe = async {
@@ -77,7 +78,8 @@ async fn watch_detects_mtls_change_without_waiting_for_poll() {
         Some(if is_watch(&call) { list } else { configuration })
     });
     let enabled = mtls::read(&api, "ns").await;
-    let (mut seen, stopping) = (enabled.subscribe(), CancellationToken::new());
+    let mut seen = enabled.subscribe();
+    let stopping = CancellationToken::new();
     let start = tokio::time::Instant::now();
     let follow = mtls::follow(api, "ns".into(), enabled, stopping.clone());
     let observe = async {

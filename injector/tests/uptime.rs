@@ -37,7 +37,9 @@ async fn resource_usage_is_stable_for_sixty_days() {
         WEBHOOKS,
         json!({"metadata": {"name": "dapr-sidecar-injector"}, "webhooks": [webhook]}),
     );
-    let (port, anchors, mut names) = (free_port(), sentry.anchors(), 0..);
+    let port = free_port();
+    let anchors = sentry.anchors();
+    let mut names = 0..;
     let port_flag = format!("--port={port}");
     let flags = command_line(&[&port_flag, "--listen-address=127.0.0.1"]);
     let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
@@ -46,7 +48,8 @@ async fn resource_usage_is_stable_for_sixty_days() {
         flags: flags.process.clone(),
         routes: axum::Router::new(),
     };
-    let (settings, client) = (settings(&sentry), server.client());
+    let settings = settings(&sentry);
+    let client = server.client();
     let start = |process| start_with(settings, client, flags, process);
     sixty_days(&server, service, start, async || {
         let name = format!("shop-{}", names.next().unwrap());

@@ -180,7 +180,8 @@ async fn read(pods: Pods, namespace: String) -> Result<Arc<ConfigurationRefs>, P
 }
 
 async fn refs(mut pods: Pods, namespace: &str) -> Result<ConfigurationRefs, kube::Error> {
-    let (mut refs, none) = (ConfigurationRefs::default(), BTreeMap::new());
+    let mut refs = ConfigurationRefs::default();
+    let none = BTreeMap::new();
     while let Some(PartialObjectMeta { metadata, .. }) = pods.try_next().await? {
         // Check the namespace again, because a server may ignore the field selector.
         if let Some(name) = &metadata.name

@@ -131,7 +131,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn retries_rejected_update() {
-        let (server, patches) = (ApiServer::new(), AtomicUsize::new(0));
+        let server = ApiServer::new();
+        let patches = AtomicUsize::new(0);
         server.react(move |request| {
             let is_refused =
                 request.method == "PATCH" && patches.fetch_add(1, Ordering::Relaxed) < 3;

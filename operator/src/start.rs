@@ -70,7 +70,8 @@ pub async fn start_with(
         client,
         namespace,
     };
-    let (client, stopping) = (operator.client.clone(), operator.process.stopping());
+    let client = operator.client.clone();
+    let stopping = operator.process.stopping();
     let reading = system::read(client, &operator.namespace, &operator.flags.config);
     match stopping.run_until_cancelled(reading).await {
         Some(system) => operator.run(system?),
@@ -100,7 +101,8 @@ impl Operator {
         let stores = self.follow_kinds();
         self.serve_sidecars(stores.clone(), &identity, &anchors)?;
         self.serve_webhooks(&stores, &identity, &anchors)?;
-        let (client, election) = (self.client.clone(), !self.flags.disable_leader_election);
+        let client = self.client.clone();
+        let election = !self.flags.disable_leader_election;
         let leadership = Leadership::new(&self.process, client, LEASE, election);
         self.control_resources(stores, &leadership);
         self.control_services(mtls, &leadership);
@@ -158,15 +160,18 @@ impl Operator {
         identity: &Identity,
         anchors: &TrustAnchors,
     ) -> Result<()> {
-        let (watched, stopping) = (self.watched(), self.process.stopping());
-        let (client, namespace) = (&self.client, &self.namespace);
+        let watched = self.watched();
+        let stopping = self.process.stopping();
+        let client = &self.client;
+        let namespace = &self.namespace;
         let mut api = Api::new(stores, client, namespace, watched, stopping.clone());
         if self.flags.enable_canary {
             api = api.with_canaries(client);
         }
         let addresses = addresses(&self.flags.listen_address, self.flags.port)?;
         let ready = self.process.health().target("operator-api-server");
-        let (identity, anchors) = (identity.clone(), anchors.clone());
+        let identity = identity.clone();
+        let anchors = anchors.clone();
         let serving = api::serve(api, addresses, identity, anchors, ready, stopping);
         self.process.spawn("api", serving);
         Ok(())
@@ -195,14 +200,16 @@ impl Operator {
             let updating = webhook::update_validation(client.clone(), anchors.clone());
             self.spawn("validation-bundle", updating);
         }
-        let (namespace, anchors) = (self.namespace.clone(), anchors.clone());
+        let namespace = self.namespace.clone();
+        let anchors = anchors.clone();
         let updating = webhook::update_conversion(client.clone(), namespace, anchors, ready);
         self.spawn("conversion-bundle", updating);
         Ok(())
     }
 
     fn control_resources(&self, stores: Stores, leadership: &Leadership) {
-        let (client, watched) = (&self.client, self.watched());
+        let client = &self.client;
+        let watched = self.watched();
         if !self.flags.disable_crd_updates {
             let updating = crd_update::run(client.clone(), self.namespace.clone());
             self.spawn("crd-update", leadership.then(updating));
@@ -235,7 +242,8 @@ impl Operator {
         if self.flags.enable_argo_rollout_service_reconciler {
             kinds.push(WorkloadKind::Rollout);
         }
-        let (client, watched) = (self.client.clone(), self.watched());
+        let client = self.client.clone();
+        let watched = self.watched();
         let settings = (mtls, self.flags.default_mode);
         let controlling = services::run(client, watched, kinds, settings, metrics);
         self.spawn("services", leadership.then(controlling));

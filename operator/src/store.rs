@@ -420,7 +420,8 @@ mod tests {
 
     #[tokio::test]
     async fn observers_are_notified_of_all_events() {
-        let (store, (observer, mut names)) = (Store::new(Kind::Component), unbounded_channel());
+        let store = Store::new(Kind::Component);
+        let (observer, mut names) = unbounded_channel();
         let mut notified = || {
             let names = std::iter::from_fn(|| names.try_recv().ok());
             names

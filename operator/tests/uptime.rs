@@ -64,7 +64,9 @@ async fn resource_usage_is_stable_for_sixty_days() {
             },
         }}),
     );
-    let (port, anchors, mut releases) = (free_port(), sentry.anchors(), 0..);
+    let port = free_port();
+    let anchors = sentry.anchors();
+    let mut releases = 0..;
     let flags = flags(port);
     let service = Service {
         name: "operator",

@@ -59,7 +59,8 @@ impl Base {
         let packages = lock.packages.get(architecture());
         let packages = packages
             .with_context(|| format!("no base layer for architecture {}", architecture()))?;
-        let (site, cache) = (download::site(), workspace.join(CACHE));
+        let site = download::site();
+        let cache = workspace.join(CACHE);
         let mut tree = Tree::system();
         for (name, package) in packages {
             let file = package.download(&site, &lock.snapshot, &cache)?;
@@ -148,7 +149,8 @@ fn node(entry: &mut Entry<'_, impl Read>) -> Result<Node> {
             target: target.into_owned(),
         }),
         (EntryType::Regular, _) => {
-            let (mode, mut data) = (entry.header().mode()?, Vec::new());
+            let mode = entry.header().mode()?;
+            let mut data = Vec::new();
             entry.read_to_end(&mut data)?;
             Ok(Node::File { mode, data })
         }

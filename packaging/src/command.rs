@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn streamed_command_reports_each_line_and_includes_them_in_error() {
-        let (mut sh, mut seen) = (Command::new("sh"), Vec::new());
+        let mut sh = Command::new("sh");
+        let mut seen = Vec::new();
         let script = "echo 1/2 >&2; printf '2/2\\rwhy' >&2; exit 3";
         let error = stream_stderr(sh.args(["-c", script]), |line| seen.push(line.to_owned()));
         assert_eq!(seen, ["1/2", "2/2\rwhy"]);

@@ -57,7 +57,8 @@ impl Image {
     /// # Errors
     /// Fails if a binary cannot be read.
     pub fn new(name: &str, base: Layer, binaries: &[PathBuf]) -> Result<Self> {
-        let (mut tree, mut entrypoint) = (Tree::default(), Vec::new());
+        let mut tree = Tree::default();
+        let mut entrypoint = Vec::new();
         for binary in binaries {
             let file_name = binary.file_name();
             let file_name = file_name.context("the binary's path has no file name")?;
@@ -191,7 +192,8 @@ mod tests {
 
     #[test]
     fn archive_stores_shared_base_once() {
-        let (one, two) = (image("one"), image("two"));
+        let one = image("one");
+        let two = image("two");
         let expected = [
             one.configuration_path(),
             one.layers[0].path(),

@@ -42,7 +42,8 @@ impl Progress {
     /// # Errors
     /// Returns the error of `work`.
     pub fn counted<T>(self, label: &str, work: impl FnOnce(&Count) -> Result<T>) -> Result<T> {
-        let (start, count) = (Instant::now(), Count::default());
+        let start = Instant::now();
+        let count = Count::default();
         let result = thread::scope(|scope| {
             let (ended, end) = mpsc::channel::<()>();
             let count = &count;

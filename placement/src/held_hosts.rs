@@ -68,7 +68,8 @@ impl HeldHosts {
     pub(crate) fn hold(&mut self, name: String, is_verified: bool) {
         self.newly_held.push(name.clone());
         let Ok(address) = name.parse() else { return };
-        let (probe, result) = (Arc::clone(&self.probe), name.clone());
+        let probe = Arc::clone(&self.probe);
+        let result = name.clone();
         let (watch, handle) = abortable::<BoxFuture<_>>(Box::pin(async move {
             probe.wait_until_gone(address, is_verified).await;
             result

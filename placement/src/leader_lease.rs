@@ -84,7 +84,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn expires_unless_renewed() {
-        let (lease, now) = (LeaderLease::none(), Instant::now());
+        let lease = LeaderLease::none();
+        let now = Instant::now();
         assert!(!lease.is_valid());
         lease.renew(now + Duration::from_millis(300));
         lease.renew(now + Duration::from_millis(1));
@@ -99,7 +100,8 @@ mod tests {
         let lease = LeaderLease::none();
         advance(Duration::from_hours(2)).await;
         lease.renew(Instant::now() + Duration::from_secs(2));
-        let (mut expired, mut polls) = (pin!(lease.expired()), 0);
+        let mut expired = pin!(lease.expired());
+        let mut polls = 0;
         poll_fn(|context| {
             polls += 1;
             assert!(polls < 10, "woken too often");

@@ -360,7 +360,8 @@ mod tests {
         let _members = queues.each_ref().map(|queue| join(queue).unwrap());
         for step in ["lock", "update", "unlock"] {
             let next = async |queue: &SendQueue| poll_fn(|context| queue.poll_frame(context)).await;
-            let (one, other) = (next(&queues[0]).await, next(&queues[1]).await);
+            let one = next(&queues[0]).await;
+            let other = next(&queues[1]).await;
             assert_eq!(one.as_ptr(), other.as_ptr(), "{step}");
         }
     }

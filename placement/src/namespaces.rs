@@ -148,7 +148,8 @@ impl Namespaces {
     }
 
     fn new_namespace(&self, registry: &Registry) -> Namespace {
-        let (settings, until) = (self.config().settings, registry.unknown_hosts_until);
+        let settings = self.config().settings;
+        let until = registry.unknown_hosts_until;
         match until.and_then(|until| until.checked_duration_since(Instant::now())) {
             Some(wait) => Namespace::with_unknown_hosts(settings, wait),
             None => Namespace::new(settings),
@@ -175,7 +176,8 @@ impl Namespaces {
     /// Removes a stream from its namespace. Does nothing if this replica has lost leadership since
     /// the stream was opened. Such a stream belongs to an earlier task.
     fn leave(&self, member: &Membership) {
-        let (mut registry, stream) = (self.shared.registry.lock(), member.stream);
+        let mut registry = self.shared.registry.lock();
+        let stream = member.stream;
         let open = registry.open.get_mut(&member.namespace);
         if let Some(open) = open.filter(|open| open.mailbox.same_channel(&member.mailbox)) {
             open.streams -= 1;

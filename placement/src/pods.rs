@@ -249,7 +249,8 @@ pub(crate) mod tests {
     fn an_address_has_stopped_once_its_last_pod_is_deleted_or_has_completed() {
         let mut pods = PodAddresses::default();
         let [a, b] = ["a", "b"].map(|name| pod(name, "10.0.0.1", true));
-        let (mut c, d) = (pod("c", "10.0.0.2", false), pod("d", "10.0.0.3", false));
+        let mut c = pod("c", "10.0.0.2", false);
+        let d = pod("d", "10.0.0.3", false);
         pods.handle_event(Event::Reset(vec![a.clone(), b.clone(), c.clone(), d]));
         pods.handle_event(Event::Delete(a));
         assert!(stopped(&pods).is_empty(), "a terminating pod still runs");

@@ -119,7 +119,8 @@ impl Replicas {
         tls: Option<Tls>,
         health: Health,
     ) -> Result<Self, ReplicasError> {
-        let (peers, client) = (Arc::new(peers), tls.as_ref().map(|tls| tls.client.clone()));
+        let peers = Arc::new(peers);
+        let client = tls.as_ref().map(|tls| tls.client.clone());
         Ok(Self {
             migration: Migration::new(Arc::clone(&peers), api, client),
             peers,
@@ -142,8 +143,10 @@ impl Replicas {
         let listener = listener?;
         let state_machine = StateMachine::default();
         let raft = self.start(state_machine.clone()).await?;
-        let (contact, migration) = (LeaderContact::default(), self.migration);
-        let (mut tasks, holdoff_end) = (JoinSet::new(), Instant::now() + VOTE_HOLDOFF);
+        let contact = LeaderContact::default();
+        let migration = self.migration;
+        let mut tasks = JoinSet::new();
+        let holdoff_end = Instant::now() + VOTE_HOLDOFF;
         let own = self.tls.map(|tls| tls.own);
         let server = PeerServer {
             raft: raft.clone(),
@@ -177,7 +180,8 @@ impl Replicas {
     }
 
     async fn start(&self, state_machine: StateMachine) -> Result<RaftNode, ReplicasError> {
-        let (own, config) = (self.peers.own().to_owned(), Arc::clone(&self.config));
+        let own = self.peers.own().to_owned();
+        let config = Arc::clone(&self.config);
         let clients = PeerClients {
             tls: self.tls.as_ref().map(|tls| tls.client.clone()),
             migration: self.migration.clone(),
@@ -281,11 +285,13 @@ mod tests {
         let ids = ["a", "b", "c"];
         let entries =
             ids.map(|id| format!("{id}=127.0.0.1:{}", trilby_faults::uptime::free_port()));
-        let (healths, mut tasks) = (ids.map(|_| Health::default()), JoinSet::new());
+        let healths = ids.map(|_| Health::default());
+        let mut tasks = JoinSet::new();
         let roles = [0, 1, 2].map(|replica| {
             let peers = Peers::parse(ids[replica], entries.iter().map(String::as_str)).unwrap();
             let replicas = Replicas::new(peers, 0, None, healths[replica].clone()).unwrap();
-            let ((role, receiver), lease) = (watch::channel(Role::Candidate), LeaderLease::none());
+            let (role, receiver) = watch::channel(Role::Candidate);
+            let lease = LeaderLease::none();
             let election = ElectionHandle {
                 role,
                 namespaces: Namespaces::new(test_config(lease.clone())).0,

@@ -163,7 +163,8 @@ fn is_name_of(name: &str, source: SocketAddr) -> bool {
     let Ok(named) = name.parse::<SocketAddr>() else {
         return false;
     };
-    let (named, source) = (named.ip().to_canonical(), source.ip().to_canonical());
+    let named = named.ip().to_canonical();
+    let source = source.ip().to_canonical();
     named == source || (source.is_loopback() && UdpSocket::bind((named, 0)).is_ok())
 }
 

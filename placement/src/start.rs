@@ -69,7 +69,8 @@ pub enum StartError {
 impl Placement {
     /// Creates the shared state of the service, without opening any port.
     pub fn new(flags: Flags) -> Self {
-        let (gauges, lease) = (Gauges::default(), LeaderLease::none());
+        let gauges = Gauges::default();
+        let lease = LeaderLease::none();
         let (namespaces, supervisor) = Namespaces::new(Config {
             settings: flags.settings(),
             replication_factor: flags.replication_factor,
@@ -116,7 +117,8 @@ impl Placement {
             "placement-grpc-server",
         ]
         .map(|name| process.health().target(name));
-        let (flags, gauges) = (&self.flags, self.gauges.clone());
+        let flags = &self.flags;
+        let gauges = self.gauges.clone();
         process.metrics(|registry| gauges.register(registry));
         let keepalive = flags.keepalive()?;
         let peers = flags.initial_cluster.iter().map(String::as_str);
@@ -175,7 +177,8 @@ impl Placement {
         events: PodEvents,
         stopping: &CancellationToken,
     ) {
-        let (role, namespaces) = (self.role, self.namespaces);
+        let role = self.role;
+        let namespaces = self.namespaces;
         let monitor = process.health().monitor("placement-namespace");
         let supervisor = self.supervisor.reporting_to(monitor, events.clone());
         process.spawn("namespaces", supervisor.run(stopping.clone()));
@@ -263,8 +266,10 @@ mod tests {
     /// leader while that replica delays its exit.
     #[tokio::test]
     async fn leader_gauge_is_cleared_on_shutdown() {
-        let (role, gauges) = (watch::Sender::new(Role::Leader), Gauges::default());
-        let (known, stopping) = (Health::default().target("leader"), CancellationToken::new());
+        let role = watch::Sender::new(Role::Leader);
+        let gauges = Gauges::default();
+        let known = Health::default().target("leader");
+        let stopping = CancellationToken::new();
         let publishing = publish_role(role.subscribe(), gauges.clone(), known, stopping.clone());
         tokio::pin!(publishing);
         assert!(poll!(&mut publishing).is_pending());

@@ -116,7 +116,9 @@ fn different_factor(replication_factor: i64) -> i64 {
 /// Encodes the `PlacementTables` message by hand. prost would need a copy of every name. With
 /// thousands of hosts, that copying would dominate the cost of a dissemination round.
 fn tables(order: Order, table: &Table, replication_factor: i64) -> Vec<u8> {
-    let (mut tables, mut entry, mut hosts) = (Vec::new(), Vec::new(), Vec::new());
+    let mut tables = Vec::new();
+    let mut entry = Vec::new();
+    let mut hosts = Vec::new();
     let mut pair = Vec::new();
     for (kind, addresses) in table.types() {
         hosts.clear();
@@ -140,7 +142,8 @@ fn tables(order: Order, table: &Table, replication_factor: i64) -> Vec<u8> {
 /// Encodes only the host fields that sidecars read. The host's actor types are omitted. Repeating
 /// them in each of the host's entries would make the table grow quadratically.
 fn put_host(out: &mut Vec<u8>, address: &Address) {
-    let (name, id) = (address.name.as_bytes(), address.id.as_bytes());
+    let name = address.name.as_bytes();
+    let id = address.id.as_bytes();
     let port = address.port.cast_unsigned();
     let length = field_len(1, name) + number_len(port) + field_len(5, id);
     encode_key(2, WireType::LengthDelimited, out);
@@ -257,7 +260,8 @@ mod tests {
         let tables = order.tables.unwrap();
         assert_eq!((&*tables.version, tables.replication_factor), ("7", 100));
         assert_eq!(tables.entries.keys().collect::<Vec<_>>(), ["a", "b"]);
-        let (name, id) = ("1.2.3.4:5".to_owned(), "app".to_owned());
+        let name = "1.2.3.4:5".to_owned();
+        let id = "app".to_owned();
         let host = v1::Host {
             name: name.clone(),
             id,
@@ -278,12 +282,14 @@ mod tests {
             entities: vec!["a".into()],
             ..Host::default()
         };
-        let (namespace, version) = (namespace([host]), 7);
+        let namespace = namespace([host]);
+        let version = 7;
         let written = |step| {
             let order = Order { step, version };
             decoded(&Frames::new(order, namespace.hosts().table(), factor))
         };
-        let (reset, mut update) = (written(Step::Reset), written(Step::Update));
+        let reset = written(Step::Reset);
+        let mut update = written(Step::Update);
         update.tables.as_mut().unwrap().replication_factor = other;
         assert_eq!(reset, update);
     }
@@ -296,9 +302,11 @@ mod tests {
             entities: vec!["a".into()],
             ..Host::default()
         });
-        let (namespace, step) = (namespace(hosts), Step::Update);
+        let namespace = namespace(hosts);
+        let step = Step::Update;
         let frames = Frames::new(Order { step, version: 1 }, namespace.hosts().table(), 100);
-        let (plain, gzip) = (frames.bytes(false), frames.bytes(true));
+        let plain = frames.bytes(false);
+        let gzip = frames.bytes(true);
         assert_eq!((plain[0], gzip[0]), (0, 1));
         assert!(
             gzip.len() * 3 < plain.len(),

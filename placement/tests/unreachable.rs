@@ -39,7 +39,9 @@ async fn setup() -> Setup {
     staying.unlocked(1).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = Endpoint::from_shared(format!("http://{}", listener.local_addr().unwrap()));
-    let ((cut, is_cut), mut proxy, target) = (oneshot::channel(), JoinSet::new(), server.address);
+    let (cut, is_cut) = oneshot::channel();
+    let mut proxy = JoinSet::new();
+    let target = server.address;
     proxy.spawn(async move {
         let (mut client, _) = listener.accept().await.unwrap();
         let mut server = TcpStream::connect(target).await.unwrap();

@@ -63,7 +63,8 @@ async fn resource_usage_is_stable_for_sixty_days() {
     ]);
     let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
     let placement = Placement::new(flags);
-    let (service, mut names) = (placement.service(), 0..);
+    let service = placement.service();
+    let mut names = 0..;
     let start = |process| placement.start(process);
     sixty_days(&ApiServer::new(), service, start, async || {
         let name = format!("host-{}", names.next().unwrap());

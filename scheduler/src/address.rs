@@ -21,7 +21,8 @@ pub(crate) fn broadcast(flags: &Flags) -> Result<String> {
     if let Some(address) = &flags.override_broadcast_host_port {
         return Ok(address.clone());
     }
-    let (listen, port) = (&*flags.listen_address, flags.port);
+    let listen = &*flags.listen_address;
+    let port = flags.port;
     if listen == "localhost" {
         return Ok(format!("{listen}:{port}"));
     }

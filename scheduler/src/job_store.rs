@@ -122,7 +122,8 @@ impl JobStore {
         mut up_to: Option<i64>,
     ) -> Result<usize, Status> {
         self.wait_for_migration().await?;
-        let (mut pages, mut deleted) = (self.list(prefix, page_keys.min(MAX_DELETES)), 0);
+        let mut pages = self.list(prefix, page_keys.min(MAX_DELETES));
+        let mut deleted = 0;
         while let Some(page) = pages.next().await? {
             let up_to = *up_to.get_or_insert(page.revision);
             let jobs = page.keys.into_iter();
@@ -173,7 +174,8 @@ impl JobStore {
             if is_in_doubt {
                 break;
             }
-            (revision, is_current) = (next_revision, true);
+            revision = next_revision;
+            is_current = true;
         }
         Err(Status::unavailable(format!(
             "job {name} was modified concurrently, and this request may or may not have been applied"

@@ -137,7 +137,8 @@ impl Jobs {
     }
 
     async fn follow(&self, quorum: Quorum) -> Result<Infallible, Status> {
-        let (hosts, own) = (quorum.hosts.clone(), quorum.partition);
+        let hosts = quorum.hosts.clone();
+        let own = quorum.partition;
         self.events.send(Event::Quorum(quorum)).await;
         let revision = self.etcd.revision().await?;
         let mut watch = Watch::open(&self.etcd, JOBS, revision).await?;
@@ -155,7 +156,8 @@ impl Jobs {
     async fn load(&self, watch: &mut Watch, own: Partition) -> Result<LoadedPages, Status> {
         let mut pages = Pages::new(&self.etcd, JOBS, PAGE_KEYS);
         // The quotas apply to the previous usage until the new one is complete.
-        let (mut loaded, usage) = (LoadedPages::default(), Mutex::default());
+        let mut loaded = LoadedPages::default();
+        let usage = Mutex::default();
         while let Some(page) = pages.next().await? {
             let mut counters = self.counters(&page).await?;
             for job in page.keys {

@@ -270,7 +270,8 @@ mod tests {
         with_test_store(async |etcd| {
             let health = Health::default();
             let membership = membership(&etcd, &health);
-            let (mut quorum, stopping) = (membership.quorum(), CancellationToken::new());
+            let mut quorum = membership.quorum();
+            let stopping = CancellationToken::new();
             let test = async {
                 let iteration = health.monitor("dispatcher").iteration();
                 quorum.wait_for(Option::is_some).await.unwrap();

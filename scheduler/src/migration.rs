@@ -76,7 +76,8 @@ impl Migration {
             let Err(error) = moved else {
                 return pending().await;
             };
-            let (error, path) = (chain(&*error), root.display().to_string());
+            let error = chain(&*error);
+            let path = root.display().to_string();
             tracing::error!(
                 error,
                 path,
@@ -168,7 +169,8 @@ async fn move_jobs(source: &Client, etcd: &Client) -> Result<(), Status> {
 /// Moves a job and its counter to etcd. If the app has already scheduled a job with the same name
 /// in etcd, the job in etcd is kept.
 async fn move_job(job: KeyValue, source: &Client, etcd: &Client) -> Result<(), Status> {
-    let (counter, key) = (source.get(counter_key(&job)).await?, job.key.clone());
+    let counter = source.get(counter_key(&job)).await?;
+    let key = job.key.clone();
     let both = [job].into_iter().chain(counter);
     let transaction = TxnRequest {
         compare: vec![expect(key.clone(), TargetUnion::CreateRevision(0))],

@@ -116,7 +116,8 @@ fn etcd_target(flags: &Flags) -> &'static str {
 /// Logs that the workers have started, in the same format as Dapr's scheduler. Tools look for this
 /// exact log line.
 fn report_workers(flags: &Flags) {
-    let (message, id) = ("Starting queue with workers", serde_json::json!(flags.id));
+    let message = "Starting queue with workers";
+    let id = serde_json::json!(flags.id);
     let count = flags.workers;
     eprintln!(r#"{{"level":"info","msg":"{message}","id":{id},"count":{count}}}"#);
 }
@@ -146,7 +147,8 @@ impl Scheduler {
         }
         let stops = ShutdownTokens::default();
         let listener = server::listen(&self.flags, self.security.as_ref()).await?;
-        let (security, client) = (self.security.as_ref(), self.client.as_ref());
+        let security = self.security.as_ref();
+        let client = self.client.as_ref();
         let topology = Topology::new(&self.process, &self.flags, security, client)?;
         let etcd = self.start_etcd(&stops, topology.clone()).await?;
         let (dispatcher, events, progress) = Dispatcher::new(
@@ -171,7 +173,8 @@ impl Scheduler {
             Ok(())
         });
         self.follow_namespaces(&store);
-        let (metrics, stopping) = (self.metrics.clone(), self.process.stopping());
+        let metrics = self.metrics.clone();
+        let stopping = self.process.stopping();
         let replicas =
             topology.map(|topology| ReplicasApi::server(etcd.clone(), topology, &self.flags));
         let has_tls = self.security.is_some();
@@ -219,7 +222,8 @@ impl Scheduler {
             });
         }
         let server = Server::new(&self.flags, topology)?;
-        let (client, address) = (server.client(), server.address());
+        let client = server.client();
+        let address = server.address();
         self.process
             .append_metrics(move || etcd::metrics(address.clone()));
         let running = server.run(ready, self.pod_events.clone(), stops.left.clone());
@@ -299,7 +303,8 @@ impl Scheduler {
     }
 
     fn write(&self, writer: Writer, progress: UnboundedReceiver<Write>, stops: &ShutdownTokens) {
-        let (stopping, written) = (self.process.stopping(), stops.written.clone());
+        let stopping = self.process.stopping();
+        let written = stops.written.clone();
         self.process.spawn::<Infallible>("writer", async move {
             let deadline = async {
                 stopping.cancelled().await;

@@ -144,7 +144,8 @@ impl Context {
         }
         self.metrics.bundle(&plan.ca);
         for event in &plan.events {
-            let (reason, note) = (event.reason, &event.note);
+            let reason = event.reason;
+            let note = &event.note;
             if event.is_warning {
                 tracing::warn!(reason, "{note}");
             } else {

@@ -203,7 +203,9 @@ impl Flags {
     /// # Errors
     /// Fails if flags conflict or a dependent flag is missing. The error names the flags.
     pub fn check(&self) -> Result<()> {
-        let (jwt, oidc, rotation) = (&self.jwt, &self.oidc, &self.rotation);
+        let jwt = &self.jwt;
+        let oidc = &self.oidc;
+        let rotation = &self.rotation;
         let certificate = oidc.oidc_server_tls_cert_file.is_some();
         let key = oidc.oidc_server_tls_key_file.is_some();
         let interval = rotation.root_rotation_interval.as_nanos();

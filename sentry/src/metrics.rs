@@ -107,7 +107,8 @@ mod tests {
 
     #[test]
     fn uses_dapr_metric_names() {
-        let (metrics, mut registry) = (Metrics::default(), Registry::default());
+        let metrics = Metrics::default();
+        let mut registry = Registry::default();
         metrics.register(&mut registry);
         metrics.received.inc();
         metrics.record_request(true);

@@ -51,7 +51,8 @@ impl Ca for Signer {
         let response = self.sign(&request, source).await;
         self.metrics.record_request(response.is_ok());
         if let Err(status) = &response {
-            let (namespace, app_id) = (&request.namespace, &request.id);
+            let namespace = &request.namespace;
+            let app_id = &request.id;
             let reason = status.message();
             tracing::debug!(namespace, app_id, "rejected signing request: {reason}");
         }
@@ -74,7 +75,8 @@ impl Signer {
             let text = format!("too many JWT audiences: at most {MAX_AUDIENCES}");
             return Err(Status::invalid_argument(text));
         }
-        let (namespace, app_id) = (&*request.namespace, &*request.id);
+        let namespace = &*request.namespace;
+        let app_id = &*request.id;
         let workload = Workload::new(grant.trust_domain, namespace, app_id);
         let spec = CertificateSpec {
             public_key: &public_key,
@@ -89,7 +91,8 @@ impl Signer {
             images: &grant.images,
         };
         let ca = self.authority.current();
-        let (validity, now) = (self.validity, trilby_runtime::now());
+        let validity = self.validity;
+        let now = trilby_runtime::now();
         let issued = ca.bundle.issue(&spec, validity, now, &SystemRandom);
         let issued = issued.map_err(|error| failed(&workload, &error, "sign certificate"))?;
         let tokens = self.tokens(&workload, &request.jwt_audiences);
@@ -120,7 +123,8 @@ impl Signer {
         let (Some(signer), Ok(id)) = (&ca.tokens, workload.spiffe_id()) else {
             return Ok(Default::default());
         };
-        let (id, now) = (id.to_string(), trilby_runtime::now());
+        let id = id.to_string();
+        let now = trilby_runtime::now();
         let sign = |audiences: &[&str]| signer.sign(&id, audiences, now, &SystemRandom);
         let all = std::iter::once(workload.trust_domain.as_str());
         let all: Vec<_> = all.chain(audiences.iter().map(String::as_str)).collect();
@@ -136,7 +140,8 @@ impl Signer {
 
 /// Logs an internal error and returns a status that hides its details from the client.
 fn failed(workload: &Workload, error: &(dyn Error + 'static), action: &str) -> Status {
-    let (namespace, app_id) = (&workload.namespace, &workload.app_id);
+    let namespace = &workload.namespace;
+    let app_id = &workload.app_id;
     tracing::error!(error, namespace, app_id, "failed to {action}");
     Status::internal(format!("failed to {action}"))
 }

@@ -75,7 +75,8 @@ impl ServerCert {
     pub async fn run(mut self) {
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut last_step, mut is_due) = (Instant::now(), false);
+        let mut last_step = Instant::now();
+        let mut is_due = false;
         loop {
             ticks.tick().await;
             let rotates = last_step.elapsed() >= RECONCILE_INTERVAL;
@@ -125,7 +126,8 @@ impl ServerCert {
             dns: &[],
             images: &[],
         };
-        let (ca, now) = (self.authority.current(), trilby_runtime::now());
+        let ca = self.authority.current();
+        let now = trilby_runtime::now();
         let issued = ca.bundle.issue(&spec, self.validity, now, &SystemRandom)?;
         let pkcs8 = key::ed25519_pkcs8(&seed);
         let key = PrivateKeyDer::Pkcs8(pkcs8.as_slice().into());

@@ -96,7 +96,8 @@ impl Context {
             None => configuration::from_file(&flags.config)
                 .context("failed to load the Configuration")?,
             Some(client) => {
-                let (namespace, name) = (&own.namespace, &flags.config);
+                let namespace = &own.namespace;
+                let name = &flags.config;
                 let read = || configuration::from_cluster(client.clone(), namespace, name);
                 until_ready(client, namespace, read).await
             }
@@ -136,7 +137,8 @@ impl Context {
         let files = self.flags.files();
         let files = FileWatch::new(files.all().map(Into::into)).await;
         let workload = generate::sentry(&self.own.trust_domain, &self.own.namespace);
-        let (authority, metrics) = (Arc::clone(authority), self.metrics.clone());
+        let authority = Arc::clone(authority);
+        let metrics = self.metrics.clone();
         let validity = self.settings.validity;
         let cert = ServerCert::new(authority, workload, validity, metrics, files, pods)?;
         let identity = cert.identity();
@@ -187,7 +189,8 @@ impl Context {
         let namespaces = self.flags.namespaces(&self.own.namespace);
         let pods = Arc::new(Pods::new(client.clone(), namespaces));
         self.spawn("pods", Arc::clone(&pods).run());
-        let (authority, metrics) = (Arc::clone(authority), self.metrics.clone());
+        let authority = Arc::clone(authority);
+        let metrics = self.metrics.clone();
         let monitor = TrustAnchorMonitor::new(client, Arc::clone(&pods), authority, metrics);
         self.spawn("trust-anchor-monitor", monitor.run());
         Some(pods)
@@ -197,7 +200,8 @@ impl Context {
         let target = self.process.health().target("api-server");
         let probe = monitor_api_server(client.clone(), target);
         self.spawn("api-server", probe);
-        let (synced, target) = (Arc::clone(&pods), "sentry-kubernetes-validator");
+        let synced = Arc::clone(&pods);
+        let target = "sentry-kubernetes-validator";
         let target = self.process.health().target(target);
         self.spawn("pods-synced", async move {
             synced.synced().await;

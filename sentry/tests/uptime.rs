@@ -82,7 +82,8 @@ async fn sign(port: u16, roots: TrustBundle) -> Svid {
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
     trilby_identity::install_crypto_provider();
-    let (server, port) = (cluster(), free_port());
+    let server = cluster();
+    let port = free_port();
     let own = format!("--port={port}");
     let flags = command_line(&[
         &own,
@@ -102,7 +103,8 @@ async fn resource_usage_is_stable_for_sixty_days() {
         trust_domain: TrustDomain::new("td").unwrap(),
     };
     let client = Some(server.client());
-    let (mut roots, mut changes) = (None, 0);
+    let mut roots = None;
+    let mut changes = 0;
     let start = |process| start_with(own, client, flags, process);
     sixty_days(&server, service, start, async || {
         let published = published(&server);

@@ -203,7 +203,8 @@ impl Reconciler<'_> {
     /// Creates the token Secret or advances its rotation. If the Secret exists but belongs to
     /// someone else, changes nothing and returns `None`.
     async fn rotate_tokens(&mut self, plan: &Plan) -> Result<Option<Tokens>, ReconcileError> {
-        let (name, now) = (plan.names.token_secret(), trilby_runtime::now());
+        let name = plan.names.token_secret();
+        let now = trilby_runtime::now();
         let api: Api<Secret> = Api::namespaced(self.context.client.clone(), &plan.namespace);
         let existing = api.get_opt(&name).await;
         let existing = existing.map_err(|error| failed(format!("read Secret {name}"), error))?;

@@ -27,7 +27,8 @@ impl Reconciler<'_> {
         };
         // With the UID, the write fails for a newer key of the same name. That key would otherwise
         // accept the token of the deleted key.
-        let (name, uid) = (plan.key.name_any(), plan.key.uid());
+        let name = plan.key.name_any();
+        let uid = plan.key.uid();
         let object = json!({
             "apiVersion": ApiKey::api_version(&()), "kind": ApiKey::kind(&()),
             "metadata": {"name": name, "uid": uid}, "status": status,

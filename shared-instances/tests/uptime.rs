@@ -55,7 +55,8 @@ async fn resource_usage_is_stable_for_sixty_days() {
         Ok::<(), BoxError>(())
     };
     // Count the tokens instead of collecting them, because a growing list would look like a leak.
-    let (mut last, mut tokens) = (Value::Null, 0);
+    let mut last = Value::Null;
+    let mut tokens = 0;
     sixty_days(&server, service, start, async || {
         let token = token(&server);
         tokens += usize::from(token != last);

@@ -21,10 +21,8 @@ pub(crate) struct Chaos {
 /// Builds and runs the fault test. Fails if the test finds a violation.
 pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
     Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
-    let (profile, programs) = (
-        Profile::Release,
-        ["chaos", "placement", "scheduler", "sentry"],
-    );
+    let profile = Profile::Release;
+    let programs = ["chaos", "placement", "scheduler", "sentry"];
     build::programs(workspace, profile, "the fault test", &programs, Progress)?;
     let mut test = Command::new(profile.folder(workspace).join("chaos"));
     test.current_dir(workspace).args(&chaos.options);

@@ -177,7 +177,8 @@ impl StagingDir {
     /// Runs the test cases, then reruns each unfinished case on its own. Cases can remain
     /// unfinished because a panic in one case aborts the whole suite.
     fn run(&self, args: &Conformance, log: &Path) -> Result<Report> {
-        let (mut report, mut log) = (Report::default(), File::create(log)?);
+        let mut report = Report::default();
+        let mut log = File::create(log)?;
         let focus = args.focus.as_deref().unwrap_or(DEFAULT);
         self.run_once(focus, args.parallel, &mut report, &mut log)?;
         for name in report.unfinished() {
@@ -254,7 +255,8 @@ fn copy_folder(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from).with_context(|| format!("failed to read {}", from.display()))? {
         let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         if from.is_dir() {
             copy_folder(&from, &to)?;
         } else {

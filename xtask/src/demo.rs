@@ -42,7 +42,8 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
         (None, true) => Cluster::new(workspace)?.down(Progress),
         (None, false) => local(workspace),
         (Some(context), down) => {
-            let (registry, tag) = (demo.registry.clone(), demo.tag.clone());
+            let registry = demo.registry.clone();
+            let tag = demo.tag.clone();
             let images = Images {
                 registry,
                 tag,
@@ -125,8 +126,10 @@ fn local(workspace: &Path) -> Result<()> {
         images,
     };
     environment.install().remove_pending()?;
-    let (tools, programs) = (workspace.join(".cache/bin"), profile.folder(workspace));
-    let (tools, programs) = (tools.display(), programs.display());
+    let tools = workspace.join(".cache/bin");
+    let programs = profile.folder(workspace);
+    let tools = tools.display();
+    let programs = programs.display();
     let kubeconfig = cluster.kubeconfig();
     environment.show(&format!(
         "  export KUBECONFIG={}\n  export PATH=$PATH:{tools}:{programs}\n{NEXT}",

@@ -21,7 +21,8 @@ pub(crate) fn run(workspace: &Path) -> Result<()> {
     cargo.current_dir(workspace).env("UPDATE_GENERATED", "1");
     cargo.args(["test", "--locked", "--workspace"]);
     output(cargo.args(["--test", "yaml", "--test", "generated"]))?;
-    let (copy, files) = (workspace.join(COPY), files(&workspace.join(SOURCE))?);
+    let copy = workspace.join(COPY);
+    let files = files(&workspace.join(SOURCE))?;
     for stale in names(&copy)?
         .into_iter()
         .filter(|name| !files.contains_key(name))

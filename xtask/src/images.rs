@@ -115,7 +115,8 @@ fn push(archive: &Path, image: &Image) -> Result<()> {
     let verify = !["localhost", "127.0.0.1"].contains(&host);
     let mut skopeo = Command::new("skopeo");
     skopeo.args(["copy", &format!("--dest-tls-verify={verify}")]);
-    let (archive, name) = (archive.display(), &image.name);
+    let archive = archive.display();
+    let name = &image.name;
     skopeo.arg(format!("docker-archive:{archive}:{name}"));
     let pushed = output(skopeo.arg(format!("docker://{name}")));
     pushed.map(drop).with_context(|| {

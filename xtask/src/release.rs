@@ -27,7 +27,8 @@ pub(crate) struct Release {
 
 /// Replaces the current version in all versioned files and prints the next step.
 pub(crate) fn run(workspace: &Path, release: &Release) -> Result<()> {
-    let (old, new) = (env!("CARGO_PKG_VERSION"), &*release.version);
+    let old = env!("CARGO_PKG_VERSION");
+    let new = &*release.version;
     ensure!(
         is_version(new),
         "invalid version {new}: expected a version such as 1.18.2-trilby.3"

@@ -177,10 +177,8 @@ impl Cluster {
 
 /// Requests sidecar metadata and control plane metrics from pods, and records the responses.
 async fn probe(client: &Client, flags: &Flags, facts: &mut Facts) {
-    let (pods, now) = (
-        Pods::new(client.clone(), PodAccess::Proxy),
-        trilby_runtime::now(),
-    );
+    let pods = Pods::new(client.clone(), PodAccess::Proxy);
+    let now = trilby_runtime::now();
     let mut responses = pin!(pods.stream(facts.probes(now), flags.timeout()));
     while let Some(response) = responses.next().await {
         facts.record(&response, now);

@@ -107,7 +107,10 @@ fn read(source: impl Read) -> Result<String> {
 /// Splits a YAML stream into documents. Returns three values for each document: the line number
 /// where its content starts, the line number where the document starts, and its text.
 fn documents(text: &str) -> Vec<(usize, usize, &str)> {
-    let (mut found, mut from, mut first, mut at) = (Vec::new(), (1, 0), None, 0);
+    let mut found = Vec::new();
+    let mut from = (1, 0);
+    let mut first = None;
+    let mut at = 0;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         if line.trim_end() == "---" || line.starts_with("--- ") {
             found.extend(first.take().map(|first| (first, from.0, &text[from.1..at])));

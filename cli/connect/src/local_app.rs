@@ -92,7 +92,8 @@ impl LocalApp {
 
     /// Reports the app as ready while its port accepts connections.
     pub(crate) async fn probe(&self) -> Infallible {
-        let (address, mut was_open) = (self.0.authority.as_str(), None);
+        let address = self.0.authority.as_str();
+        let mut was_open = None;
         loop {
             let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
             let is_open = matches!(connected, Ok(Ok(_)));
@@ -117,7 +118,8 @@ impl LocalApp {
 
     /// Serves the calls in a tunnel until the tunnel closes. `protocol` is the app's protocol.
     pub(crate) async fn serve(&self, stream: DuplexStream, protocol: &str) {
-        let (app, http2) = (self.clone(), protocol != "http");
+        let app = self.clone();
+        let http2 = protocol != "http";
         let service = service_fn(move |request| {
             let app = app.clone();
             async move { Ok::<_, Infallible>(app.call(request, http2).await) }
@@ -158,7 +160,8 @@ impl LocalApp {
     /// it cannot reach any other port or host.
     fn address(&self, request: &mut Request<Incoming>, http2: bool) {
         let mut uri = request.uri().clone().into_parts();
-        (uri.scheme, uri.authority) = (Some(Scheme::HTTP), Some(self.0.authority.clone()));
+        uri.scheme = Some(Scheme::HTTP);
+        uri.authority = Some(self.0.authority.clone());
         *request.uri_mut() = Uri::from_parts(uri).unwrap_or_default();
         if let Some(token) = self.0.token.clone() {
             request.headers_mut().insert("dapr-api-token", token);

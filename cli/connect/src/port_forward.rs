@@ -90,7 +90,8 @@ impl PortForward {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
         let listener = listener.context("failed to open a local port")?;
         let address = listener.local_addr()?;
-        let (url, port) = (format!("http://{address}"), address.port().to_string());
+        let url = format!("http://{address}");
+        let port = address.port().to_string();
         let environment = vec![
             (HTTP_ENDPOINT, url.clone()),
             (GRPC_ENDPOINT, url),

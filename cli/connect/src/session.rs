@@ -74,8 +74,10 @@ impl<'a> Session<'a> {
     /// Fails if the instance refuses the client for a reason that a retry cannot change, such as a
     /// revoked key.
     pub async fn run(mut self) -> Result<Infallible> {
-        let (mut tunnels, mut opening) = (FuturesUnordered::new(), Fuse::terminated());
-        let (mut instance, mut probing) = (self.instance.subscribe(), self.app.probe().boxed());
+        let mut tunnels = FuturesUnordered::new();
+        let mut opening = Fuse::terminated();
+        let mut instance = self.instance.subscribe();
+        let mut probing = self.app.probe().boxed();
         loop {
             if opening.is_terminated() && self.lacks_tunnel() {
                 opening = self.open().fuse();
@@ -99,7 +101,9 @@ impl<'a> Session<'a> {
     }
 
     fn open(&self) -> LocalBoxFuture<'a, Result<(Link, Welcome)>> {
-        let (route, hello, delay) = (self.route, self.hello.clone(), self.delay);
+        let route = self.route;
+        let hello = self.hello.clone();
+        let delay = self.delay;
         Box::pin(async move {
             sleep(delay).await;
             let opened = timeout(OPEN_TIMEOUT, route.open(&hello)).await;
@@ -117,9 +121,11 @@ impl<'a> Session<'a> {
         self.announce(&welcome);
         self.hello.connected.insert(welcome.pod.clone());
         self.backoff.reset();
-        (self.delay, self.duplicates) = (NEXT_POD_DELAY, 0);
+        self.delay = NEXT_POD_DELAY;
+        self.duplicates = 0;
         self.last_failure.clear();
-        let (app, instance) = (self.app, self.instance.clone());
+        let app = self.app;
+        let instance = self.instance.clone();
         Ok(Box::pin(async move {
             let (stream, running) = link.start(app.states(), instance);
             let cause = tokio::select! {
@@ -160,7 +166,8 @@ impl<'a> Session<'a> {
                 return Err(error);
             }
             Some(StatusCode::CONFLICT) if self.duplicates < MAX_DUPLICATES => {
-                (self.delay, self.duplicates) = (NEXT_POD_DELAY, self.duplicates + 1);
+                self.delay = NEXT_POD_DELAY;
+                self.duplicates = self.duplicates + 1;
                 return Ok(());
             }
             Some(StatusCode::CONFLICT) => "the load balancer does not lead to every pod of the \
@@ -171,7 +178,8 @@ impl<'a> Session<'a> {
         if failure != self.last_failure {
             report(format_args!("{failure}; retrying"));
         }
-        (self.delay, self.last_failure) = (self.backoff.next_wait(), failure);
+        self.delay = self.backoff.next_wait();
+        self.last_failure = failure;
         Ok(())
     }
 }

@@ -277,7 +277,8 @@ impl Cluster {
 
     fn publish(&self, report: Report, is_checked: bool) {
         let mut state = self.state.write();
-        (state.report, state.is_checked) = (report, is_checked);
+        state.report = report;
+        state.is_checked = is_checked;
         state.apps = AppIndex::default();
         self.complete.set(is_checked);
         drop(state);

@@ -67,7 +67,8 @@ async fn start(process: Process, flags: Flags) -> Result<(), BoxError> {
 }
 
 async fn start_with_cluster(process: &Process, flags: Flags) -> Result<Option<String>, BoxError> {
-    let (local, loopback) = (local_listener(&flags), loopback_access(&flags));
+    let local = local_listener(&flags);
+    let loopback = loopback_access(&flags);
     let contexts: Vec<String> = flags.context.into_iter().collect();
     let clusters = clusters(flags.kubeconfig.as_deref(), &contexts).await?;
     let cluster = clusters.into_iter().next().context("no cluster")?;

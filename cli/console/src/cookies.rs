@@ -35,7 +35,9 @@ pub(crate) struct BasePath(pub(crate) String);
 impl Cookie {
     /// Returns the value of a `Set-Cookie` header.
     pub(crate) fn set(&self, base: &BasePath, value: &str) -> String {
-        let (name, path, attributes) = (self.name(base), &base.0, self.attributes);
+        let name = self.name(base);
+        let path = &base.0;
+        let attributes = self.attributes;
         format!("{name}={value}; Path={path}/; HttpOnly; Secure; {attributes}")
     }
 

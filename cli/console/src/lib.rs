@@ -123,7 +123,8 @@ pub async fn start(
     let cluster = watch_cluster(process, &client, &settings);
     let mut console = Console::new(cluster, client, settings.pod_access, process.stopping());
     console.oidc = settings.oidc.map(|oidc| Arc::new(Provider::new(oidc)));
-    (console.lookups.access, console.lookups.prometheus) = (settings.loopback, settings.prometheus);
+    console.lookups.access = settings.loopback;
+    console.lookups.prometheus = settings.prometheus;
     console.lookups.is_namespaced = settings.namespace.is_some();
     if let Some(reporter) = settings.reporter {
         process.spawn_until_stopping("reporter", reporter.run(console.cluster.clone()));
@@ -163,7 +164,8 @@ pub fn start_without_cluster(
     let client = Client::new(absent, "default");
     let cluster = Arc::new(Cluster::new("This host", &[], process.health()));
     let mut console = Console::new(cluster, client, PodAccess::Proxy, process.stopping());
-    (console.has_cluster, console.lookups.access) = (false, loopback);
+    console.has_cluster = false;
+    console.lookups.access = loopback;
     serve_local(process, console, local)
 }
 

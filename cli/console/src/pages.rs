@@ -228,7 +228,8 @@ impl Console {
         let Some(page) = request.page.as_ref().filter(|_| self.is_logged_in(request)) else {
             return Ok(None);
         };
-        let (viewer, query) = (self.viewer(&request.caller).await?, &request.query);
+        let viewer = self.viewer(&request.caller).await?;
+        let query = &request.query;
         let (requests, lookup) = self.with_view(&viewer, |view, _| {
             (page.requests(view, query), page.lookup(view, query))
         });
@@ -358,7 +359,8 @@ impl Console {
         let stopping = self.stopping.clone();
         let changes = stream! {
             let mut last_digest = String::new();
-            let (deadline, mut content) = (Instant::now() + MAX_STREAM_DURATION, Some(first));
+            let deadline = Instant::now() + MAX_STREAM_DURATION;
+            let mut content = Some(first);
             while let Some(current) = content.filter(|_| Instant::now() < deadline) {
                 let Ok(update) = self.update(&request, current, &mut last_digest) else {
                     break;

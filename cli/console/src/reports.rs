@@ -103,7 +103,8 @@ impl Tokens {
     }
 
     pub(crate) async fn load(&self, folder: &Path, cluster: &Cluster) -> std::io::Result<()> {
-        let (mut files, mut tokens) = (fs::read_dir(folder).await?, BTreeMap::new());
+        let mut files = fs::read_dir(folder).await?;
+        let mut tokens = BTreeMap::new();
         while let Some(file) = files.next_entry().await? {
             let name = file.file_name().to_string_lossy().into_owned();
             // Skip hidden entries such as `..data`, where the kubelet stores the versions of a

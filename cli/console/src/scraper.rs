@@ -25,7 +25,8 @@ const TIMEOUT: Duration = MAX_SCRAPE_DURATION.unsigned_abs();
 /// Adds a round to the history of `cluster` after every pass over the sidecars. Runs until it is
 /// canceled.
 pub(crate) async fn run(cluster: Arc<Cluster>, pods: Pods) {
-    let (mut collector, rights) = (Collector::default(), Rights::all());
+    let mut collector = Collector::default();
+    let rights = Rights::all();
     let mut next_batch = Instant::now();
     cluster.wait_until_loaded().await;
     loop {
@@ -51,7 +52,8 @@ pub(crate) async fn run(cluster: Arc<Cluster>, pods: Pods) {
 }
 
 async fn scrape(pods: &Pods, (app, request): (AppName, PodRequest)) -> Scrape {
-    let (pod, sent) = (request.pod.clone(), now());
+    let pod = request.pod.clone();
+    let sent = now();
     let response = pods.collect(vec![request], TIMEOUT).await.pop();
     Scrape {
         app,

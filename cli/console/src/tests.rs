@@ -220,7 +220,8 @@ async fn open_page_updates_without_reload() {
 #[tokio::test(start_paused = true)]
 async fn open_app_page_reports_deleted_app() {
     let fixture = Fixture::new().await;
-    let (router, path) = (routes::local(fixture.console), "/apps/shop/cart");
+    let router = routes::local(fixture.console);
+    let path = "/apps/shop/cart";
     let stream = get(&router, path, &[("accept", "text/event-stream")]).await;
     let mut events = stream.into_body().into_data_stream();
     fixture
@@ -421,7 +422,8 @@ async fn accepts_bearer_token_with_each_request() {
 
 #[tokio::test(start_paused = true)]
 async fn authenticates_cluster_reports_and_marks_stale_clusters() {
-    let (fixture, folder) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let fixture = Fixture::new().await;
+    let folder = tempfile::tempdir().unwrap();
     for (name, token) in [("east", "the-token-of-east\n"), ("west", "short")] {
         std::fs::write(folder.path().join(name), token).unwrap();
     }

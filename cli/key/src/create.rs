@@ -57,7 +57,8 @@ fn is_settled(key: &ApiKey, waited: Duration) -> Result<bool> {
         Some(ready) => &ready.message,
         None => NO_STATUS,
     };
-    let (name, namespace) = (key.name_any(), key.namespace().unwrap_or_default());
+    let name = key.name_any();
+    let namespace = key.namespace().unwrap_or_default();
     bail!(
         "API key {name} was created, but is not ready: {cause}\nTo delete the key, run: trilby key \
          revoke {name} -n {namespace}"
@@ -65,7 +66,8 @@ fn is_settled(key: &ApiKey, waited: Duration) -> Result<bool> {
 }
 
 fn summary(key: &ApiKey) -> String {
-    let (name, namespace) = (key.name_any(), key.namespace().unwrap_or_default());
+    let name = key.name_any();
+    let namespace = key.namespace().unwrap_or_default();
     let status = key.status.clone().unwrap_or_default();
     let expires = key
         .expires_at()

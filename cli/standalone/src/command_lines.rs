@@ -92,7 +92,8 @@ impl Settings<'_> {
             Some(peers) => peers.addresses(port),
             None => self.local_address(port),
         };
-        let (placement, scheduler) = (at(self.ports.placement), at(self.ports.scheduler));
+        let placement = at(self.ports.placement);
+        let scheduler = at(self.ports.scheduler);
         let sentry = self.local_address(self.ports.sentry);
         format!(
             "--enable-mtls --sentry-address {sentry} --placement-host-address {placement} \

@@ -57,10 +57,8 @@ impl Peers {
             || uname().nodename().to_string_lossy().into_owned(),
             str::to_owned,
         );
-        let (count, names) = (
-            hosts.len(),
-            hosts.keys().cloned().collect::<Vec<_>>().join(", "),
-        );
+        let count = hosts.len();
+        let names = hosts.keys().cloned().collect::<Vec<_>>().join(", ");
         ensure!(
             hosts.contains_key(&own),
             "peers: this host's name, {own}, is not among {names}; set `name` to one of them"

@@ -238,7 +238,8 @@ pub fn join_token(flags: &Flags) -> Result<()> {
 /// # Errors
 /// Fails if the other host is unreachable or rejects the token, or the keys cannot be written.
 pub fn join(flags: &JoinFlags) -> Result<()> {
-    let (config, host) = (Config::read(&flags.server.config)?, &flags.host);
+    let config = Config::read(&flags.server.config)?;
+    let host = &flags.host;
     if io::stdin().is_terminal() {
         write!(
             io::stderr(),

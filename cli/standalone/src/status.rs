@@ -87,7 +87,8 @@ struct HostStatus {
 /// Fails if the metrics endpoint at `--host` does not respond.
 pub fn run(flags: &Flags) -> Result<ExitCode> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let (started, wait) = (Instant::now(), flags.wait.and_then(GoDuration::as_std));
+    let started = Instant::now();
+    let wait = flags.wait.and_then(GoDuration::as_std);
     let are_ready = |all: &[HostStatus]| all.iter().all(|host| host.problem.is_none());
     let mut hosts = runtime.block_on(flags.hosts());
     while !hosts.as_deref().is_ok_and(are_ready) && Some(started.elapsed()) < wait {
@@ -109,7 +110,8 @@ impl Flags {
             "failed to reach the control plane; start trilby dev or trilby server, or check \
              --host and --metrics-port",
         )?;
-        let (settings, mut hosts) = (PeerSettings::parse(&own), Vec::new());
+        let settings = PeerSettings::parse(&own);
+        let mut hosts = Vec::new();
         for (name, host) in settings.peers() {
             hosts.push(self.host_status(name, host, Some(&settings)).await);
         }

@@ -172,7 +172,8 @@ impl Stage {
             return;
         };
         // A deleted object is recreated with a new UID.
-        (before.metadata.resource_version, before.metadata.uid) = (None, None);
+        before.metadata.resource_version = None;
+        before.metadata.uid = None;
         if api.get_opt(name).await.unwrap().is_none() {
             api.create(&params, &before).await.unwrap();
         }

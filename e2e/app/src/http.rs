@@ -44,7 +44,8 @@ pub(crate) async fn serve(
     http1
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_TIMEOUT);
-    let (mut connections, graceful) = (JoinSet::new(), GracefulShutdown::new());
+    let mut connections = JoinSet::new();
+    let graceful = GracefulShutdown::new();
     let mut stopped = pin!(stopped);
     loop {
         tokio::select! {

@@ -55,7 +55,8 @@ pub(crate) async fn run(sidecar: &Sidecar, load: Load) -> Outcome {
         tick.tick().await;
         let body = load.body.as_ref();
         let body = body.map(|body| body.replace('#', &number.to_string()));
-        let (sidecar, url) = (sidecar.clone(), url.clone());
+        let sidecar = sidecar.clone();
+        let url = url.clone();
         calls.spawn(call(sidecar, PlannedCall { number, url, body }, start));
     }
     let mut outcome = Outcome::default();

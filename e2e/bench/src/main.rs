@@ -45,10 +45,8 @@ use trilby_cluster::usage;
 async fn main() -> Result<()> {
     trilby_identity::install_crypto_provider();
     let flags = flags::Flags::parse();
-    let (mut interrupt, mut terminate) = (
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    );
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         result = run(&flags) => result,
         _ = interrupt.recv() => bail!("interrupted; all child processes were stopped"),

@@ -38,7 +38,8 @@ pub(crate) async fn run(flags: &Flags) -> Result<()> {
 /// Runs the benchmarks and returns the report rows. Also returns the host's load averages, sampled
 /// at the start and after each benchmark.
 async fn measure_all(workspace: &Path, flags: &Flags) -> Result<(Vec<Row>, Vec<f64>)> {
-    let (mut rows, mut load_averages) = (Vec::new(), vec![load_average()?]);
+    let mut rows = Vec::new();
+    let mut load_averages = vec![load_average()?];
     if flags.has_workloads() {
         rows = workloads::run(workspace, flags).await?;
         load_averages.push(load_average()?);

@@ -159,7 +159,8 @@ impl Service {
         site: &Site,
         dependencies: Option<&Dependencies>,
     ) -> Launch {
-        let (mut arguments, mut environment) = (site.flags(), environment());
+        let mut arguments = site.flags();
+        let mut environment = environment();
         arguments.extend(self.flags(site));
         if let Some(dependencies) = dependencies {
             arguments.extend(self.dependency_flags(dependencies));

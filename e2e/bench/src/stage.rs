@@ -177,7 +177,8 @@ fn copy_binaries(
         fs::create_dir_all(&destination)?;
         let programs = Service::ALL.map(|service| service.programs(implementation));
         for program in programs.into_iter().flatten() {
-            let (from, name) = (workspace.join(&program), program.file_name());
+            let from = workspace.join(&program);
+            let name = program.file_name();
             fs::copy(&from, destination.join(name.unwrap_or_default())).with_context(|| {
                 format!(
                     "failed to copy {}; run `cargo xtask bench` to build it",

@@ -23,16 +23,16 @@ pub(crate) async fn run(workspace: &Path, idle_time: Duration) -> Result<()> {
         "", "files MiB", "start ms", "RSS MiB", "anonymous", "CPU ms"
     );
     let folder = tempfile::tempdir()?;
-    let (trilby, dapr) = (
-        trilby(workspace, folder.path())?,
-        dapr(workspace, folder.path())?,
-    );
+    let trilby = trilby(workspace, folder.path())?;
+    let dapr = dapr(workspace, folder.path())?;
     measure("trilby dev --mtls", &trilby, idle_time).await?;
     measure("Dapr (three processes)", &dapr, idle_time).await
 }
 
 async fn measure(name: &str, processes: &[Process], idle_time: Duration) -> Result<()> {
-    let (mut size, mut started, started_at) = (0, Vec::new(), Instant::now());
+    let mut size = 0;
+    let mut started = Vec::new();
+    let started_at = Instant::now();
     for (launch, healthz) in processes {
         let program = fs::metadata(&launch.program);
         size += program

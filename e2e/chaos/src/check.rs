@@ -14,7 +14,8 @@ use crate::history::{Entry, Event};
 /// Checks a test run's history against all rules. The entries must be sorted by the time of their
 /// observation.
 pub(crate) fn check(history: &[Entry]) -> Report {
-    let (mut jobs, mut actors) = (Jobs::default(), Actors::default());
+    let mut jobs = Jobs::default();
+    let mut actors = Actors::default();
     let mut report = Report::default();
     for (time, event) in history {
         report.time = *time;

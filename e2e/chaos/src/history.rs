@@ -134,7 +134,8 @@ impl History {
         let file = file.with_context(|| format!("failed to create {}", path.display()))?;
         let mut file = BufWriter::new(file);
         for (time, event) in self.entries.lock().iter() {
-            let (timestamp, seconds) = (self.timestamp(*time), time.as_secs_f64());
+            let timestamp = self.timestamp(*time);
+            let seconds = time.as_secs_f64();
             writeln!(file, "{timestamp:.3} {seconds:.3} {event:?}")?;
         }
         Ok(file.flush()?)

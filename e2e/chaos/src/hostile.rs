@@ -39,7 +39,8 @@ pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> 
     sleep(WARM_UP).await;
 
     let mut growth = Growth::baseline(testbed)?;
-    let (tally, stop) = (Tally::default(), CancellationToken::new());
+    let tally = Tally::default();
+    let stop = CancellationToken::new();
     let attackers = start_attackers(flags, testbed, &tally, &stop);
     tokio::select! {
         () = growth.follow(testbed, history, flags.duration()?) => stop.cancel(),
@@ -63,8 +64,10 @@ fn start_attackers(
     tally: &Tally,
     stop: &CancellationToken,
 ) -> oneshot::Receiver<anyhow::Error> {
-    let (attacks, anchors) = (or_all(&flags.attacks).to_vec(), testbed.trust_anchors());
-    let (tally, stop) = (tally.clone(), stop.clone());
+    let attacks = or_all(&flags.attacks).to_vec();
+    let anchors = testbed.trust_anchors();
+    let tally = tally.clone();
+    let stop = stop.clone();
     let (failed, failure) = oneshot::channel();
     let attack = move || {
         let runtime = runtime::Builder::new_current_thread()
@@ -80,7 +83,8 @@ fn start_attackers(
 }
 
 fn failures(report: &Report) -> Vec<String> {
-    let (lateness, counts) = (report.repeating_lateness, &report.counts);
+    let lateness = report.repeating_lateness;
+    let counts = &report.counts;
     let mut failures = Vec::new();
     if lateness > MAX_LATENESS {
         failures.push(format!(

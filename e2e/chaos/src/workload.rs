@@ -65,7 +65,8 @@ impl Workload {
             http: Http::default(),
             history: history.clone(),
         };
-        let (mut callers, mut watches) = (JoinSet::new(), JoinSet::new());
+        let mut callers = JoinSet::new();
+        let mut watches = JoinSet::new();
         for scheduler in Node::SCHEDULERS {
             watches.spawn(etcd::watch_counters(scheduler, history.clone()));
         }

@@ -55,7 +55,8 @@ impl ApiServer {
     /// # Errors
     /// Fails for the same reasons as [`Self::start`].
     pub fn start_with_authorization(workspace: &Path, folder: &Path, mode: &str) -> Result<Self> {
-        let (bin, folder) = (workspace.join(".cache/bin"), folder.join("kubernetes"));
+        let bin = workspace.join(".cache/bin");
+        let folder = folder.join("kubernetes");
         fs::create_dir_all(&folder)?;
         let [clients, peers, port] = free_ports()?;
         let arguments = etcd_arguments(&folder, clients, peers);
@@ -176,7 +177,8 @@ impl Process {
             return Ok(());
         };
         let log = fs::read_to_string(&self.log).unwrap_or_default();
-        let (name, last) = (self.log.display(), tail(&log, LAST_LINES));
+        let name = self.log.display();
+        let last = tail(&log, LAST_LINES);
         bail!("process exited unexpectedly ({status}); last lines of {name}:\n{last}")
     }
 }
@@ -190,10 +192,8 @@ impl Drop for Process {
 }
 
 fn etcd_arguments(folder: &Path, clients: u16, peers: u16) -> Vec<String> {
-    let (clients, peers) = (
-        format!("http://127.0.0.1:{clients}"),
-        format!("http://127.0.0.1:{peers}"),
-    );
+    let clients = format!("http://127.0.0.1:{clients}");
+    let peers = format!("http://127.0.0.1:{peers}");
     vec![
         format!("--data-dir={}/etcd", folder.display()),
         format!("--listen-client-urls={clients}"),

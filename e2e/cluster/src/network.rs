@@ -93,7 +93,8 @@ impl NodeNetwork {
     }
 
     fn create_namespace(self) -> Result<()> {
-        let (namespace, host_interface) = (self.namespace(), self.host_interface());
+        let namespace = self.namespace();
+        let host_interface = self.host_interface();
         run_line(&format!("ip netns add {namespace}"))?;
         run_line(&format!(
             "ip link add {host_interface} type veth peer name eth0 netns {namespace}"

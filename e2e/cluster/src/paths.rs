@@ -83,7 +83,8 @@ mod tests {
             state("/src/trilby"),
             Path::new("/src/trilby/.cache/cluster")
         );
-        let (one, other) = (state(&"/long".repeat(20)), state(&"/longer".repeat(20)));
+        let one = state(&"/long".repeat(20));
+        let other = state(&"/longer".repeat(20));
         assert!(one.as_os_str().len() <= MAX_STATE_PATH_LEN && one != other);
         assert_eq!(one, state(&"/long".repeat(20)));
     }

@@ -81,7 +81,8 @@ impl ApiServer {
     /// # Panics
     /// Panics if no port can be bound.
     pub async fn listen(&self) -> SocketAddr {
-        let (server, network) = (self.clone(), self.network().clone());
+        let server = self.clone();
+        let network = self.network().clone();
         listen(network, move |stream| {
             let server = server.clone();
             async move { server.accept(stream) }
@@ -127,7 +128,8 @@ where
     let address = listener.local_addr().expect("the listener is bound");
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let (network, accept) = (network.clone(), accept.clone());
+            let network = network.clone();
+            let accept = accept.clone();
             tokio::spawn(async move {
                 if network.reach().await.is_ok() {
                     accept(stream).await;

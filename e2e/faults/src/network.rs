@@ -67,11 +67,13 @@ impl Network {
         near: impl AsyncRead + AsyncWrite,
         far: impl AsyncRead + AsyncWrite,
     ) {
-        let (mut state, mut stranded) = (self.0.subscribe(), self.0.subscribe());
+        let mut state = self.0.subscribe();
+        let mut stranded = self.0.subscribe();
         let State {
             cuts, strandings, ..
         } = *state.borrow();
-        let ((near_read, near_write), (far_read, far_write)) = (split(near), split(far));
+        let (near_read, near_write) = split(near);
+        let (far_read, far_write) = split(far);
         let both = async {
             tokio::join!(
                 self.copy(near_read, far_write),

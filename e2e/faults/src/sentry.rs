@@ -112,7 +112,8 @@ impl Authority {
     /// # Panics
     /// Panics if `id` is not ASCII.
     pub fn sign(&self, key: &impl PublicKeyData, id: &str, ttl: Duration) -> String {
-        let (mut params, now) = (CertificateParams::default(), trilby_runtime::now());
+        let mut params = CertificateParams::default();
+        let now = trilby_runtime::now();
         params.distinguished_name = DistinguishedName::new();
         params.subject_alt_names = vec![SanType::URI(
             id.try_into().expect("the SPIFFE ID must be ASCII"),
@@ -120,7 +121,8 @@ impl Authority {
         let addresses = self.addresses.iter().copied().map(SanType::IpAddress);
         params.subject_alt_names.extend(addresses);
         let time = |time: Timestamp| std::time::SystemTime::from(time).into();
-        (params.not_before, params.not_after) = (time(now - SKEW), time(now + ttl));
+        params.not_before = time(now - SKEW);
+        params.not_after = time(now + ttl);
         let signed = params.signed_by(key, &self.issuer);
         signed.expect("failed to sign the certificate").pem()
     }

@@ -350,7 +350,8 @@ impl ApiServer {
         };
         if request.is_enabled("watch") {
             let selection = request.selection(resource);
-            let (store, changed) = (Arc::clone(&self.0.store), self.0.changed.subscribe());
+            let store = Arc::clone(&self.0.store);
+            let changed = self.0.changed.subscribe();
             let lines = Watch::new(store, changed, selection, &request.query).lines();
             let frames = lines.map(|line| Ok(Frame::data(line)));
             return json_response(StreamBody::new(frames).boxed_unsync());
@@ -373,7 +374,8 @@ impl ApiServer {
     /// version of the first page. A watch that starts from that version delivers all changes made
     /// since the first page.
     fn list(&self, request: &Request, resource: Resource) -> Value {
-        let (api_version, selection) = (resource.api_version.clone(), request.selection(resource));
+        let api_version = resource.api_version.clone();
+        let selection = request.selection(resource);
         let store = self.store();
         let token = request
             .query

@@ -68,8 +68,10 @@ fn check_pem(text: &[u8]) {
         check_request(&key);
     }
     let _ = KnownRoots::from_pem(&String::from_utf8_lossy(text));
-    let (mut as_root, mut as_issuer) = (PARTS.clone(), PARTS.clone());
-    (as_root.anchors, as_issuer.issuer_chain) = (text.to_vec(), text.to_vec());
+    let mut as_root = PARTS.clone();
+    let mut as_issuer = PARTS.clone();
+    as_root.anchors = text.to_vec();
+    as_issuer.issuer_chain = text.to_vec();
     for parts in [as_root, as_issuer] {
         if let Ok(bundle) = Bundle::load(&parts, NOW) {
             check_bundle(&bundle, &parts);
@@ -86,7 +88,8 @@ fn check_request(key: &PublicKey) {
     let now = UnixTime::since_unix_epoch(Duration::from_secs(NOW.as_second().cast_unsigned()));
     let leaf = EndEntityCert::try_from(&issued.chain[0]).expect("peers can parse the certificate");
     assert_eq!(*leaf.subject_public_key_info(), *key.der());
-    let (issuers, usage) = (&issued.chain[1..], KeyUsage::client_auth());
+    let issuers = &issued.chain[1..];
+    let usage = KeyUsage::client_auth();
     let path = leaf.verify_for_usage(
         ALL_VERIFICATION_ALGS,
         &anchors,

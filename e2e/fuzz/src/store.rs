@@ -130,7 +130,8 @@ async fn check_watch(channel: Channel, model: &Model, start: i64) {
     };
     let requests = stream::iter([request]);
     let responses = WatchClient::new(channel).watch(requests).await;
-    let (mut responses, mut events) = (responses.unwrap().into_inner(), Vec::new());
+    let mut responses = responses.unwrap().into_inner();
+    let mut events = Vec::new();
     while events.len() < model.events().len() {
         events.extend(responses.message().await.unwrap().unwrap().events);
     }

@@ -52,10 +52,8 @@ fn replicas(_: &Install<'_>, apps: &Apps<'_>, _: u32) -> Result<()> {
 }
 
 pub(super) fn scale(apps: &Apps<'_>, replicas: u8) -> Result<()> {
-    let (callee, replicas) = (
-        format!("deployment/{CALLEE}"),
-        format!("--replicas={replicas}"),
-    );
+    let callee = format!("deployment/{CALLEE}");
+    let replicas = format!("--replicas={replicas}");
     apps.kube.run(&["scale", &callee, &replicas])?;
     apps.ready()
 }
@@ -85,10 +83,8 @@ fn root(install: &Install<'_>, _: &Apps<'_>, round: u32) -> Result<()> {
     if !round.is_multiple_of(ROUNDS_PER_ROTATION) {
         return Ok(());
     }
-    let (secret, annotation) = (
-        "dapr-trust-bundle",
-        format!("trilby.dev/rotate=soak-{round}"),
-    );
+    let secret = "dapr-trust-bundle";
+    let annotation = format!("trilby.dev/rotate=soak-{round}");
     let args = ["annotate", "secret", secret, &annotation, "--overwrite"];
     install.kube.control_plane().run(&args)?;
     Ok(())

@@ -101,7 +101,8 @@ fn call(apps: &Apps<'_>, done: &AtomicBool) -> Outcome {
     let request = json!({"urls": urls, "rate": RATE * 4, "seconds": BATCH_SECONDS});
     let mut all = Outcome::default();
     while !done.load(Ordering::Relaxed) {
-        let (started, printed) = (Instant::now(), all.failures.len());
+        let started = Instant::now();
+        let printed = all.failures.len();
         match load::run(apps, CALLER, &request) {
             Ok(outcome) => all.add(started, &outcome),
             Err(error) => {

@@ -118,7 +118,8 @@ impl Samples {
         for (name, pod) in self.long_lived() {
             let _ = write!(table, "{name:<44}");
             for trend in &pod.trends {
-                let (last, slope) = (trend.medians().unwrap_or_default().1, trend.per_hour());
+                let last = trend.medians().unwrap_or_default().1;
+                let slope = trend.per_hour();
                 let _ = write!(table, "{last:>9.1}{:>+8.1}", slope.unwrap_or_default());
             }
             let _ = writeln!(table, "{:>11.1} %", pod.load * 100.0);

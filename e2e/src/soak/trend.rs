@@ -36,7 +36,8 @@ impl Trend {
     /// Returns the growth per hour, calculated from the two values of [`Self::medians`]. The time
     /// between those values is half of the sampled period.
     pub(super) fn per_hour(&self) -> Option<f64> {
-        let (first, last) = (self.0.first()?.0, self.0.last()?.0);
+        let first = self.0.first()?.0;
+        let last = self.0.last()?.0;
         let (before, after) = self.medians()?;
         let hours = last.saturating_sub(first).as_secs_f64() / 2.0 / 3600.0;
         (hours > 0.0).then(|| (after - before) / hours)

@@ -33,7 +33,8 @@ fn name_schedulers() -> Result<()> {
 /// Creates a network namespace for a node and connects the namespace to the router. The namespace
 /// has the node's name.
 pub(crate) fn attach(node: Node) -> Result<()> {
-    let (address, gateway) = (node.ip(), node.gateway());
+    let address = node.ip();
+    let gateway = node.gateway();
     let commands = [
         format!("netns add {node}"),
         format!("link add name {node} type veth peer name eth0 netns {node}"),
@@ -68,7 +69,8 @@ pub fn restore(one: Node, other: Node) -> Result<()> {
 }
 
 fn blackhole(verb: &str, one: Node, other: Node) -> Result<()> {
-    let (one, other) = (one.ip(), other.ip());
+    let one = one.ip();
+    let other = other.ip();
     ip(&format!("rule {verb} from {one} to {other} blackhole"))?;
     ip(&format!("rule {verb} from {other} to {one} blackhole"))
 }

@@ -79,7 +79,8 @@ fn every_chart_error_is_documented() {
 /// Parses the string literal at the start of `text`, and joins its continuation lines.
 fn literal(text: &str) -> Option<String> {
     let text = text.strip_prefix('"')?;
-    let (mut message, mut characters) = (String::new(), text.chars().peekable());
+    let mut message = String::new();
+    let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         match character {
             '"' => return Some(message),

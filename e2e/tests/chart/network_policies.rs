@@ -62,9 +62,11 @@ fn each_port_is_open_only_to_its_clients() {
         MONITORING,
         "dapr_operator.ports.targetPort=6501",
     ]);
-    let (api_server, monitoring) = (addresses("10.0.0.0/28"), addresses("10.1.0.0/28"));
+    let api_server = addresses("10.0.0.0/28");
+    let monitoring = addresses("10.1.0.0/28");
     let all_pods = json!({"namespaceSelector": {}});
-    let (placement, scheduler) = ("dapr-placement-server", "dapr-scheduler-server");
+    let placement = "dapr-placement-server";
+    let scheduler = "dapr-scheduler-server";
     for (service, port, expected) in [
         ("dapr-operator", 6501, json!([all_pods])),
         ("dapr-operator", 19443, json!([api_server])),

@@ -118,7 +118,8 @@ fn differences(dapr: &Value, trilby: &Value, path: &str) -> Vec<String> {
         }
     }
     for (name, child) in dapr["properties"].as_object().into_iter().flatten() {
-        let (own, path) = (&trilby["properties"][name], format!("{path}.{name}"));
+        let own = &trilby["properties"][name];
+        let path = format!("{path}.{name}");
         if own.is_null() {
             found.push(path);
         } else {
@@ -160,7 +161,8 @@ fn crds_have_every_field_of_dapr_crds() {
         for version in kind["spec"]["versions"].as_array().unwrap() {
             let own = own.as_array().unwrap().iter();
             let mut same = own.filter(|own| own["name"] == version["name"]);
-            let (dapr, trilby) = (&version["schema"], &same.next().unwrap()["schema"]);
+            let dapr = &version["schema"];
+            let trilby = &same.next().unwrap()["schema"];
             let schema = "openAPIV3Schema";
             let differences = differences(&dapr[schema], &trilby[schema], &name.to_string());
             assert!(differences.is_empty(), "{differences:#?}");

@@ -28,7 +28,8 @@ fn rendered(case: &Path) -> anyhow::Result<String> {
 #[test]
 fn output_matches_committed_renderings() {
     for case in cases("rendered.yaml") {
-        let (file, rendered) = (case.join("rendered.yaml"), rendered(&case).unwrap());
+        let file = case.join("rendered.yaml");
+        let rendered = rendered(&case).unwrap();
         if std::env::var_os("UPDATE_GENERATED").is_some() {
             fs::write(&file, &rendered).unwrap();
         }

@@ -26,11 +26,10 @@ fn revisions_share_no_cluster_scoped_object() {
         "dapr_sidecar_injector.shutdownDelaySeconds=25",
         "global.sharedInstances.enabled=true",
     ];
-    let (default, canary) = (
-        objects(&values),
-        objects(&[&values[..], &[CANARY]].concat()),
-    );
-    let (default, canary) = (cluster_scoped(&default), cluster_scoped(&canary));
+    let default = objects(&values);
+    let canary = objects(&[&values[..], &[CANARY]].concat());
+    let default = cluster_scoped(&default);
+    let canary = cluster_scoped(&canary);
     assert!(!canary.is_empty());
     let both: Vec<_> = default.intersection(&canary).collect();
     assert!(both.is_empty(), "{both:?}");

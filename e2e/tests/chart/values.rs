@@ -20,7 +20,8 @@ differences from Dapr's chart.
 #[test]
 fn list_of_values_is_up_to_date() {
     let values = fs::read_to_string(workspace().join("charts/dapr/values.yaml")).unwrap();
-    let (file, expected) = (workspace().join("docs/reference/values.md"), list(&values));
+    let file = workspace().join("docs/reference/values.md");
+    let expected = list(&values);
     if std::env::var_os("UPDATE_GENERATED").is_some() {
         fs::write(&file, &expected).unwrap();
     }
@@ -33,7 +34,9 @@ fn list_of_values_is_up_to_date() {
 /// Renders one table per top-level key of `values.yaml`. Each row shows the path, the default and
 /// the comment of one value.
 fn list(values: &str) -> String {
-    let (mut text, mut path, mut comment_lines) = (HEAD.to_owned(), Vec::new(), Vec::new());
+    let mut text = HEAD.to_owned();
+    let mut path = Vec::new();
+    let mut comment_lines = Vec::new();
     let mut lines = values.lines().peekable();
     while let Some(line) = lines.next() {
         let trimmed = line.trim_start();

@@ -43,7 +43,8 @@ fn reports_component_that_sidecars_failed_to_load() {
 }
 
 fn install_console(install: &Install<'_>) {
-    let (registry, tag) = (&install.images.registry, &install.images.tag);
+    let registry = &install.images.registry;
+    let tag = &install.images.tag;
     let args = ["install", "dapr-dashboard", "--take-ownership", "--wait"];
     let mut helm = install.kube.helm(&args);
     helm.arg(install.workspace.join("charts/dapr-dashboard"));
@@ -79,10 +80,8 @@ pub(crate) fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
 
 fn console_metrics(apps: &Apps<'_>) -> String {
     let pods = apps.kube.pods("app=dapr-dashboard").unwrap();
-    let (namespace, pod) = (
-        apps.kube.namespace(),
-        pods[0]["metadata"]["name"].as_str().unwrap(),
-    );
+    let namespace = apps.kube.namespace();
+    let pod = pods[0]["metadata"]["name"].as_str().unwrap();
     let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}:9090/proxy/metrics");
     apps.kube.request(&path, None).unwrap()
 }

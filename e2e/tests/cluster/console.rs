@@ -97,7 +97,8 @@ fn workflows_and_jobs_are_reached_by_port_forwarding() {
         trilby
             .arg("console")
             .envs(apps.kube.kubeconfig().map(|path| ("KUBECONFIG", path)));
-        let (console, namespace) = (Console::start(&mut trilby).unwrap(), apps.kube.namespace());
+        let console = Console::start(&mut trilby).unwrap();
+        let namespace = apps.kube.namespace();
         for (name, mode) in [("tours", Some("sidecar")), ("trips", SHARED)] {
             let app = TestApp {
                 workflows: true,

@@ -61,19 +61,18 @@ fn demo_rejects_a_control_plane_that_it_did_not_install() {
     without_apps(|install, _| {
         // Only the Helm release matters here, so the chart is empty.
         let checkout = tempfile::tempdir().unwrap();
-        let (workspace, chart) = (checkout.path(), checkout.path().join("charts/dapr"));
+        let workspace = checkout.path();
+        let chart = checkout.path().join("charts/dapr");
         fs::create_dir_all(&chart).unwrap();
         let empty = "{apiVersion: v2, name: dapr, version: 1.0.0}";
         fs::write(chart.join("Chart.yaml"), empty).unwrap();
         let kube = &install.kube.clone().with_revision();
-        let (demo, control_plane) = (
-            Install {
-                kube,
-                workspace,
-                ..*install
-            },
-            kube.control_plane(),
-        );
+        let demo = Install {
+            kube,
+            workspace,
+            ..*install
+        };
+        let control_plane = kube.control_plane();
         let assert_rejected_after = |args: &[&str]| {
             output(control_plane.helm(args).current_dir(&chart)).unwrap();
             let error = demo.ensure_owned_by_demo().unwrap_err().to_string();
@@ -172,8 +171,10 @@ fn sidecars_survive_restart_of_each_service() {
 /// Makes `front` call `back` for the given time, and returns the number of calls. Stops at the
 /// first failed call.
 fn call_for(kube: &Kube, time: Duration) -> Result<u32> {
-    let (front, back) = (pod(kube, "front")?, pod(kube, "back")?);
-    let (started, mut calls) = (Instant::now(), 0);
+    let front = pod(kube, "front")?;
+    let back = pod(kube, "back")?;
+    let started = Instant::now();
+    let mut calls = 0;
     while started.elapsed() < time {
         let response = kube.call(&front, "call/back/hello", None)?;
         anyhow::ensure!(response == back, "call {calls}: {response}");

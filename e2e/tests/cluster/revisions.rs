@@ -16,7 +16,8 @@ fn labeled_namespace_is_served_by_its_revision() {
         let values = values.each_ref().map(String::as_str);
         with_own_control_plane(&values, |_, second| {
             for apps in [first, second] {
-                let (args, served_by) = (args(apps), apps.kube.control_plane());
+                let args = args(apps);
+                let served_by = apps.kube.control_plane();
                 for service in ["dapr-api", "dapr-placement"] {
                     let address = format!("{service}.{}.svc", served_by.namespace());
                     assert!(args.contains(&address), "{args}");

@@ -28,7 +28,8 @@ fn service_reaches_every_workload_of_an_app() {
             load::wait_for_response(apps, "front", &path, DISCOVERY_TIMEOUT);
         }
         let service = || kube.json(&["get", "service", "shop-dapr"]).unwrap();
-        let (before, mut outcome) = (service(), Outcome::default());
+        let before = service();
+        let mut outcome = Outcome::default();
         let urls = [format!("{DAPR}/invoke/shop/method/hello")];
         thread::scope(|scope| {
             let switching = scope.spawn(|| {

@@ -81,7 +81,8 @@ fn holder(kube: &Kube) -> String {
 /// Returns the IP address of one pod of each service. For the operator, that pod is the leader if
 /// `leader` is true, and a follower otherwise.
 fn replicas(kube: &Kube, leader: bool) -> Vec<String> {
-    let (mut addresses, holder) = (Vec::new(), holder(kube));
+    let mut addresses = Vec::new();
+    let holder = holder(kube);
     for (_, label) in SERVICES {
         let pods = kube.service_pods(label).unwrap();
         let is_operator = label == "dapr-operator";

@@ -81,7 +81,8 @@ impl Host {
             home: tempfile::tempdir().unwrap(),
             dapr: tool(Group::Cli, "dapr"),
         };
-        let (trilby, tools) = (program("trilby"), tools(&[Group::Daprd, Group::Etcd]));
+        let trilby = program("trilby");
+        let tools = tools(&[Group::Daprd, Group::Etcd]);
         let base = Base::build(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
         let binaries = tools.binaries(trilby.parent().unwrap());
         bundle::write(&host.bundle(), &base, &binaries).unwrap();
@@ -91,7 +92,8 @@ impl Host {
     /// Runs a tutorial's commands with the Dapr CLI on `PATH`. The working directory is the folder
     /// of the offline installation bundle.
     pub(crate) fn follow(&self, tutorial: &Tutorial) -> Result<()> {
-        let (tools, path) = (self.dapr.parent().unwrap(), env::var("PATH").unwrap());
+        let tools = self.dapr.parent().unwrap();
+        let path = env::var("PATH").unwrap();
         tutorial.run(|bash| {
             bash.current_dir(self.bundle()).env("HOME", self.home());
             bash.env("PATH", format!("{}:{path}", tools.display()));
@@ -256,7 +258,8 @@ pub(crate) fn call_at(
         RESPONSE_TIMEOUT,
     )?;
     stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-    let (body, mut response) = (body.to_string(), String::new());
+    let body = body.to_string();
+    let mut response = String::new();
     let length = body.len();
     write!(
         stream,

@@ -88,7 +88,8 @@ fn console_operates_workflows_without_a_cluster() {
         return;
     };
     let _dev = host.dev(&["--components"]);
-    let (_app, console) = (host.app("", APP_STARTED), host.console());
+    let _app = host.app("", APP_STARTED);
+    let console = host.console();
     post(
         "/v1.0/workflows/dapr/trip/start?instanceID=trip",
         &json!(3600),

@@ -51,7 +51,8 @@ test ! -e /etc/trilby -a ! -e /var/lib/trilby
 
 #[test]
 fn packages_keep_user_changes_until_purged() {
-    let (folder, trilby) = (tempfile::tempdir().unwrap(), program("trilby"));
+    let folder = tempfile::tempdir().unwrap();
+    let trilby = program("trilby");
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let binaries = tools(&[Group::Daprd, Group::Etcd]).binaries(trilby.parent().unwrap());
     let version = env!("CARGO_PKG_VERSION");

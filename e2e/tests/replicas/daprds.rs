@@ -69,7 +69,8 @@ impl Daprds {
         let sidecar = sidecar.args(flags).stdout(Stdio::piped()).spawn();
         let mut sidecar = sidecar.unwrap();
         let log = sidecar.stdout.take().unwrap();
-        let (orders, replicas) = (Arc::clone(&self.orders), replicas.replicas());
+        let orders = Arc::clone(&self.orders);
+        let replicas = replicas.replicas();
         std::thread::spawn(move || follow(log, index, &orders, &replicas));
         self.children.push(sidecar);
         self.ports.push(http);

@@ -70,7 +70,8 @@ impl Random {
         let candidates = [leader, leader, leader + 1, leader + 2];
         let victim = candidates[self.draw(candidates.len())] % 3;
         let kind = [FaultKind::Kill, FaultKind::Stop, FaultKind::Freeze][self.draw(3)];
-        let (incarnation, since) = (replicas.incarnation(victim), Instant::now());
+        let incarnation = replicas.incarnation(victim);
+        let since = Instant::now();
         let failover_time = match kind {
             FaultKind::Kill => replicas.kill(victim).await,
             FaultKind::Stop => replicas.stop(victim).await,
@@ -102,7 +103,9 @@ impl fmt::Display for Fault {
         } else {
             "leader"
         };
-        let (kind, replica, elapsed) = (self.kind, self.victim.0, self.failover_time);
+        let kind = self.kind;
+        let replica = self.victim.0;
+        let elapsed = self.failover_time;
         write!(
             f,
             "{kind:?} {role} {replica}: leader available after {elapsed:.2?}"

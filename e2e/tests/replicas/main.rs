@@ -57,7 +57,8 @@ async fn start_with_leader() -> Replicas {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kills_and_pauses_leave_one_leader() {
-    let (replicas, mut random) = (start_with_leader().await, Random::seeded());
+    let replicas = start_with_leader().await;
+    let mut random = Random::seeded();
     let sidecars = Sidecars::start(SIDECARS, &replicas);
     sidecars.wait_until_settled(FAILOVER_TIMEOUT, None).await;
     let mut longest = Duration::ZERO;
@@ -80,7 +81,8 @@ async fn kills_and_pauses_leave_one_leader() {
 /// actors through unmodified daprd processes, and reads the placement orders from their logs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn actors_stay_available_during_kills_and_pauses() {
-    let (replicas, mut random) = (start_with_leader().await, Random::seeded());
+    let replicas = start_with_leader().await;
+    let mut random = Random::seeded();
     let daprds = Daprds::start(APPS.len(), &replicas);
     daprds.wait_until_settled(START_TIMEOUT, None).await;
     let visits = Visits::start(daprds.ports());
@@ -88,8 +90,10 @@ async fn actors_stay_available_during_kills_and_pauses() {
         .wait_for_responses(START_TIMEOUT, Instant::now())
         .await;
     visits.reset();
-    let (mut longest, mut slowest) = (Duration::ZERO, Duration::ZERO);
-    let (mut calls, mut failed) = (0, 0);
+    let mut longest = Duration::ZERO;
+    let mut slowest = Duration::ZERO;
+    let mut calls = 0;
+    let mut failed = 0;
     for round in 0..rounds() {
         random.pause().await;
         let fault = random.inject_fault(&replicas).await;
@@ -103,11 +107,10 @@ async fn actors_stay_available_during_kills_and_pauses() {
         daprds.check_orders();
         let outcome = visits.check(&fault);
         println!("round {round}: {fault}, all actors respond after {settled:.2?}, {outcome}");
-        (longest, slowest) = (
-            longest.max(fault.failover_time),
-            slowest.max(outcome.slowest),
-        );
-        (calls, failed) = (calls + outcome.calls, failed + outcome.failed);
+        longest = longest.max(fault.failover_time);
+        slowest = slowest.max(outcome.slowest);
+        calls = calls + outcome.calls;
+        failed = failed + outcome.failed;
     }
     println!(
         "longest time without a leader {longest:.2?}; {calls} actor calls, slowest {slowest:.2?}, \
@@ -202,7 +205,8 @@ async fn new_leader_waits_for_hosts_of_previous_leader() {
     let sidecars = Sidecars::start(SIDECARS, &replicas);
     sidecars.wait_until_settled(FAILOVER_TIMEOUT, None).await;
     let leader = replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
-    let (before, gone) = (sidecars.orders(), Some(replicas.incarnation(leader)));
+    let before = sidecars.orders();
+    let gone = Some(replicas.incarnation(leader));
     replicas.kill(leader).await;
     sidecars.wait_until_settled(FAILOVER_TIMEOUT, gone).await;
     assert_eq!(

@@ -95,7 +95,8 @@ impl Replicas {
     }
 
     fn watch(&self, ports: Vec<Ports>, flags: &'static [&'static str]) {
-        let (replicas, stopped) = (Arc::clone(&self.replicas), Arc::clone(&self.stopped));
+        let replicas = Arc::clone(&self.replicas);
+        let stopped = Arc::clone(&self.stopped);
         std::thread::spawn(move || {
             while !stopped.load(Ordering::Acquire) {
                 std::thread::sleep(RESTART);
@@ -310,7 +311,8 @@ impl Running {
             .args(["--metadata-enabled=true", "--log-level=warn"])
             .args(flags)
             .stdout(Stdio::null());
-        let (implementation, child) = (Some(implementation), command.spawn().unwrap());
+        let implementation = Some(implementation);
+        let child = command.spawn().unwrap();
         Self {
             implementation,
             child,

@@ -223,7 +223,8 @@ async fn serve(index: usize, replica: usize, shared: &Shared) -> Option<Status> 
 
 impl Shared {
     fn record(&self, index: usize, source: Incarnation, hosts: usize, order: &PlacementOrder) {
-        let (at, hosts_sent) = (Instant::now(), table_size(order));
+        let at = Instant::now();
+        let hosts_sent = table_size(order);
         let mut journal = self.journal.lock();
         journal.sent.push(Sent {
             at,

@@ -151,7 +151,9 @@ impl Visits {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (calls, failed, slowest) = (self.calls, self.failed, self.slowest);
+        let calls = self.calls;
+        let failed = self.failed;
+        let slowest = self.slowest;
         write!(f, "{calls} calls, slowest {slowest:.2?}, {failed} failed")
     }
 }
@@ -203,7 +205,8 @@ impl Actor {
     /// activation, after the actor had moved to another app.
     fn observe(&mut self, sent: Instant, body: &str) -> Option<String> {
         let mut fields = body.split_whitespace();
-        let (app, count) = (fields.next().unwrap(), fields.next().unwrap());
+        let app = fields.next().unwrap();
+        let count = fields.next().unwrap();
         let count: u64 = count.parse().unwrap();
         let before = self.last_seen.replace((app.to_owned(), count));
         self.last_success = Some(sent);
@@ -240,7 +243,8 @@ async fn visit(actor: usize, sidecars: Vec<u16>, journal: Arc<Mutex<Journal>>) {
 
 #[test]
 fn detects_actor_that_resumes_in_its_previous_app() {
-    let (mut actor, now) = (Actor::default(), Instant::now());
+    let mut actor = Actor::default();
+    let now = Instant::now();
     for body in ["one 1", "one 2", "one 3", "two 1", "two 2", "two 3"] {
         assert_eq!(actor.observe(now, body), None);
     }

@@ -133,7 +133,8 @@ impl Pattern {
     fn parse(entry: &str) -> Result<Self, PatternError> {
         let shape = || PatternError::Shape(entry.into());
         let (namespace, name) = entry.split_once(':').ok_or_else(shape)?;
-        let (namespace, name) = (namespace.trim(), name.trim());
+        let namespace = namespace.trim();
+        let name = name.trim();
         if name.contains(':') || (namespace.is_empty() && name.is_empty()) {
             return Err(shape());
         }

@@ -111,7 +111,8 @@ impl Token {
 /// Matches `tokens` against `text` from left to right. On a mismatch, the search backtracks to the
 /// most recent `*`, which then consumes one more character.
 fn matches(tokens: &[Token], text: &[char]) -> bool {
-    let (mut token, mut at) = (0, 0);
+    let mut token = 0;
+    let mut at = 0;
     let mut star: Option<(usize, usize)> = None;
     while at < text.len() || token < tokens.len() {
         match tokens.get(token) {
@@ -121,7 +122,8 @@ fn matches(tokens: &[Token], text: &[char]) -> bool {
                 continue;
             }
             Some(expected) if text.get(at).is_some_and(|c| expected.accepts(*c)) => {
-                (token, at) = (token + 1, at + 1);
+                token = token + 1;
+                at = at + 1;
                 continue;
             }
             _ => {}
@@ -131,7 +133,8 @@ fn matches(tokens: &[Token], text: &[char]) -> bool {
             return false;
         };
         star = Some((run, end + 1));
-        (token, at) = (run + 1, end + 1);
+        token = run + 1;
+        at = end + 1;
     }
     true
 }

@@ -93,12 +93,14 @@ async fn print(preview: &Preview, scheduler: bool) -> Result<bool, PreviewError>
     let objects = objects(&manifest)?;
     let kubernetes = cluster::connect(preview).await?;
     let control_planes = ControlPlane::all(kubernetes.as_ref(), scheduler).await?;
-    let (mut any, mut rejected) = (false, false);
+    let mut any = false;
+    let mut rejected = false;
     for object in &objects {
         let name = workload::namespace_of(object, &preview.namespace);
         if let Some((text, fails)) = resource::outcome(object, name) {
             io::stdout().write_all(text.as_bytes()).map_err(failed)?;
-            (any, rejected) = (true, rejected || fails);
+            any = true;
+            rejected = rejected || fails;
         }
         let Some(pod) = workload::pod_of(object, &preview.namespace) else {
             continue;
@@ -113,7 +115,8 @@ async fn print(preview: &Preview, scheduler: bool) -> Result<bool, PreviewError>
         outcome.warnings.extend(misplaced);
         let text = outcome.text()?;
         io::stdout().write_all(text.as_bytes()).map_err(failed)?;
-        (any, rejected) = (true, rejected || outcome.rejected);
+        any = true;
+        rejected = rejected || outcome.rejected;
     }
     if any {
         Ok(rejected)

@@ -90,7 +90,8 @@ macro_rules! reasons {
 impl Reason {
     /// Returns the URL of this reason's section on the documentation site.
     pub fn documentation_url(self) -> String {
-        let (site, anchor) = (env!("CARGO_PKG_HOMEPAGE"), self.name().to_lowercase());
+        let site = env!("CARGO_PKG_HOMEPAGE");
+        let anchor = self.name().to_lowercase();
         format!("{site}/reference/findings.html#{anchor}")
     }
 }

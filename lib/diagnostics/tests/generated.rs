@@ -29,8 +29,10 @@ problems. The severity shown is the default; an individual finding can have anot
 ";
 
 fn section(reason: Reason) -> String {
-    let (name, severity) = (reason.name(), reason.severity().name());
-    let (meaning, remedy) = (markdown(reason.meaning()), markdown(reason.remedy()));
+    let name = reason.name();
+    let severity = reason.severity().name();
+    let meaning = markdown(reason.meaning());
+    let remedy = markdown(reason.remedy());
     format!(
         "\n## {name}\n\n- **Severity:** {severity}\n- **Problem:** {meaning}\n- **Fix:** {remedy}\n"
     )

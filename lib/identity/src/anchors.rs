@@ -98,7 +98,8 @@ impl TrustAnchors {
 
     /// Spawns [`run`](Self::run) as a task of `process`.
     pub fn spawn(&self, process: &Process) {
-        let (anchors, stopping) = (self.clone(), process.stopping());
+        let anchors = self.clone();
+        let stopping = process.stopping();
         let task = async move { anchors.run(stopping).await };
         process.spawn_until_stopping("trust-anchors", task);
     }

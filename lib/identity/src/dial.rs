@@ -46,7 +46,8 @@ pub async fn channel(
 ) -> Result<Channel, Error> {
     let target = address.to_owned();
     let dial = tower::service_fn(move |_| {
-        let (target, tls) = (target.clone(), tls.clone());
+        let target = target.clone();
+        let tls = tls.clone();
         async move { dial(&target, tls.as_ref()).await.map(TokioIo::new) }
     });
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;

@@ -89,7 +89,8 @@ impl FileCertificate {
             match load(&self.files).await {
                 Ok(new) => _ = self.current.0.send_replace(new),
                 Err(error) => {
-                    let (error, files) = (chain(&error), &self.files);
+                    let error = chain(&error);
+                    let files = &self.files;
                     tracing::error!(
                         error,
                         ?files,
@@ -106,7 +107,8 @@ async fn load([chain, key]: &[PathBuf; 2]) -> Result<Arc<CertifiedKey>, FileCert
         let content = trilby_runtime::monitored(tokio::fs::read(path)).await;
         content.map_err(|error| FileCertificateError::Read(path.display().to_string(), error))
     };
-    let (chain, key) = (read(chain).await?, Zeroizing::new(read(key).await?));
+    let chain = read(chain).await?;
+    let key = Zeroizing::new(read(key).await?);
     let chain = CertificateDer::pem_slice_iter(&chain).collect::<Result<Vec<_>, _>>()?;
     let key = PrivateKeyDer::from_pem_slice(&key)?;
     let certified = CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider())?;

@@ -100,7 +100,8 @@ impl Provider {
     /// Spawns [`run`](Self::run) as a task of `process`. Returns the [`Identity`] that the task
     /// updates.
     pub fn spawn(self, process: &Process) -> Identity {
-        let (identity, stopping) = (self.identity(), process.stopping());
+        let identity = self.identity();
+        let stopping = process.stopping();
         let task = async move { self.run(stopping).await };
         process.spawn_until_stopping("identity", task);
         identity
@@ -171,7 +172,8 @@ mod tests {
     #[test]
     fn always_waits_before_renewing() {
         let now = SystemTime::now();
-        let (minutes, seconds) = (Duration::from_mins, Duration::from_secs);
+        let minutes = Duration::from_mins;
+        let seconds = Duration::from_secs;
         let in_time = renewal(now + minutes(30), now + minutes(65), now);
         assert_eq!(in_time, now + minutes(30));
         let back_dated = renewal(now - minutes(3), now + minutes(9), now);

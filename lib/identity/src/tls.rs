@@ -82,7 +82,8 @@ pub fn client(
     anchors: &TrustAnchors,
     expected: SpiffeId,
 ) -> Result<Arc<ClientConfig>, rustls::Error> {
-    let (provider, anchors) = (provider(), anchors.clone());
+    let provider = provider();
+    let anchors = anchors.clone();
     let builder = ClientConfig::builder_with_details(provider.clone(), Arc::new(Clock))
         .with_protocol_versions(&VERSIONS)?;
     let verifier = Arc::new(ExpectedServer {

@@ -66,7 +66,8 @@ async fn identifies_trusted_client_by_spiffe_id() {
 
 #[tokio::test]
 async fn rejects_client_from_untrusted_ca() {
-    let (authority, untrusted) = (Authority::new(), Authority::new());
+    let authority = Authority::new();
+    let untrusted = Authority::new();
     let anchors = authority.anchors();
     let mut listener = listen(&holder(&authority, SERVER), &anchors).await;
     let address = listener.address().unwrap();
@@ -92,7 +93,8 @@ async fn rejects_server_with_unexpected_spiffe_id() {
 
 #[tokio::test]
 async fn a_rotated_certificate_is_served_at_the_next_handshake() {
-    let (old, new) = (Authority::new(), Authority::new());
+    let old = Authority::new();
+    let new = Authority::new();
     let identity = holder(&old, SERVER);
     let mut listener = listen(&identity, &old.anchors()).await;
     let address = listener.address().unwrap();

@@ -74,9 +74,11 @@ async fn renews_at_half_of_the_lifetime() {
 
 #[tokio::test]
 async fn anchors_reload_after_symlink_swap_and_ignore_invalid_content() {
-    let (first, second) = (Authority::new().pem(), Authority::new().pem());
+    let first = Authority::new().pem();
+    let second = Authority::new().pem();
     let folder = tempfile::tempdir().unwrap();
-    let (data, path) = (folder.path().join("data"), folder.path().join("ca.crt"));
+    let data = folder.path().join("data");
+    let path = folder.path().join("ca.crt");
     let anchors = TrustAnchors::follow(&path);
     let publish = |pem: &str| {
         // Like the kubelet, write a new file and then atomically replace the symlink.
@@ -111,7 +113,8 @@ async fn anchors_reload_after_symlink_swap_and_ignore_invalid_content() {
 /// the trust anchors.
 #[tokio::test]
 async fn anchors_fall_back_to_config_map_while_file_is_empty() {
-    let (published, mounted) = (Authority::new().pem(), Authority::new().pem());
+    let published = Authority::new().pem();
+    let mounted = Authority::new().pem();
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("ca.crt");
     std::fs::write(&path, "").unwrap();

@@ -37,7 +37,8 @@ pub async fn keep_ca_bundle<K: Clone + DeserializeOwned + Debug>(
     patch: impl Fn(String) -> Patch<Value>,
     on_attempt: impl Fn(Result<(), &Error>),
 ) -> Infallible {
-    let (mut bundle, mut is_failing) = (anchors.ready().await, false);
+    let mut bundle = anchors.ready().await;
+    let mut is_failing = false;
     let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
     loop {
         let patch = patch(STANDARD.encode(bundle.pem()));

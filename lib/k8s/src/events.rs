@@ -138,7 +138,8 @@ impl Events {
             Ok(Err(error)) => chain(&error),
             Err(error) => chain(&error),
         };
-        let (kind, name) = (about.kind.as_deref(), about.name.as_deref());
+        let kind = about.kind.as_deref();
+        let name = about.name.as_deref();
         let namespace = about.namespace.as_deref();
         let text = "failed to publish Event";
         tracing::warn!(error, kind, namespace, name, note, "{text}");
@@ -168,7 +169,8 @@ mod tests {
         for _ in 0..2 {
             events.resolve(&about("a"), "Check", &["x"]).await;
             let last = script.bodies().pop().unwrap();
-            let (type_, note) = (&last["type"], &last["note"]);
+            let type_ = &last["type"];
+            let note = &last["note"];
             assert_eq!(
                 (type_, note),
                 (&json!("Normal"), &json!("this is resolved: y"))

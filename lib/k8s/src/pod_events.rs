@@ -70,7 +70,8 @@ impl PodEvents {
         client: Option<Client>,
         controller: &str,
     ) -> Self {
-        let (stopping, deadline) = (process.stopping(), process.stopping());
+        let stopping = process.stopping();
+        let deadline = process.stopping();
         Self::start_with(client, controller, |task| {
             process.spawn::<Infallible>("shutdown-events", async move {
                 tokio::select! {
@@ -153,7 +154,9 @@ async fn publish(events: Events, pod: ObjectReference, mut queued: Receiver<PodE
         if !recent.admit(&event) {
             continue;
         }
-        let (action, reason, note) = (event.action, event.reason, &event.note);
+        let action = event.action;
+        let reason = event.reason;
+        let note = &event.note;
         if event.is_warning {
             events.warn(&pod, action, reason, note).await;
         } else {

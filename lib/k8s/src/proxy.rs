@@ -52,7 +52,8 @@ pub(super) fn connector(config: &Config, proxy: Option<Proxy>) -> Result<Connect
     // As in kubectl, the TLS settings of the cluster also apply to an HTTPS proxy.
     let mut tls = config.rustls_client_config().map_err(ClientError::Client)?;
     tls.alpn_protocols.clear();
-    let (host, setting) = (proxy.host(), proxy.setting);
+    let host = proxy.host();
+    let setting = proxy.setting;
     let tunnel = proxy.tunnel(HttpsConnector::from((tcp(), tls)))?;
     // hyper-util's tunnels assume port 443 for every scheme.
     let server = with_port(&config.cluster_url);

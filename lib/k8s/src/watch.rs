@@ -104,7 +104,8 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     T: Send + 'static,
 {
-    let (kind, mut was_missing) = (kind.into(), false);
+    let kind = kind.into();
+    let mut was_missing = false;
     try_watch(api, params, reduce).filter_map(move |event| {
         let is_list = |error: &watcher::Error| match error {
             watcher::Error::InitialListFailed(error) => is_missing(error),
@@ -115,7 +116,8 @@ where
         if let Err(error) = &event
             && !is_repeated
         {
-            let (error, kind) = (chain(error), &*kind);
+            let error = chain(error);
+            let kind = &*kind;
             tracing::warn!(error, kind, "failed to watch resources; retrying");
         }
         let missing = (is_missing && !is_repeated).then_some(None);
@@ -196,7 +198,8 @@ mod tests {
                 (404, json!({"code": 404}))
             }
         });
-        let (api, params) = (Api::<Pod>::all(script.client()), ListParams::default());
+        let api = Api::<Pod>::all(script.client());
+        let params = ListParams::default();
         let mut events = pin!(watch_optional(api, "Pod", params, is_missing, Some));
         assert!(events.next().await.unwrap().is_none());
         let install = async {

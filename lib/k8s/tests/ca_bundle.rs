@@ -25,7 +25,8 @@ async fn retries_until_written_then_rewrites_periodically() {
     let bundle = TrustBundle::from_pem(certified.cert.pem()).unwrap();
     let anchors = TrustAnchors::fixed(bundle).unwrap();
     let api = Api::<MutatingWebhookConfiguration>::all(script.client());
-    let (attempts, successes) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let attempts = AtomicUsize::new(0);
+    let successes = AtomicUsize::new(0);
     let keeping = keep_ca_bundle(api, "injector", anchors, webhook_patch, |result| {
         attempts.fetch_add(1, Ordering::Relaxed);
         successes.fetch_add(usize::from(result.is_ok()), Ordering::Relaxed);

@@ -43,7 +43,8 @@ impl Replica {
         let (leading, changes) = watch::channel(false);
         let stopping = CancellationToken::new();
         let api: Api<Lease> = Api::namespaced(server.client(), "dapr-system");
-        let (candidate, health) = (Candidate::new(identity, DURATION), Health::default());
+        let candidate = Candidate::new(identity, DURATION);
+        let health = Health::default();
         let election = Election::new(api, NAME, candidate, health.clone());
         Self {
             health,

@@ -68,7 +68,8 @@ pub async fn serve(
         large: Semaphore::new(MAX_LARGE_BODIES),
         large_per_source: Quota::new(1),
     });
-    let (mut connections, graceful) = (JoinSet::new(), GracefulShutdown::new());
+    let mut connections = JoinSet::new();
+    let graceful = GracefulShutdown::new();
     let mut stopping = std::pin::pin!(stopping);
     loop {
         tokio::select! {

@@ -75,7 +75,8 @@ impl Listener {
     /// # Panics
     /// Panics if called outside a tokio runtime.
     pub fn bind(addresses: &[SocketAddr], max_waiting: usize) -> io::Result<Self> {
-        let (mut sockets, mut failure) = (Vec::new(), io::ErrorKind::InvalidInput.into());
+        let mut sockets = Vec::new();
+        let mut failure = io::ErrorKind::InvalidInput.into();
         for address in addresses {
             let is_any = address.ip().is_unspecified();
             match listen(*address) {

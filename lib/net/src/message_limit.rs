@@ -52,7 +52,8 @@ impl MessageLimit {
     /// fill the connection's flow control window. Other calls on the connection could then neither
     /// finish nor release their quota.
     pub(crate) fn limit(self, body: Body, peer: Peer, taken: Taken) -> Body {
-        let (mut lengths, mut kib) = (Lengths::default(), FREE_KIB);
+        let mut lengths = Lengths::default();
+        let mut kib = FREE_KIB;
         Body::new(StreamBody::new(BodyStream::new(body).map(move |frame| {
             let frame = frame?;
             let largest = frame.data_ref().map_or(0, |data| lengths.largest(data)) / 1024;
@@ -88,7 +89,8 @@ impl Lengths {
     fn largest(&mut self, mut bytes: &[u8]) -> usize {
         let mut largest = 0;
         while let Some([byte, rest @ ..]) = bytes.get(self.left..) {
-            (self.left, bytes) = (0, rest);
+            self.left = 0;
+            bytes = rest;
             self.prefix.push(*byte);
             if let Ok([_, length @ ..]) = <[u8; PREFIX_BYTES]>::try_from(&*self.prefix) {
                 self.left = u32::from_be_bytes(length) as usize;

@@ -36,7 +36,8 @@ impl Server {
     }
 
     fn on(listener: Listener) -> Self {
-        let (address, release) = (listener.address().unwrap(), Arc::new(Notify::new()));
+        let address = listener.address().unwrap();
+        let release = Arc::new(Notify::new());
         let released = release.clone();
         let router = Router::new()
             .route("/", any(async |body: Bytes| body.len().to_string()))
@@ -128,7 +129,8 @@ async fn keeps_idle_connection_for_five_minutes() {
 
 #[tokio::test(start_paused = true)]
 async fn timeouts_are_configurable() {
-    let (first_call, idle) = (Duration::from_mins(1), Duration::from_hours(1));
+    let first_call = Duration::from_mins(1);
+    let idle = Duration::from_hours(1);
     let server = Server::on(Server::port().with_timeouts(first_call, idle));
     let begun = Instant::now();
     assert_eq!(read(server.send("").await).await, "");

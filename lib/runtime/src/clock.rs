@@ -32,7 +32,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn advances_with_paused_tokio_clock() {
-        let (begun, month) = (now(), Duration::from_hours(30 * 24));
+        let begun = now();
+        let month = Duration::from_hours(30 * 24);
         advance(month).await;
         let passed = now().duration_since(begun).unsigned_abs();
         // Allow for the real time that the test took.

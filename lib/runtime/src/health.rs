@@ -145,7 +145,8 @@ mod tests {
     fn healthy_only_when_conditions_exist_and_all_are_met() {
         let health = Health::default();
         assert!(!health.is_healthy());
-        let (first, second) = (health.target("first"), health.target("second"));
+        let first = health.target("first");
+        let second = health.target("second");
         first.ready();
         assert_eq!(health.waiting_for(), ["second"]);
         second.ready();

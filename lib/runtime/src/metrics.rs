@@ -134,7 +134,8 @@ mod tests {
     #[test]
     fn type_lines_match_sample_names() {
         let metrics = Metrics::new();
-        let (counter, gauge) = (Counter::<u64>::default(), Gauge::<i64>::default());
+        let counter = Counter::<u64>::default();
+        let gauge = Gauge::<i64>::default();
         metrics.register(|registry| {
             registry.register("dapr_signed", "Certificates", counter.clone());
             registry.register("dapr_hosts_total", "Hosts", gauge.clone());

@@ -143,7 +143,8 @@ where
     process.spawn_until_stopping("memory", async {
         memory::trim_periodically().await;
     });
-    let (starting, stopping) = (start(process.clone()), process.stopping());
+    let starting = start(process.clone());
+    let stopping = process.stopping();
     process.tasks.spawn(START, async move {
         tokio::select! {
             () = stopping.cancelled() => Ok(()),
@@ -193,7 +194,8 @@ fn failure(Ended { name, result }: Ended) -> BoxError {
 
 impl Process {
     fn new(tasks: Tasks) -> Self {
-        let (health, metrics) = (Health::default(), Metrics::new());
+        let health = Health::default();
+        let metrics = Metrics::new();
         Self {
             health,
             metrics,
@@ -266,10 +268,8 @@ impl Process {
         routes: Router,
         servers: &Tasks,
     ) -> Result<(), BoxError> {
-        let (exporter, healthz) = (
-            self.health.target("metrics-exporter"),
-            self.health.target("healthz-server"),
-        );
+        let exporter = self.health.target("metrics-exporter");
+        let healthz = self.health.target("healthz-server");
         if flags.enable_metrics {
             let address = (&*flags.metrics_listen_address, flags.metrics_port);
             open(
@@ -349,7 +349,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_task_that_does_not_yield_is_stalled_until_it_yields() {
         let process = Process::new(Tasks::new().0);
-        let (health, (report, stalled)) = (process.health().clone(), oneshot::channel());
+        let health = process.health().clone();
+        let (report, stalled) = oneshot::channel();
         process.spawn_until_stopping("controller", async move {
             // Moves the clock within one poll, as a busy loop or a deadlock does.
             advance(LoopMonitor::STALL_TIMEOUT).now_or_never();
@@ -361,7 +362,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_task_is_stalled_while_a_monitored_operation_hangs() {
-        let (process, (complete, operation)) = (Process::new(Tasks::new().0), oneshot::channel());
+        let process = Process::new(Tasks::new().0);
+        let (complete, operation) = oneshot::channel();
         process.spawn_until_stopping("certificate", async move {
             crate::monitored(operation).await.unwrap();
         });

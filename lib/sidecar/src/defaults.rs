@@ -158,7 +158,8 @@ mod tests {
             annotations: having(1, ""),
             ..Metadata::default()
         };
-        let (namespace, cluster) = (Defaults(having(2, "n")), Defaults(having(3, "c")));
+        let namespace = Defaults(having(2, "n"));
+        let cluster = Defaults(having(3, "c"));
         let sources = SettingSources {
             pod: &pod,
             namespace: &namespace,

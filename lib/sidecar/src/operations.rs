@@ -28,10 +28,8 @@ impl Operations {
         path: &[&str],
         value: impl Serialize,
     ) -> Result<(), serde_json::Error> {
-        let (path, value) = (
-            PointerBuf::from_tokens(path.iter().copied()),
-            serde_json::to_value(value)?,
-        );
+        let path = PointerBuf::from_tokens(path.iter().copied());
+        let value = serde_json::to_value(value)?;
         self.bytes += size(&value);
         if self.bytes > MAX_BYTES {
             return Err(Error::custom(

@@ -25,7 +25,8 @@ static SETTING_KEYS: LazyLock<Vec<String>> = LazyLock::new(|| read().unwrap_or_d
 fn read() -> Option<Vec<String>> {
     let annotations = json!({ENABLED: "true", APP_ID: "app"});
     let pod = json!({"metadata": {"annotations": annotations}, "spec": {"containers": [{"name": "app"}]}});
-    let (config, none) = (SidecarConfig::placeholder()?, Defaults::default());
+    let config = SidecarConfig::placeholder()?;
+    let none = Defaults::default();
     let InjectionPlan::Inject(candidate) = preview(&pod, &config, &none).ok()?.plan else {
         return None;
     };

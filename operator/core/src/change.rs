@@ -139,7 +139,8 @@ mod tests {
         #[case] expected: Option<EventType>,
     ) {
         let scoped = |scopes| Arc::new(component_with("c", &json!({"scopes": scopes})));
-        let (old, new) = (old.map(scoped), new.map(scoped));
+        let old = old.map(scoped);
+        let new = new.map(scoped);
         let side = if expected == Some(Deleted) {
             &old
         } else {

@@ -122,7 +122,8 @@ mod tests {
 
     #[test]
     fn merged_changes_keep_their_position_after_put_back() {
-        let (mut index, mut queue) = (Index::default(), ChangeQueue::default());
+        let mut index = Index::default();
+        let mut queue = ChangeQueue::default();
         for (name, number) in [("b", 1), ("a", 1), ("b", 2), ("c", 1)] {
             queue.push(index.apply(revision(name, number)).unwrap());
         }
@@ -137,7 +138,8 @@ mod tests {
     /// pending. This happens when a resource is deleted just after a sidecar started with it.
     #[rstest]
     fn sends_deletion_of_replayed_resource(#[values(false, true)] is_put_back: bool) {
-        let (resource, mut queue) = (Arc::new(revision("a", 1)), ChangeQueue::default());
+        let resource = Arc::new(revision("a", 1));
+        let mut queue = ChangeQueue::default();
         queue.push(Change::missed(Arc::clone(&resource)));
         let waiting = is_put_back.then(|| queue.pop().unwrap());
         queue.push(Change::deletion(Arc::clone(&resource)));
@@ -158,7 +160,8 @@ mod tests {
             let fields = json!({"metadata": {"uid": uid, "generation": generation}});
             component_with("c", &fields)
         };
-        let (mut index, mut queue) = (Index::default(), ChangeQueue::default());
+        let mut index = Index::default();
+        let mut queue = ChangeQueue::default();
         index.apply(component("a", 7));
         queue.push(index.delete(&component("a", 7)).unwrap());
         queue.push(index.apply(component(uid, 1)).unwrap());
@@ -174,7 +177,8 @@ mod tests {
         /// of changes and reads.
         #[test]
         fn readers_converge(steps in prop::collection::vec((0..4_u8, 0..3_u8, any::<bool>()), 0..60)) {
-            let (mut index, mut queue) = (Index::default(), ChangeQueue::default());
+            let mut index = Index::default();
+            let mut queue = ChangeQueue::default();
             let mut known: HashMap<String, Arc<Resource>> = HashMap::new();
             for (revision, which, read) in steps {
                 let fields = json!({"metadata": {"uid": (revision % 2).to_string()}, "spec": revision});

@@ -369,7 +369,8 @@ mod tests {
     #[test]
     fn only_typed_json_adds_missing_type_fields() {
         let fields = json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component"});
-        let (untyped, typed) = (component("c"), component_with("c", &fields));
+        let untyped = component("c");
+        let typed = component_with("c", &fields);
         assert_eq!(untyped.to_value().get("kind"), None);
         assert_eq!(typed.typed_json(), typed.json());
         let added: Value = serde_json::from_slice(&untyped.typed_json()).unwrap();

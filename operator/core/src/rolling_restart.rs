@@ -214,10 +214,8 @@ impl TimeSlot {
     /// Returns true if the operator that owns this slot may notify sidecars at `now`. `now` is the
     /// time since the Unix epoch. Slots do not overlap, so operators need no coordination.
     pub fn may_notify(self, now: Duration) -> bool {
-        let (number, since) = (
-            now.as_secs() / SLOT.as_secs(),
-            now.as_secs() % SLOT.as_secs(),
-        );
+        let number = now.as_secs() / SLOT.as_secs();
+        let since = now.as_secs() % SLOT.as_secs();
         let index = usize::try_from(number).unwrap_or_default() % self.count.max(1);
         self.count < 2 || (index == self.index && since < NOTIFY_WINDOW.as_secs())
     }

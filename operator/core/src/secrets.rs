@@ -90,7 +90,8 @@ pub fn resolve(
     object: &mut Value,
     secrets: &BTreeMap<Box<str>, Secret>,
 ) -> Result<(), Unresolved> {
-    let (mut values, mut bytes) = (Vec::new(), 0);
+    let mut values = Vec::new();
+    let mut bytes = 0;
     for (path, reference) in slots(kind, object) {
         let secret = secrets.get(reference.secret);
         let missing = || Unresolved(format!("Secret {:?} not found", reference.secret));

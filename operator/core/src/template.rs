@@ -64,7 +64,8 @@ impl Template {
         }
         let owner = &workload["metadata"]["ownerReferences"][0]["kind"];
         let pod = pod_of(&workload, "")?;
-        let (labels, annotations) = (&pod["metadata"]["labels"], &pod["metadata"]["annotations"]);
+        let labels = &pod["metadata"]["labels"];
+        let annotations = &pod["metadata"]["annotations"];
         // Problems of a Job that a CronJob owns are reported on the CronJob.
         if !labels[INSTANCE].is_null() || owner == "CronJob" {
             return None;

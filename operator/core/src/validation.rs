@@ -56,7 +56,8 @@ fn warning(mut text: String) -> String {
 /// Returns the kind of the object under review. Returns `None` if it is not a Dapr resource or is
 /// being deleted.
 fn kind(request: &Value) -> Option<Kind> {
-    let (kind, metadata) = (&request["kind"], &request["object"]["metadata"]);
+    let kind = &request["kind"];
+    let metadata = &request["object"]["metadata"];
     let is_validated =
         kind["group"] == trilby_crds::GROUP && metadata["deletionTimestamp"].is_null();
     let mut kinds = Kind::ALL.into_iter().filter(|_| is_validated);
@@ -77,7 +78,8 @@ fn contextual_warnings(
     request: &Value,
     components: impl Fn(&str) -> Vec<Arc<Resource>>,
 ) -> Vec<String> {
-    let (before, object) = (&request["oldObject"], &request["object"]);
+    let before = &request["oldObject"];
+    let object = &request["object"];
     // An object that uses `generateName` has no name yet and cannot be compared with other
     // resources.
     let Some(resource) = kind(request).and_then(|kind| Resource::new(kind, object.clone())) else {

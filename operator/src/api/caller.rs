@@ -24,7 +24,8 @@ pub(super) fn authorize<T>(
     let caller = peer.and_then(identify).ok_or_else(|| {
         Status::permission_denied("the identity of the caller could not be determined")
     })?;
-    let (own, requested) = (&caller.app.namespace, namespace(request.get_ref()));
+    let own = &caller.app.namespace;
+    let requested = namespace(request.get_ref());
     if own != requested {
         // Clients match this phrase, so it must not change.
         let text = "identity does not match requested namespace";

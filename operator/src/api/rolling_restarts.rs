@@ -45,7 +45,8 @@ impl Default for RollingRestarts {
 impl RollingRestarts {
     /// Registers a stream until the returned handle is dropped.
     pub(super) fn open(self: &Arc<Self>, caller: &Caller) -> Replica {
-        let (mut apps, now) = (self.apps.lock(), self.start.elapsed());
+        let mut apps = self.apps.lock();
+        let now = self.start.elapsed();
         // Before the map grows, remove apps that went away while a replica was expected to
         // reconnect.
         if apps.len() == apps.capacity() {
@@ -82,14 +83,16 @@ impl Replica {
     }
 
     fn with<T>(&self, call: impl FnOnce(&mut Replicas, Duration) -> T) -> Option<T> {
-        let (mut apps, now) = (self.restarts.apps.lock(), self.restarts.start.elapsed());
+        let mut apps = self.restarts.apps.lock();
+        let now = self.restarts.start.elapsed();
         apps.get_mut(&self.app).map(|replicas| call(replicas, now))
     }
 }
 
 impl Drop for Replica {
     fn drop(&mut self) {
-        let (mut apps, now) = (self.restarts.apps.lock(), self.restarts.start.elapsed());
+        let mut apps = self.restarts.apps.lock();
+        let now = self.restarts.start.elapsed();
         if let Some(replicas) = apps.get_mut(&self.app) {
             replicas.close(self.address);
             if replicas.is_empty(now) {

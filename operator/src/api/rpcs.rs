@@ -49,7 +49,8 @@ impl Api {
         kind: Kind,
         message: fn(Vec<Vec<u8>>) -> T,
     ) -> RpcResult<T> {
-        let (store, app) = (self.available(kind).await?, &caller.app);
+        let store = self.available(kind).await?;
+        let app = &caller.app;
         let mut resources = store.map_or_else(Vec::new, |store| store.list(&app.namespace));
         // Filter first, so that only the Secrets of visible resources are read.
         resources.retain(|resource| resource.is_visible_to(&app.app_id));
@@ -133,7 +134,8 @@ impl Api {
         let Some(canaries) = &self.canaries else {
             return Ok(());
         };
-        let (app, address) = (&caller.app, caller.address.ip());
+        let app = &caller.app;
+        let address = caller.address.ip();
         let deadline = Instant::now() + ROLLOUT_TIME.unsigned_abs();
         while let Some(component) = canaries.first_withheld(app, address, components).await {
             let is_running = self.streams.is_used_by(&(caller.address, Kind::Component));
@@ -179,7 +181,8 @@ impl Api {
     /// Rejects a request for a Configuration unless a pod of the calling app references that
     /// Configuration. daprd exits on `PERMISSION_DENIED` and retries on `UNAVAILABLE`.
     async fn authorize_configuration(&self, caller: &Workload, name: &str) -> Result<(), Status> {
-        let (namespace, app_id) = (&caller.namespace, &caller.app_id);
+        let namespace = &caller.namespace;
+        let app_id = &caller.app_id;
         match self.pods.refer_to(caller, name).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(Status::permission_denied(format!(
@@ -213,7 +216,8 @@ fn not_found(kind: Kind, namespace: &str, name: &str) -> Status {
     if kind == Kind::Resiliency {
         return Status::not_found(format!("resiliency {namespace}/{name} not found"));
     }
-    let (kind_name, group) = (kind.name(), trilby_crds::GROUP);
+    let kind_name = kind.name();
+    let group = trilby_crds::GROUP;
     let text =
         format!("error getting {namespace}/{name}: {kind_name}.{group} \"{name}\" not found");
     Status::unknown(text)

@@ -154,7 +154,8 @@ mod tests {
     #[tokio::test]
     async fn deletes_service_with_uid_precondition() {
         let script = scripted_api(|_, _| (200, json!({"kind": "Status", "status": "Success"})));
-        let (uid, app_id) = ("seen".to_owned(), "checkout".to_owned());
+        let uid = "seen".to_owned();
+        let app_id = "checkout".to_owned();
         apply_to(&script, ServicePlan::Delete { uid, app_id }).await;
         assert_eq!(script.bodies()[0]["preconditions"]["uid"], "seen");
     }

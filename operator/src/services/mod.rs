@@ -64,7 +64,8 @@ impl Controller {
         }
         let mut observed = select_all(observed);
         let events = Events::new(self.client.clone(), "dapr-operator");
-        let (mut applying, mut writing) = (FuturesUnordered::new(), FuturesUnordered::new());
+        let mut applying = FuturesUnordered::new();
+        let mut writing = FuturesUnordered::new();
         let publish = |key: &ServiceKey, warnings: Vec<ServiceWarning>| {
             warn(events.clone(), key.namespace.clone(), warnings)
         };
@@ -144,7 +145,8 @@ async fn warn(events: Events, namespace: Box<str>, warnings: Vec<ServiceWarning>
         message,
     } in warnings
     {
-        let (kind, name) = (workload.kind.clone(), workload.name.clone());
+        let kind = workload.kind.clone();
+        let name = workload.name.clone();
         let regarding = reference(workload, &namespace);
         if events
             .warn_once(&regarding, "Serve", reason, &message)

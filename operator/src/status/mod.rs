@@ -88,7 +88,8 @@ impl Controller {
             store.notify(observer.clone());
         }
         let mut forget = tokio::time::interval(FORGET_INTERVAL);
-        let (mut pods, mut timeout) = (pin!(pods), pin!(sleep(PODS_TIMEOUT)));
+        let mut pods = pin!(pods);
+        let mut timeout = pin!(sleep(PODS_TIMEOUT));
         loop {
             // Scopes cannot be checked until the pods have been listed.
             let is_ready = self.apps.is_some() || timeout.is_elapsed();
@@ -105,7 +106,8 @@ impl Controller {
     }
 
     fn handle_pods(&mut self, event: Event<AppPod>) {
-        let (now, was_listed) = (self.start.elapsed(), self.apps.is_some());
+        let now = self.start.elapsed();
+        let was_listed = self.apps.is_some();
         let apps = self.apps.get_or_insert_default();
         let new = match event {
             Event::Reset(pods) => apps.reset(pods, now),
@@ -184,7 +186,8 @@ impl Controller {
     /// Writes the status of a resource if the stored status is out of date. Returns the delay until
     /// the next check.
     async fn check(&mut self, resource: &Resource) -> Result<Option<Duration>, BoxError> {
-        let (namespace, names) = (resource.namespace(), resource.secrets().iter());
+        let namespace = resource.namespace();
+        let names = resource.secrets().iter();
         let secrets = self
             .secrets
             .presence(namespace, names.map(|name| &**name))

@@ -92,7 +92,8 @@ async fn control(
             // `ObjectNotFound` means that the workload was deleted after its check was scheduled.
             Ok(_) | Err(controller::Error::ObjectNotFound(_)) => {}
             Err(error) => {
-                let (error, kind) = (chain(&error), kind.kind);
+                let error = chain(&error);
+                let kind = kind.kind;
                 tracing::warn!(error, kind, "failed to check pod templates; retrying");
             }
         })

@@ -145,7 +145,8 @@ async fn reports_both_conflicting_actor_state_stores() {
 
 #[tokio::test(start_paused = true)]
 async fn deleting_middleware_updates_configuration_status() {
-    let (server, kind) = (ApiServer::new(), "middleware.http.bearer");
+    let server = ApiServer::new();
+    let kind = "middleware.http.bearer";
     let component = json!({"spec": {"type": kind, "version": "v1"}});
     let handlers = json!([{"name": "tokens", "type": kind}]);
     let spec = json!({"httpPipeline": {"handlers": handlers}});

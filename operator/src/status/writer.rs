@@ -53,7 +53,8 @@ impl StatusWriter {
         let params = PatchParams::apply(FIELD_MANAGER);
         api.patch_status(resource.name(), &params, &patch).await?;
         for condition in &plan.worsened {
-            let (reason, note) = (&condition.reason, &condition.message);
+            let reason = &condition.reason;
+            let note = &condition.message;
             let regarding = resource.object_ref();
             self.events.warn(&regarding, "Check", reason, note).await;
         }

@@ -167,7 +167,8 @@ impl Watchdog {
         let owner = match plan(pod) {
             PodPlan::Label if self.flags.watchdog_can_patch_pod_labels => {
                 let patch = json!({"metadata": {"labels": {"dapr.io/watchdog-patched": "true"}}});
-                let (params, patch) = (PatchParams::default(), Patch::Merge(patch));
+                let params = PatchParams::default();
+                let patch = Patch::Merge(patch);
                 let patched = api.patch_metadata(&pod.name_any(), &params, &patch).await;
                 return patched.map(drop);
             }
@@ -198,7 +199,8 @@ impl Watchdog {
             return Ok(false);
         };
         sleep_until(self.next_eviction).await;
-        let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+        let namespace = pod.namespace().unwrap_or_default();
+        let name = pod.name_any();
         let now = now();
         match evict(api, &name, &pod.metadata).await {
             Ok(_) => {}

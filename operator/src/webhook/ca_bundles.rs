@@ -45,7 +45,8 @@ pub(crate) async fn update_validation(client: Client, anchors: TrustAnchors) {
 /// Builds the patch that sets the CA bundle in the CRD. The patch also sets the webhook's Service.
 /// A manually applied CRD may name no Service, or the Service of another installation.
 fn conversion_patch(namespace: &str, bundle: &str) -> Patch<Value> {
-    let (name, path) = (trilby_crds::CONVERSION_SERVICE, "/convert");
+    let name = trilby_crds::CONVERSION_SERVICE;
+    let path = "/convert";
     let service = json!({"namespace": namespace, "name": name, "path": path});
     let client_config = json!({"service": service, "caBundle": bundle});
     let conversion = json!({"webhook": {"clientConfig": client_config}});
@@ -74,8 +75,10 @@ mod tests {
         let script = scripted_api(move |_, _| (code, json!({"code": code})));
         let certified = rcgen::generate_simple_self_signed(vec!["root".into()]).unwrap();
         let bundle = trilby_identity_core::TrustBundle::from_pem(certified.cert.pem()).unwrap();
-        let (anchors, health) = (TrustAnchors::fixed(bundle).unwrap(), Health::default());
-        let (namespace, ready) = ("elsewhere".to_owned(), health.target("webhook"));
+        let anchors = TrustAnchors::fixed(bundle).unwrap();
+        let health = Health::default();
+        let namespace = "elsewhere".to_owned();
+        let ready = health.target("webhook");
         let updating = update_conversion(script.client(), namespace, anchors, ready);
         let result = tokio::time::timeout(Duration::from_secs(1), updating).await;
         assert!(result.is_err());

@@ -48,7 +48,8 @@ pub(crate) async fn serve(
     };
     let listener =
         listener.with_context(|| format!("failed to listen for webhooks on {addresses:?}"))?;
-    let (router, stopped) = (router(components), stopping.cancelled());
+    let router = router(components);
+    let stopped = stopping.cancelled();
     trilby_net::http::serve(listener, router, MAX_CONVERSION_BYTES, stopped).await;
     Ok(())
 }

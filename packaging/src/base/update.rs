@@ -90,7 +90,8 @@ fn parse(line: &str) -> Option<(String, Package)> {
     let (_, location) = url.trim_matches('\'').split_once(ARCHIVE_HOST)?;
     let (archive, path) = location.strip_prefix('/')?.split_once('/')?;
     let mut parts = file.split('_');
-    let (name, version) = (parts.next()?, parts.next()?);
+    let name = parts.next()?;
+    let version = parts.next()?;
     let package = Package {
         version: version.to_owned(),
         archive: archive.to_owned(),

@@ -113,11 +113,13 @@ fn check_lengths(host: &Host) -> Result<(), AuthorizeError> {
 
 fn check_identity(workload: &Workload, host: &Host) -> Result<(), AuthorizeError> {
     if host.id != workload.app_id {
-        let (claimed, actual) = (host.id.clone(), workload.app_id.clone());
+        let claimed = host.id.clone();
+        let actual = workload.app_id.clone();
         return Err(AuthorizeError::AppId { claimed, actual });
     }
     if host.namespace != workload.namespace {
-        let (claimed, actual) = (host.namespace.clone(), workload.namespace.clone());
+        let claimed = host.namespace.clone();
+        let actual = workload.namespace.clone();
         return Err(AuthorizeError::Namespace { claimed, actual });
     }
     Ok(())
@@ -247,7 +249,8 @@ mod tests {
             authorize(&Client::Plain, &host),
             Err(AuthorizeError::VersionWithoutOperation)
         );
-        (host.operation, host.version) = (Operation::Lock, None);
+        host.operation = Operation::Lock;
+        host.version = None;
         assert_eq!(authorize(&Client::Plain, &host), Ok(()));
     }
 

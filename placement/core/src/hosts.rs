@@ -72,10 +72,8 @@ impl Hosts {
     pub(crate) fn set_terminating(&mut self, terminating: Arc<BTreeSet<IpAddr>>) -> bool {
         let before = self.table.content();
         for (stream, host) in &self.by_stream {
-            let (was, is) = (
-                host_state(&self.terminating, host),
-                host_state(&terminating, host),
-            );
+            let was = host_state(&self.terminating, host);
+            let is = host_state(&terminating, host);
             if was != is {
                 self.table.remove(*stream, host, was);
                 self.table.insert(*stream, host, is);

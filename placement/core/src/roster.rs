@@ -77,7 +77,8 @@ impl Roster {
     /// the entries evict the largest namespaces. A large tenant therefore cannot displace a small
     /// one.
     pub fn update<'t>(&self, tables: impl IntoIterator<Item = (&'t str, &'t Rings)>) -> Update {
-        let (mut update, mut desired) = (Update::default(), BTreeMap::new());
+        let mut update = Update::default();
+        let mut desired = BTreeMap::new();
         for (namespace, rings) in tables {
             let records = encode(namespace, rings).unwrap_or_else(|| update.evict(namespace));
             desired.insert(namespace, records);
@@ -313,7 +314,8 @@ mod tests {
 
     #[test]
     fn small_table_is_written_before_large_table() {
-        let (big, small) = (large(1_000), large(1));
+        let big = large(1_000);
+        let small = large(1);
         let update = Roster::default().update([("big", &big), ("small", &small)]);
         let needed = update.entries_needed();
         assert!(update.entries.len() > 1);

@@ -88,8 +88,10 @@ mod tests {
     async fn leads_and_closes_connections() {
         let port = trilby_faults::uptime::free_port();
         let address = format!("127.0.0.1:{port}");
-        let (election, stopping) = (election_handle(), CancellationToken::new());
-        let (mut role, lease) = (election.role.subscribe(), election.lease.clone());
+        let election = election_handle();
+        let stopping = CancellationToken::new();
+        let mut role = election.role.subscribe();
+        let lease = election.lease.clone();
         let checks = async {
             role.wait_for(|role| *role == Role::Leader).await.unwrap();
             assert!(lease.is_valid());

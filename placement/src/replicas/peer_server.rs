@@ -48,7 +48,8 @@ const MAX_CONNECTIONS: usize = 64;
 impl PeerServer {
     pub(super) async fn serve(self, mut listener: Listener) -> Infallible {
         let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        let (mut connections, mut was_full) = (JoinSet::new(), false);
+        let mut connections = JoinSet::new();
+        let mut was_full = false;
         loop {
             tokio::select! {
                 connection = listener.next() => {

@@ -265,7 +265,8 @@ impl Client {
     /// Consumes the initial LOCK and reset. The server sends them only to clients that set
     /// `operation` in their messages.
     async fn expect_reset(&mut self) -> Result<(), Status> {
-        let (lock, reset) = (self.next().await?, self.next().await?);
+        let lock = self.next().await?;
+        let reset = self.next().await?;
         assert_eq!((&*lock.operation, &*reset.operation), ("lock", "update"));
         let tables = reset.tables.unwrap_or_default();
         assert_ne!(
@@ -306,7 +307,8 @@ impl Client {
     }
 
     pub async fn acknowledge(&self, operation: HostOperation, version: u64) {
-        let (id, namespace) = (self.host.id.clone(), self.host.namespace.clone());
+        let id = self.host.id.clone();
+        let namespace = self.host.namespace.clone();
         let operation = operation.into();
         self.send(Host {
             id,

@@ -140,10 +140,8 @@ impl Gates<'_> {
         let calls = samples().fold(0, |sum, sample| sample.calls.saturating_add(sum));
         let failed = samples().fold(0, |sum, sample| sample.failed_calls.saturating_add(sum));
         let percent = |failed: i64, calls: i64| i128::from(failed) * 100 / i128::from(calls.max(1));
-        let (old, new) = (
-            percent(before.failed_calls, before.calls),
-            percent(failed, calls),
-        );
+        let old = percent(before.failed_calls, before.calls);
+        let new = percent(failed, calls);
         let message = || format!("{new}% of {calls} calls failed, compared with {old}% before");
         (calls >= MIN_CALLS && new > old + MAX_ERROR_INCREASE)
             .then(|| Verdict::Failed("ErrorRateIncreased", message()))
@@ -197,10 +195,8 @@ pub(crate) fn is_overdue(
     } else {
         SignedDuration::ZERO
     };
-    let (start, deadline) = (
-        restart.since.0,
-        settings.progress_deadline.saturating_add(soak),
-    );
+    let start = restart.since.0;
+    let deadline = settings.progress_deadline.saturating_add(soak);
     let progress = new_pods
         .iter()
         .map(|pod| pod.created)

@@ -36,7 +36,8 @@ impl Plan {
             excluded: &[],
             now,
         };
-        let (mut plan, mut due) = (Self::default(), Vec::new());
+        let mut plan = Self::default();
+        let mut due = Vec::new();
         for (owner, standing) in survey.all() {
             match standing {
                 Standing::Updated | Standing::Outdated => plan.updated += 1,

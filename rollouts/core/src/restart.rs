@@ -34,7 +34,8 @@ impl<'a> Round<'a> {
             Step::RollingBack => self.rolling_back(&restart, workload)?,
         };
         if step != restart.step {
-            (restart.step, restart.since) = (step, Time(self.now));
+            restart.step = step;
+            restart.since = Time(self.now);
         }
         let annotation = match step {
             Step::Starting => Some(restart.annotation.clone()),
@@ -249,7 +250,8 @@ impl<'a> Round<'a> {
     }
 
     fn rolling_back(&mut self, restart: &Restart, workload: &Workload) -> Option<Step> {
-        let (owner, previous) = (&restart.workload, restart.previous_annotation.as_deref());
+        let owner = &restart.workload;
+        let previous = restart.previous_annotation.as_deref();
         let is_restored = has_annotation(workload, previous);
         let pods = self.pods_with(owner, previous);
         if is_restored && self.is_replaced(owner, workload, &pods) {

@@ -119,9 +119,11 @@ impl Round<'_> {
     /// Starts the next wave if the last one is over. Returns the state of all workloads, and the
     /// workloads that have completed their move to the new image.
     pub(crate) fn survey_and_start_wave(&mut self) -> (Summary, BTreeSet<WorkloadRef>) {
-        let (survey, mut summary) = (self.survey(), Summary::new(self.obstacle()));
-        let (mut due, mut reached, mut still_excluded) =
-            (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let survey = self.survey();
+        let mut summary = Summary::new(self.obstacle());
+        let mut due = Vec::new();
+        let mut reached = BTreeSet::new();
+        let mut still_excluded = BTreeSet::new();
         for (owner, standing) in survey.all() {
             let is_restarting = self
                 .status

@@ -40,10 +40,8 @@ impl Round<'_> {
             Phase::Aborted => "RolloutAborted",
             Phase::Waiting | Phase::Progressing => return,
         };
-        let (is_warning, message) = (
-            self.status.phase == Phase::Halted,
-            self.status.message.clone(),
-        );
+        let is_warning = self.status.phase == Phase::Halted;
+        let message = self.status.message.clone();
         self.notices.push(Notice {
             workload: None,
             is_warning,
@@ -113,14 +111,12 @@ impl Round<'_> {
     ) -> Vec<Condition> {
         let status = &self.status;
         let condition = |phase: Phase| {
-            let (type_, value) = (
-                phase.to_string(),
-                if status.phase == phase {
-                    "True"
-                } else {
-                    "False"
-                },
-            );
+            let type_ = phase.to_string();
+            let value = if status.phase == phase {
+                "True"
+            } else {
+                "False"
+            };
             let mut earlier = previous.conditions.iter();
             let unchanged =
                 earlier.find(|earlier| earlier.type_ == type_ && earlier.status == value);

@@ -79,10 +79,8 @@ impl<'a> Survey<'a> {
 
     /// Returns `None` if another control plane serves the workload.
     pub(crate) fn standing(self, owner: &WorkloadRef, pods: &[&Pod]) -> Option<Standing<'a>> {
-        let (namespace, workload) = (
-            self.cluster.namespace(&owner.namespace)?,
-            self.cluster.workload(owner),
-        );
+        let namespace = self.cluster.namespace(&owner.namespace)?;
+        let workload = self.cluster.workload(owner);
         // The control plane without a revision runs the shared instances of all namespaces.
         let is_instance = workload.is_some_and(|workload| workload.instance.is_some());
         let served_by = namespace
@@ -154,7 +152,8 @@ impl<'a> Survey<'a> {
         current: Option<&str>,
         needs_image: bool,
     ) -> Option<(Cause, String)> {
-        let (image, anchors) = (self.settings.image.as_deref(), self.cluster.anchors());
+        let image = self.settings.image.as_deref();
+        let anchors = self.cluster.anchors();
         let is_updated = image.is_some_and(|image| selects(current, image));
         // A restart helps only if new pods get other trust anchors.
         let has_old_anchors = |pod: &&Pod| {

@@ -101,7 +101,8 @@ impl Window {
         };
         let opens_on = |day| days.is_empty() || days.contains(&day);
         let now = zone.to_datetime(now);
-        let (time, today) = (now.time(), now.weekday());
+        let time = now.time();
+        let today = now.weekday();
         if from < to {
             opens_on(today) && (*from..*to).contains(&time)
         } else {

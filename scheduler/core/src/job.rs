@@ -206,7 +206,8 @@ mod tests {
             failure_policy,
             ..spec
         });
-        let (mut counter, mut due) = (Counter::default(), ticks.next(&Counter::default()));
+        let mut counter = Counter::default();
+        let mut due = ticks.next(&Counter::default());
         let mut found = Vec::new();
         while let Some(at) = due.filter(|_| found.len() < 7) {
             found.push(at.as_second());

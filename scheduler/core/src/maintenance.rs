@@ -129,7 +129,8 @@ impl Planner {
         if revision <= self.compacted_revision || !(has_grown || limits.is_full(sample)) {
             return None;
         }
-        (self.compacted_revision, self.baseline) = (revision, sample.used);
+        self.compacted_revision = revision;
+        self.baseline = sample.used;
         Some(revision)
     }
 }
@@ -163,7 +164,8 @@ impl Estimate {
     pub fn measure(&mut self, used: u64) {
         let has_shrunk = used < self.measured;
         let older = if has_shrunk { used } else { self.estimates[1] };
-        (self.estimates, self.measured) = ([older, used], used);
+        self.estimates = [older, used];
+        self.measured = used;
     }
 }
 

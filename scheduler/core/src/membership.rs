@@ -228,11 +228,13 @@ mod tests {
 
     #[test]
     fn replicas_agree_on_partitions_after_joins_and_leaves() {
-        let (mut keys, replicas) = (Vec::new(), [replica(0), replica(1), replica(2)]);
+        let mut keys = Vec::new();
+        let replicas = [replica(0), replica(1), replica(2)];
         for count in [1, 2, 3] {
             let quorums = settle(&mut keys, &replicas[..count]);
             for (index, quorum) in quorums.iter().enumerate() {
-                let (index, count) = (index as u64, count as u64);
+                let index = index as u64;
+                let count = count as u64;
                 assert_eq!(quorum.partition, Partition { index, count });
                 let share = count - 1 - index;
                 assert_eq!(quorum.share.index, share, "addresses are in reverse order");
@@ -250,7 +252,8 @@ mod tests {
 
     #[test]
     fn no_quorum_until_all_replicas_update_their_totals() {
-        let (mut keys, [one, two]) = (Vec::new(), [replica(0), replica(1)]);
+        let mut keys = Vec::new();
+        let [one, two] = [replica(0), replica(1)];
         settle(&mut keys, std::slice::from_ref(&one));
         let Step::Join(value) = two.next_step(&keys).unwrap() else {
             panic!("expected the second replica to join");
@@ -264,7 +267,8 @@ mod tests {
     /// crash also waits, until its predecessor's lease has expired.
     #[test]
     fn another_process_with_the_same_id_waits() {
-        let (mut keys, first) = (Vec::new(), replica(0));
+        let mut keys = Vec::new();
+        let first = replica(0);
         settle(&mut keys, std::slice::from_ref(&first));
         let other = Replica::new("m-0", 77, first.address.clone());
         assert_eq!(other.next_step(&keys), Ok(Step::Wait));
@@ -273,9 +277,11 @@ mod tests {
 
     #[test]
     fn undecodable_leadership_key_is_an_error() {
-        let (mut keys, replica) = (Vec::new(), replica(0));
+        let mut keys = Vec::new();
+        let replica = replica(0);
         settle(&mut keys, std::slice::from_ref(&replica));
-        let (key, value) = ("dapr/leadership/x".into(), b"x".to_vec());
+        let key = "dapr/leadership/x".into();
+        let value = b"x".to_vec();
         keys.push(LeadershipKey { key, value });
         assert!(replica.next_step(&keys).is_err());
     }

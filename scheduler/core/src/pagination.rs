@@ -149,7 +149,8 @@ mod tests {
     /// Simulates a paginated read of the prefix `jobs/`. `stored` holds the sorted keys, and each
     /// value has `size` bytes.
     fn read(stored: &[Vec<u8>], size: usize, max_keys: usize) -> Read {
-        let (mut paginator, mut read) = (Paginator::new("jobs/", max_keys), Read::default());
+        let mut paginator = Paginator::new("jobs/", max_keys);
+        let mut read = Read::default();
         while let Some(PageRequest { start, end, limit }) = paginator.request() {
             let position = |bound: &Vec<u8>| stored.partition_point(|key| key < bound);
             let range = &stored[position(&start)..position(&end)];

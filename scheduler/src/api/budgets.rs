@@ -166,7 +166,8 @@ impl Budgets {
     }
 
     fn may_log(&self) -> bool {
-        let (mut next_log, now) = (self.next_log.lock(), Instant::now());
+        let mut next_log = self.next_log.lock();
+        let now = Instant::now();
         let is_due = *next_log <= now;
         if is_due {
             *next_log = now + LOG_INTERVAL;

@@ -96,7 +96,8 @@ impl Caller {
         else {
             return Ok(());
         };
-        let (namespace, app_id) = (&own.namespace, &own.app_id);
+        let namespace = &own.namespace;
+        let app_id = &own.app_id;
         if owner.starts_with(&format!("{namespace}.{app_id}.")) {
             return Ok(());
         }

@@ -279,7 +279,8 @@ fn is_prefix(request: &DeleteByMetadataRequest, has_tls: bool) -> bool {
 
 /// Rewords the authorization error of a bulk delete to match Dapr's scheduler.
 fn bulk_delete_error(status: &Status) -> Status {
-    let (code, text) = (status.code(), status.message());
+    let code = status.code();
+    let text = status.message();
     let text = format!("failed to parse metadata: rpc error: code = {code:?} desc = {text}");
     Status::new(code, text)
 }

@@ -166,7 +166,8 @@ fn peer_listener(own: &Uri, all_interfaces: bool) -> String {
     } else {
         host
     };
-    let (scheme, port) = (own.scheme_str(), own.port_u16());
+    let scheme = own.scheme_str();
+    let port = own.port_u16();
     format!(
         "{}://{host}:{}",
         scheme.unwrap_or("http"),

@@ -242,10 +242,12 @@ impl Client {
         &self,
         mut attempt: impl FnMut(bool) -> TxnRequest,
     ) -> Result<TxnResponse, Status> {
-        let (mut wait, mut is_resend) = (FIRST_TRANSACTION_TIMEOUT, false);
+        let mut wait = FIRST_TRANSACTION_TIMEOUT;
+        let mut is_resend = false;
         let response = self.retry(|| {
             let response = timeout(wait, self.send_once(attempt(is_resend)));
-            (wait, is_resend) = (REQUEST_TIMEOUT.min(wait * 2), true);
+            wait = REQUEST_TIMEOUT.min(wait * 2);
+            is_resend = true;
             response.map(|response| {
                 response.unwrap_or_else(|_| Err(Status::deadline_exceeded("etcd timed out")))
             })
@@ -274,7 +276,8 @@ impl Client {
 
     pub(super) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
         let response = self.retry(|| {
-            let (mut kv, request) = (self.kv(), request.clone());
+            let mut kv = self.kv();
+            let request = request.clone();
             async move { kv.range(request).await }
         });
         let response = response.await?;

@@ -14,7 +14,8 @@ use crate::flags::EtcdFlags;
 /// Returns an error if an endpoint is not a valid URL, the TLS flags are incomplete, or a
 /// certificate or key file cannot be read.
 pub(crate) fn external(flags: &EtcdFlags) -> Result<Client> {
-    let (user, password) = (&flags.etcd_client_username, &flags.etcd_client_password);
+    let user = &flags.etcd_client_username;
+    let password = &flags.etcd_client_password;
     let credentials = Credentials::new(user, password);
     let client = Client::new(
         &flags.etcd_client_endpoints,

@@ -110,7 +110,8 @@ async fn listen(flags: &EtcdFlags) -> Result<(ApiListener, String)> {
 /// listens on a random port instead. Everything except the `dapr scheduler` command still works in
 /// that case.
 async fn listen_tcp(flags: &EtcdFlags) -> Result<Listener> {
-    let (host, port) = (&flags.etcd_client_listen_address, flags.etcd_client_port);
+    let host = &flags.etcd_client_listen_address;
+    let port = flags.etcd_client_port;
     match Listener::bind(&trilby_config::listen::addresses(host, port)?, None).await {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
             tracing::warn!(

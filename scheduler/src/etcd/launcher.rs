@@ -34,7 +34,9 @@ pub(super) fn command(program: &Path) -> Command {
 ///
 /// Returns `None` for any other command line, or the error if etcd cannot be executed.
 pub fn launch(mut args: impl Iterator<Item = OsString>) -> Option<io::Error> {
-    let (first, parent, program) = (args.next()?, args.next()?, args.next()?);
+    let first = args.next()?;
+    let parent = args.next()?;
+    let program = args.next()?;
     (first == LAUNCH).then(|| {
         let died = || io::Error::other("the scheduler exited before etcd started");
         if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {

@@ -53,7 +53,8 @@ pub(crate) fn put_despite_alarm(
 /// Returns an operation that writes a key. The key is deleted when `lease` expires. A `lease` of 0
 /// means no lease.
 pub(crate) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>, lease: i64) -> RequestOp {
-    let (key, value) = (key.into(), value.into());
+    let key = key.into();
+    let value = value.into();
     operation(Request::RequestPut(PutRequest { key, value, lease }))
 }
 

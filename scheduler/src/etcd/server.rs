@@ -169,7 +169,8 @@ impl Server {
             if stopping.is_cancelled() {
                 return;
             }
-            let (wait, exit) = (backoff.next_wait(), describe(exit));
+            let wait = backoff.next_wait();
+            let exit = describe(exit);
             // Dapr's integration suite looks for this line.
             tracing::error!("Scheduler server failed, recreating in {wait:?}: {exit}");
             events::etcd_restarted(&pod_events, &exit);

@@ -29,7 +29,8 @@ type Labels = Vec<(&'static str, String)>;
 impl StoredJobs {
     /// Replaces the job counts with new summaries, keyed by consumer (an app or actor type).
     pub(crate) fn set(&self, summaries: BTreeMap<&str, Summary>) {
-        let (mut series, mut targets) = (BTreeMap::new(), BTreeMap::<&str, usize>::new());
+        let mut series = BTreeMap::new();
+        let mut targets = BTreeMap::<&str, usize>::new();
         // Iterate in reverse, so that apps get their own series before actor types do.
         for (consumer, summary) in summaries.into_iter().rev() {
             let (namespace, target) = namespace_and_target(consumer);
@@ -52,10 +53,8 @@ impl StoredJobs {
 impl Collector for StoredJobs {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let series = self.0.lock();
-        let (name, help) = (
-            "trilby_scheduler_jobs",
-            "Number of jobs that this replica owns",
-        );
+        let name = "trilby_scheduler_jobs";
+        let help = "Number of jobs that this replica owns";
         let mut gauges = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (labels, summary) in series.iter() {
             for (state, jobs) in &summary.jobs {
@@ -65,10 +64,8 @@ impl Collector for StoredJobs {
                     .encode_gauge(&i64::from(*jobs))?;
             }
         }
-        let (name, help) = (
-            "trilby_scheduler_next_due_timestamp",
-            "Earliest due time of the jobs that this replica owns, in Unix seconds",
-        );
+        let name = "trilby_scheduler_next_due_timestamp";
+        let help = "Earliest due time of the jobs that this replica owns, in Unix seconds";
         let mut gauges = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (labels, summary) in series.iter() {
             gauges
@@ -119,8 +116,9 @@ mod tests {
             jobs: [(JobState::Overdue, 2)].into(),
             due: jiff::Timestamp::UNIX_EPOCH,
         };
-        let (stored, mut registry, mut text) =
-            (StoredJobs::default(), Registry::default(), String::new());
+        let stored = StoredJobs::default();
+        let mut registry = Registry::default();
+        let mut text = String::new();
         stored.set(
             consumers
                 .iter()

@@ -40,7 +40,8 @@ impl Topology {
     /// created only if all other replicas confirm that they have no data.
     pub(crate) async fn join(&self) -> Option<Vec<String>> {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
-        let (mut reported, mut logged) = (Instant::now(), String::new());
+        let mut reported = Instant::now();
+        let mut logged = String::new();
         loop {
             let reasons = match self.ask_all().await {
                 Verdict::Join(members) => return Some(members),

@@ -63,7 +63,8 @@ impl Scaler {
     }
 
     async fn reconcile(&self) -> Infallible {
-        let (mut learner_seen, mut last_success) = (None, Instant::now());
+        let mut learner_seen = None;
+        let mut last_success = Instant::now();
         loop {
             sleep(INTERVAL).await;
             let members = self.members.list().await.unwrap_or_default();

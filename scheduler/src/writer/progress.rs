@@ -17,7 +17,8 @@ use crate::{
 /// its counter has been modified in the meantime.
 pub(super) fn operation(write: &Write) -> RequestOp {
     let name = &write.version.name;
-    let (job, counter_key) = (format!("{JOBS}{name}"), format!("{COUNTERS}{name}"));
+    let job = format!("{JOBS}{name}");
+    let counter_key = format!("{COUNTERS}{name}");
     let job_is_unmodified = expect(
         job.clone(),
         TargetUnion::ModRevision(write.version.revision),

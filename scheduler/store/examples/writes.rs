@@ -21,7 +21,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .ok_or("missing argument: the URL of the etcd endpoint")?;
     let client = KvClient::connect(url).await?;
     for callers in [1, 16, 128] {
-        let (start, all) = (Instant::now(), 0..callers);
+        let start = Instant::now();
+        let all = 0..callers;
         let stored = try_join_all(all.map(|caller| store(client.clone(), caller))).await?;
         let rate = f64::from(stored.iter().sum::<u32>()) / start.elapsed().as_secs_f64();
         println!("{callers:>4} clients: {rate:.0} writes per second");
@@ -31,7 +32,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Stores jobs sequentially for [`DURATION`], and returns the number of jobs stored.
 async fn store(mut client: KvClient<Channel>, caller: u32) -> Result<u32, Status> {
-    let (start, mut stored) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut stored = 0;
     while start.elapsed() < DURATION {
         let put = PutRequest {
             key: format!("bench/{caller}-{stored}").into(),

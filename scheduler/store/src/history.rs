@@ -249,7 +249,8 @@ mod tests {
 
     #[test]
     fn one_revision_of_any_size_is_kept_with_its_neighbors() {
-        let (mut history, bulk) = (History::after(1), 2 * MAX_EVENT_BYTES / OVERHEAD);
+        let mut history = History::after(1);
+        let bulk = 2 * MAX_EVENT_BYTES / OVERHEAD;
         history.push(change(2, 0, 0));
         (0..bulk).for_each(|_| history.push(change(3, 0, 0)));
         history.push(change(4, 0, 0));

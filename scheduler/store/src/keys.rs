@@ -78,7 +78,8 @@ pub(crate) fn range(
     let limit = usize::try_from(request.limit).unwrap_or_default();
     let limit = if limit == 0 { usize::MAX } else { limit };
     let keys_only = request.keys_only || request.count_only;
-    let (bounds, mut kvs) = (bounds(&request.key, &request.range_end), Vec::new());
+    let bounds = bounds(&request.key, &request.range_end);
+    let mut kvs = Vec::new();
     for entry in keys.range(bounds)? {
         let (key, record) = entry?;
         if kvs.len() > limit {

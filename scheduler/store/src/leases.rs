@@ -79,7 +79,8 @@ mod tests {
 
     #[test]
     fn leases_expire_unless_renewed() {
-        let (mut leases, start) = (Leases::default(), Instant::now());
+        let mut leases = Leases::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         leases.grant(1, 10, start).unwrap();
         assert!(matches!(

@@ -123,7 +123,8 @@ async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 
 
 async fn maintain(requests: &Requests) -> Infallible {
     let shared = &requests.shared;
-    let (mut last_pruned, mut old) = (Instant::now(), *shared.revision.borrow());
+    let mut last_pruned = Instant::now();
+    let mut old = *shared.revision.borrow();
     loop {
         sleep(INTERVAL).await;
         requests.expire().await;
@@ -133,14 +134,16 @@ async fn maintain(requests: &Requests) -> Infallible {
             continue;
         }
         shared.history.lock().forget(old);
-        (last_pruned, old) = (Instant::now(), *shared.revision.borrow());
+        last_pruned = Instant::now();
+        old = *shared.revision.borrow();
     }
 }
 
 /// Defragments the file while the store is full, so that deleting keys frees disk space. Returns
 /// only if the file can no longer be written.
 async fn reclaim_space(requests: &Requests) -> ServeError {
-    let (space, mut due) = (&requests.shared.space, Instant::now());
+    let space = &requests.shared.space;
+    let mut due = Instant::now();
     loop {
         sleep(INTERVAL).await;
         let is_useful = space.has_deletions() || due.elapsed() >= IDLE_DEFRAGMENT_PAUSE;

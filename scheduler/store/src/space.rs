@@ -266,7 +266,8 @@ mod tests {
     fn a_failed_write_is_retried_but_a_failed_fsync_is_final() {
         let folder = tempfile::tempdir().unwrap();
         let disk = Disk::open(&folder.path().join("jobs"), u64::MAX).unwrap();
-        let (space, file) = (disk.space(), FaultyFile::default());
+        let space = disk.space();
+        let file = FaultyFile::default();
         let faults = Arc::clone(&file.faults);
         space.reserve();
         let database = Builder::new().create_with_backend(Disk {

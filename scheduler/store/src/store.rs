@@ -56,7 +56,8 @@ pub(crate) struct Requests {
 /// The file is created under a temporary name and then renamed, because redb cannot open a file
 /// whose creation was interrupted.
 fn create(directory: &Path) -> io::Result<()> {
-    let (path, lock) = (directory.join(FILE), File::open(directory)?);
+    let path = directory.join(FILE);
+    let lock = File::open(directory)?;
     if path.exists() {
         return Ok(());
     }
@@ -151,7 +152,8 @@ fn initialize(database: &Database, space: &Space) -> Result<Result<i64, i64>, re
         }
         // An empty etcd also starts at revision 1.
         let revision = numbers.get("revision")?.map_or(1, |entry| entry.value());
-        let (mut keys, mut leased) = (writing.open_table(KEYS)?, writing.open_table(LEASED)?);
+        let mut keys = writing.open_table(KEYS)?;
+        let mut leased = writing.open_table(LEASED)?;
         let revision = revision + i64::from(!leased.is_empty()?);
         for entry in leased.iter()? {
             let (entry, _) = entry?;

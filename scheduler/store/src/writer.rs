@@ -50,7 +50,8 @@ impl Writer {
 
     fn next_group(&mut self) -> Option<Vec<Command>> {
         let first = self.queue.blocking_recv()?;
-        let (mut bytes, mut group) = (size(&first), vec![first]);
+        let mut bytes = size(&first);
+        let mut group = vec![first];
         while bytes < MAX_GROUP_BYTES
             && let Ok(next) = self.queue.try_recv()
         {
@@ -86,7 +87,8 @@ impl Writer {
             revision,
             ..
         } = &*self.shared;
-        let (database, before) = (self.shared.database()?, *revision.borrow());
+        let database = self.shared.database()?;
+        let before = *revision.borrow();
         let writing = database.begin_write()?;
         let mut transactions = Transactions::new(&writing, leases, history, before)?;
         let mut responses = Vec::with_capacity(group.len());
@@ -100,7 +102,8 @@ impl Writer {
                 }
             }
         }
-        let (after, growth) = (transactions.revision, transactions.growth);
+        let after = transactions.revision;
+        let growth = transactions.growth;
         drop(transactions);
         if after > before {
             writing.open_table(METADATA)?.insert("revision", after)?;

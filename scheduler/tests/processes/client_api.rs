@@ -25,7 +25,8 @@ async fn etcd_has_no_json_gateway() {
 #[case::in_process(true)]
 #[tokio::test]
 async fn a_socket_replaces_the_port(#[case] in_process: bool) {
-    let ([port], directory) = (free_ports().unwrap(), tempfile::tempdir().unwrap());
+    let [port] = free_ports().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let socket = directory.path().join("run/etcd.sock");
     let [mut replica] = Replica::cluster(&[
         &format!("--etcd-client-port={port}"),

@@ -65,7 +65,8 @@ impl Outcome {
 /// the replicas in turn.
 async fn schedule(replicas: Vec<Endpoint>, outcome: Arc<Mutex<Outcome>>) {
     for number in 0_usize.. {
-        let (name, delay) = (format!("job-{number}"), random_range(0..2000));
+        let name = format!("job-{number}");
+        let delay = random_range(0..2000);
         let mut request = job(&name);
         request.job.as_mut().unwrap().due_time = Some(format!("{delay}ms"));
         let due = Instant::now() + Duration::from_millis(delay);
@@ -131,13 +132,15 @@ async fn no_job_is_lost_or_early_when_replicas_die() {
     };
     let in_time = timeout(DEADLINE, all).await;
     let outcome = outcome.lock();
-    let (accepted, missing) = (outcome.accepted.len(), outcome.missing());
+    let accepted = outcome.accepted.len();
+    let missing = outcome.missing();
     let twice = outcome
         .delivered
         .values()
         .filter(|count| **count > 1)
         .count();
-    let (gap, early) = (outcome.longest_gap, &outcome.early);
+    let gap = outcome.longest_gap;
+    let early = &outcome.early;
     println!(
         "{deaths} deaths, {accepted} jobs accepted, {missing} lost, {} early, {twice} more than once, longest gap {gap:?}",
         early.len()

@@ -17,10 +17,8 @@ const JOBS: usize = 1100;
 
 #[tokio::test]
 async fn migration_neither_replaces_newer_jobs_nor_restores_deleted_ones() {
-    let ([mut source], [mut replica]) = (
-        Replica::cluster(&["--etcd-in-process"]),
-        Replica::cluster(&[]),
-    );
+    let [mut source] = Replica::cluster(&["--etcd-in-process"]);
+    let [mut replica] = Replica::cluster(&[]);
     tokio::join!(source.wait_for_hosts(1), replica.wait_for_hosts(1));
     let client = source.client().await;
     let all =
@@ -52,7 +50,8 @@ async fn migration_neither_replaces_newer_jobs_nor_restores_deleted_ones() {
     timeout(DEADLINE, moved).await.unwrap();
 
     replica.wait_for_hosts(1).await;
-    let (mut client, metadata) = (replica.client().await, Some(metadata("app")));
+    let mut client = replica.client().await;
+    let metadata = Some(metadata("app"));
     let newer = GetJobRequest {
         name: "0".into(),
         metadata: metadata.clone(),

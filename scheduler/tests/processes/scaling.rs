@@ -62,7 +62,8 @@ impl Deployment {
     async fn new() -> Self {
         trilby_identity::install_crypto_provider();
         let authority = Arc::new(Authority::new().with_addresses((0..MAX_REPLICAS).map(host)));
-        let (id, life) = (spiffe_id("dapr-sentry"), Duration::from_hours(1));
+        let id = spiffe_id("dapr-sentry");
+        let life = Duration::from_hours(1);
         let sentry = Sentry::start(Arc::clone(&authority), &id, life, 0).await;
         let folder = tempfile::tempdir().unwrap();
         let anchors = folder.path().join("ca.crt");

@@ -104,7 +104,8 @@ impl Bundle {
         let [anchors, chain] = parts.certificates()?;
         let key = PrivateKey::from_pem(&parts.issuer_key);
         let key = key.map_err(|error| error.during("failed to read the issuer key"))?;
-        let (roots, parsed) = (check_anchors(&anchors)?, check_order(&chain)?);
+        let roots = check_anchors(&anchors)?;
+        let parsed = check_order(&chain)?;
         let path_end = chain::path_end(&parsed, &roots, now);
         let path_not_after = path_end
             .map_err(|error| error.during("the issuer chain does not lead to a trust anchor"))?;
@@ -243,7 +244,8 @@ mod tests {
 
     #[test]
     fn preserves_issuer_name_with_repeated_attributes() {
-        let (root_name, name) = (directory_name("root"), directory_name("issuer"));
+        let root_name = directory_name("root");
+        let name = directory_name("issuer");
         let parts = Parts {
             anchors: ca_certificate(&root_name, 1, &root_name, 1),
             issuer_chain: ca_certificate(&name, 2, &root_name, 1),
@@ -258,7 +260,8 @@ mod tests {
             dns: &[],
             images: &[],
         };
-        let (ttl, skew) = (GoDuration::from_secs(60), GoDuration::from_secs(0));
+        let ttl = GoDuration::from_secs(60);
+        let skew = GoDuration::from_secs(0);
         let issued = bundle.issue(&spec, Validity { ttl, skew }, now, &Counter::default());
         let chain = issued.unwrap().chain;
         let [leaf, next] = [0, 1].map(|at: usize| chain::parse(&chain[at]).unwrap());

@@ -54,13 +54,15 @@ impl Profile {
     /// Fails if the validity period cannot be encoded, or if key generation or signing fails.
     pub fn generate(&self, now: Timestamp, random: &dyn Random) -> Result<Parts> {
         use KeyUsage::{CrlSign, DigitalSignature, KeyCertSign};
-        let (root_seed, issuer_seed) = (random.seed()?, random.seed()?);
+        let root_seed = random.seed()?;
+        let issuer_seed = random.seed()?;
         let root_key = PrivateKey::ed25519(&root_seed)?;
         let issuer_key = PrivateKey::ed25519(&issuer_seed)?;
         let root_name = template::organization(self.trust_domain.as_str());
         // A namespace that is invalid in a SPIFFE ID is rejected later, when sentry issues its own
         // certificate.
-        let (domain, namespace) = (&self.trust_domain, &self.namespace);
+        let domain = &self.trust_domain;
+        let namespace = &self.namespace;
         let issuer_name = format!("spiffe://{domain}/ns/{namespace}/{SENTRY_APP_ID}");
         let issuer_name = template::organization(&issuer_name);
         let usages = [DigitalSignature, KeyCertSign, CrlSign];

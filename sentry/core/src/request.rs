@@ -41,7 +41,8 @@ impl PublicKey {
             ));
         }
         let info = &request.certification_request_info;
-        let (algorithm, signature) = (&request.signature_algorithm, &request.signature_value);
+        let algorithm = &request.signature_algorithm;
+        let signature = &request.signature_value;
         signature::verify(&info.subject_pki, algorithm, signature, info.raw)
             .map_err(|error| error.during("invalid signature"))?;
         Ok(Self(info.subject_pki.raw.to_vec()))

@@ -49,8 +49,10 @@ impl Fetcher {
         let response = response.with_context(|| format!("no response within {limit:?}"));
         let response = response.flatten().with_context(fetching)?;
         let header = |name: HeaderName| text(response.headers(), &name);
-        let (cache_control, expires) = (header(CACHE_CONTROL), header(EXPIRES));
-        let (now, keys) = (trilby_runtime::now(), KeySet::parse(response.body()));
+        let cache_control = header(CACHE_CONTROL);
+        let expires = header(EXPIRES);
+        let now = trilby_runtime::now();
+        let keys = KeySet::parse(response.body());
         let ttl = self.options.cache_duration(cache_control, expires, now);
         Ok((keys.with_context(fetching)?, ttl))
     }

@@ -91,7 +91,8 @@ impl Jwks {
     /// # Errors
     /// Fails if the request is malformed, or the token is missing, invalid or revoked.
     pub fn validate(&self, caller: &SigningCaller<'_>, token: &str) -> Result<Grant> {
-        let (keys, now) = (self.keys.load(), trilby_runtime::now());
+        let keys = self.keys.load();
+        let now = trilby_runtime::now();
         Ok(jwks::validate(caller, token, &keys, &self.sentry, now)?)
     }
 }

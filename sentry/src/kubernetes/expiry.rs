@@ -108,7 +108,8 @@ impl TrustAnchorMonitor {
             let error = trilby_runtime::chain(&error);
             tracing::warn!(error, pod = ?sidecar.pod.name, "failed to set pod condition");
         } else {
-            let (events, reason) = (&self.events, Reason::TrustAnchorsExpiring.name());
+            let events = &self.events;
+            let reason = Reason::TrustAnchorsExpiring.name();
             events.warn(&sidecar.pod, "Poll", reason, &note).await;
         }
     }

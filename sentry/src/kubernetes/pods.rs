@@ -145,7 +145,8 @@ fn roots<'p>(pod: &'p PodObject, own: &str) -> Option<&'p str> {
 }
 
 fn identity(object: &PodObject) -> Pod {
-    let ((namespace, name), spec) = (key(object), object.spec.as_ref());
+    let (namespace, name) = key(object);
+    let spec = object.spec.as_ref();
     let account = spec.and_then(|spec| spec.service_account_name.clone());
     let mut pod = Pod {
         namespace,
@@ -228,7 +229,8 @@ impl Pods {
         }
         let pods = Api::namespaced(self.client.clone(), &account.namespace);
         let found = pods.get(name).await.inspect_err(|error| {
-            let (error, namespace) = (chain(error), &key.0);
+            let error = chain(error);
+            let namespace = &key.0;
             tracing::warn!(error, namespace, name, "failed to get pod");
         });
         found.ok().map(|pod| identity(&pod))
@@ -268,7 +270,8 @@ impl Pods {
     fn reduce(&self, object: &PodObject) -> (Key, CachedPod) {
         let roots = roots(object, &self.namespaces.own).map(|text| self.intern(text));
         let sidecar = roots.map(|roots| {
-            let (metadata, mut pod) = (&object.metadata, object.object_ref(&()));
+            let metadata = &object.metadata;
+            let mut pod = object.object_ref(&());
             pod.resource_version.clone_from(&metadata.resource_version);
             let condition =
                 conditions(object).find(|condition| condition.type_ == ANCHORS_EXPIRING);

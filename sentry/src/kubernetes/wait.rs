@@ -25,7 +25,8 @@ pub(crate) async fn until_ready<T, F: Future<Output = Result<T>>>(
     attempt: impl Fn() -> F,
 ) -> T {
     let mut backoff = Backoff::new(MIN_WAIT, MAX_WAIT);
-    let (mut last, mut is_reported) = (String::new(), false);
+    let mut last = String::new();
+    let mut is_reported = false;
     loop {
         let reason = match attempt().await {
             Ok(done) => return done,
@@ -33,7 +34,8 @@ pub(crate) async fn until_ready<T, F: Future<Output = Result<T>>>(
         };
         if reason != last {
             tracing::warn!("sentry is not ready yet: {reason}");
-            (last, is_reported) = (reason, false);
+            last = reason;
+            is_reported = false;
         } else if !is_reported {
             is_reported = notify(client, namespace, &last).await.unwrap_or(false);
         }

@@ -31,7 +31,8 @@ impl Store {
     pub(crate) async fn read(&self) -> Result<(Observed, Objects)> {
         match self {
             Self::Files(paths) => {
-                let (store, cluster) = (files::read(paths).await?, None);
+                let store = files::read(paths).await?;
+                let cluster = None;
                 Ok((Observed { store, cluster }, None))
             }
             Self::Secret(secret) => secret.read().await,

@@ -107,11 +107,14 @@ impl Secret {
         let about = match self.get::<ConfigMap>().await {
             Ok(config_map) => config_map.object_ref(&()),
             Err(error) => {
-                let (error, reason) = (chain(&*error), event.reason);
+                let error = chain(&*error);
+                let reason = event.reason;
                 return tracing::warn!(error, reason, "failed to publish Event");
             }
         };
-        let (events, reason, note) = (&self.events, event.reason, &event.note);
+        let events = &self.events;
+        let reason = event.reason;
+        let note = &event.note;
         if event.is_warning {
             events.warn(&about, "Reconcile", reason, note).await;
         } else {

@@ -98,8 +98,10 @@ async fn repairs_config_map_and_preserves_other_data() {
 
 #[tokio::test]
 async fn uses_bundle_of_replica_that_wrote_first() {
-    let (cluster, parts) = (Cluster::new(None), supplied(0));
-    let (other, has_written) = (Cluster::new(Some(&parts)).secret(), AtomicBool::default());
+    let cluster = Cluster::new(None);
+    let parts = supplied(0);
+    let other = Cluster::new(Some(&parts)).secret();
+    let has_written = AtomicBool::default();
     let server = cluster.server.clone();
     cluster.server.react(move |request| {
         if request.method == "PUT" && !has_written.swap(true, Ordering::SeqCst) {
@@ -133,7 +135,8 @@ async fn restores_emptied_or_deleted_bundle() {
 
 #[tokio::test]
 async fn keeps_active_bundle_when_secret_is_corrupt() {
-    let (parts, next) = (supplied(0), supplied(0));
+    let parts = supplied(0);
+    let next = supplied(0);
     let cluster = Cluster::new(Some(&parts));
     let authority = cluster.open().await.unwrap();
     cluster.edit(|secret| secret["data"]["issuer.crt"] = json!(ByteString(b"garbage".into())));
@@ -172,7 +175,8 @@ async fn adopts_and_rotates_ca_generated_by_dapr() {
 
 #[tokio::test]
 async fn replicas_agree_on_one_rotation() {
-    let (cluster, mut replicas) = (Cluster::new(None), Vec::new());
+    let cluster = Cluster::new(None);
+    let mut replicas = Vec::new();
     for _ in 0..3 {
         replicas.push(cluster.open().await.unwrap());
     }

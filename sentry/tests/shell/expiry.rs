@@ -94,7 +94,8 @@ async fn sets_a_condition_and_writes_one_event() {
 
 #[tokio::test]
 async fn skips_notified_healthy_and_terminated_pods() {
-    let (expiring, healthy) = (authority(29), authority(200));
+    let expiring = authority(29);
+    let healthy = authority(200);
     let mut terminated = pod(&expiring, None);
     terminated["status"]["phase"] = json!("Succeeded");
     for (bundle, pod) in [
@@ -120,7 +121,8 @@ async fn publishes_no_event_if_another_replica_set_the_condition() {
 /// Such a sidecar cannot verify any peer.
 #[tokio::test]
 async fn reports_pods_that_trust_no_root_in_the_bundle() {
-    let (bundle, other) = (authority(300), authority(300));
+    let bundle = authority(300);
+    let other = authority(300);
     let cluster = cluster(&bundle, &pod(&other, None));
     let patches = poll(&cluster, || ()).await;
     let condition = &patches[0].body["status"]["conditions"][0];

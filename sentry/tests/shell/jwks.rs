@@ -122,7 +122,8 @@ fn routes(set: &str) -> Router {
 
 #[tokio::test]
 async fn trusts_only_the_inline_key_set() {
-    let (own, other) = (issuer(), issuer());
+    let own = issuer();
+    let other = issuer();
     let jwks = open(options(&own.set, "")).await.unwrap();
     authenticate(&jwks, &own.token).unwrap();
     let error = authenticate(&jwks, &other.token).unwrap_err();
@@ -135,7 +136,8 @@ async fn trusts_only_the_inline_key_set() {
 #[tokio::test]
 async fn fetches_only_from_trusted_servers() {
     trilby_identity::install_crypto_provider();
-    let (issuer, (tls, root)) = (issuer(), certificate());
+    let issuer = issuer();
+    let (tls, root) = certificate();
     let port = serve(routes(&issuer.set), Some(tls)).await;
     let url = |path: &str| format!("https://localhost:{port}{path}");
     let folder = TempDir::new().unwrap();
@@ -175,7 +177,9 @@ async fn times_out_on_unresponsive_server() {
 
 #[tokio::test]
 async fn reloads_file_and_keeps_keys_when_it_is_invalid() {
-    let (old, new, folder) = (issuer(), issuer(), TempDir::new().unwrap());
+    let old = issuer();
+    let new = issuer();
+    let folder = TempDir::new().unwrap();
     let file = folder.path().join("keys.json");
     std::fs::write(&file, &old.set).unwrap();
     let jwks = open_with_refresh(options(file.to_str().unwrap(), "")).await;
@@ -190,7 +194,8 @@ async fn reloads_file_and_keeps_keys_when_it_is_invalid() {
 
 #[tokio::test]
 async fn refreshes_fetched_key_set() {
-    let (old, new) = (issuer(), issuer());
+    let old = issuer();
+    let new = issuer();
     let served = Arc::new(arc_swap::ArcSwap::from_pointee(old.set.clone()));
     let body = Arc::clone(&served);
     let routes = Router::new().route("/", get(async move || body.load().to_string()));

@@ -30,7 +30,8 @@ fn pod(configuration: &str) -> Value {
 /// Returns an API server that responds to every `TokenReview` with the status `review`. If `pod` is
 /// given, the server contains that pod.
 fn cluster(pod: Option<Value>, review: &Value) -> ApiServer {
-    let (server, review) = (ApiServer::new(), review.clone());
+    let server = ApiServer::new();
+    let review = review.clone();
     server.react(move |request| {
         let response = Reaction::Respond(201, json!({"status": review}));
         is_review(request).then_some(response)
@@ -169,7 +170,8 @@ async fn rejects_pod_whose_configuration_is_missing() {
 
 #[tokio::test]
 async fn fetches_pod_that_is_not_watched() {
-    let (mut pod, server) = (pod("appconfig"), cluster(None, &accepted()));
+    let mut pod = pod("appconfig");
+    let server = cluster(None, &accepted());
     let missing = authenticate(&server, "cart", "shop", TOKEN).await;
     assert_rejected(missing, "failed to get pod of identity");
     pod["metadata"]["labels"] = json!(null);

@@ -159,8 +159,11 @@ async fn server(folder: &TempDir, port: u16) -> Server {
 #[tokio::test]
 async fn waits_for_certificate_and_reloads_it() {
     trilby_identity::install_crypto_provider();
-    let (folder, port, health) = (TempDir::new().unwrap(), free_port(), Health::default());
-    let (target, stopping) = (health.target("oidc-server"), CancellationToken::new());
+    let folder = TempDir::new().unwrap();
+    let port = free_port();
+    let health = Health::default();
+    let target = health.target("oidc-server");
+    let stopping = CancellationToken::new();
     let running = tokio::spawn(server(&folder, port).await.run(target, stopping.clone()));
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(!health.is_healthy());
@@ -175,7 +178,8 @@ async fn waits_for_certificate_and_reloads_it() {
 
 #[tokio::test]
 async fn fails_if_certificate_is_invalid_or_port_is_in_use() {
-    let (folder, health) = (TempDir::new().unwrap(), Health::default());
+    let folder = TempDir::new().unwrap();
+    let health = Health::default();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     write_certificate(folder.path());

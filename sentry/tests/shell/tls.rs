@@ -21,16 +21,19 @@ async fn issues_certificates_to_control_plane_clients() {
         (KeyKind::Ed25519, "dapr-placement"),
         (KeyKind::Rsa2048, "dapr-operator"),
     ] {
-        let (folder, profile) = (TempDir::new().unwrap(), profile("dapr-system"));
+        let folder = TempDir::new().unwrap();
+        let profile = profile("dapr-system");
         let signer = signer(&folder, Some(Method::Insecure), config()).await;
         let authority = Arc::clone(&signer.authority);
         let anchors = authority.current().bundle.anchors_pem().to_owned();
         let bundle = TrustBundle::from_pem(anchors).unwrap();
         let own = generate::sentry(&profile.trust_domain, &profile.namespace);
-        let (metrics, files) = (Metrics::default(), FileWatch::new([]).await);
+        let metrics = Metrics::default();
+        let files = FileWatch::new([]).await;
         let cert = ServerCert::new(authority, own, signer.validity, metrics, files, None);
         let cert = cert.unwrap();
-        let (address, identity) = (([127, 0, 0, 1], 0).into(), cert.identity());
+        let address = ([127, 0, 0, 1], 0).into();
+        let identity = cert.identity();
         let listener = Listener::bind_tls(&[address], &identity, Clients::Any, &[b"h2"]).await;
         let listener = listener.unwrap();
         let request = Request {
@@ -43,7 +46,8 @@ async fn issues_certificates_to_control_plane_clients() {
             token_file: None,
         };
         let provider = Provider::new(request, TrustAnchors::fixed(bundle).unwrap()).unwrap();
-        let (identity, stopping) = (provider.identity(), CancellationToken::new());
+        let identity = provider.identity();
+        let stopping = CancellationToken::new();
         let serving = Server::builder()
             .add_service(CaServer::new(signer))
             .serve_with_incoming(listener.incoming());

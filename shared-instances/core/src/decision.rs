@@ -235,7 +235,8 @@ impl App<'_> {
         let keys = self.key_inputs(&plan);
         let plan = plan.with_keys(keys);
         let pods = self.registry.pods(self.key);
-        let (kind, name) = (plan.workload_kind(), plan.names.instance());
+        let kind = plan.workload_kind();
+        let name = plan.names.instance();
         let inputs = StatusInputs {
             conflict,
             workloads: workloads().map(Binding::label).collect(),

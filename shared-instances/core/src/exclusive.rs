@@ -67,7 +67,8 @@ pub struct ExclusiveBindings {
 impl Component {
     /// Parses a Component. Returns `None` if it is not a binding.
     pub(super) fn read(object: &Value) -> Option<Self> {
-        let (name, spec) = (object["metadata"]["name"].as_str()?, &object["spec"]);
+        let name = object["metadata"]["name"].as_str()?;
+        let spec = &object["spec"];
         let scopes = object["scopes"].as_array().into_iter().flatten();
         Some(Self {
             name: name.into(),
@@ -96,7 +97,8 @@ impl ExclusiveBindings {
     }
 
     fn add(&mut self, component: &Component, requested: &[String]) {
-        let (name, type_) = (&component.name, &component.type_);
+        let name = &component.name;
+        let type_ = &component.type_;
         let is_requested = requested
             .iter()
             .any(|requested_name| **requested_name == **name);

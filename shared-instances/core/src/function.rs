@@ -20,7 +20,8 @@ const DEFAULT_PORT: u64 = 8080;
 
 /// Converts a Function into a workload object with a pod template.
 pub(super) fn workload(function: &Value) -> Value {
-    let (metadata, serving) = (&function["metadata"], &function["spec"]["serving"]);
+    let metadata = &function["metadata"];
+    let serving = &function["spec"]["serving"];
     let mut labels = object(&serving["labels"]);
     labels.insert(SERVING.to_owned(), metadata["name"].clone());
     let mut spec = object(&serving["template"]);

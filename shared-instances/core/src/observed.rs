@@ -116,7 +116,8 @@ impl Counts {
                 .and_then(|count| count.try_into().ok())
                 .unwrap_or(0)
         };
-        let (spec, status) = (&object["spec"], &object["status"]);
+        let spec = &object["spec"];
+        let status = &object["status"];
         match kind {
             ObjectKind::Deployment => Self {
                 ready: number(&status["readyReplicas"]),

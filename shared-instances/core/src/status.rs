@@ -244,7 +244,8 @@ impl Plan {
         if outcome.domain.is_empty() {
             return self.inputs.previous.urls.clone();
         }
-        let (namespace, domain) = (&self.namespace, &outcome.domain);
+        let namespace = &self.namespace;
+        let domain = &outcome.domain;
         Some(urls(self.names.endpoints(namespace, domain, outcome.tls)))
     }
 

@@ -47,7 +47,8 @@ impl ReplayBody {
         if body.is_end_stream() {
             return Self::empty();
         }
-        let (buffer, body) = (VecDeque::new(), Body::new(body));
+        let buffer = VecDeque::new();
+        let body = Body::new(body);
         Self::Received(Arc::new(Mutex::new(Buffered { buffer, body })))
     }
 
@@ -161,7 +162,8 @@ impl Buffered {
             .iter()
             .map(|data| data.len() as u64)
             .sum::<u64>();
-        let (rest, mut hint) = (self.body.size_hint(), SizeHint::new());
+        let rest = self.body.size_hint();
+        let mut hint = SizeHint::new();
         hint.set_lower(buffered + rest.lower());
         if let Some(upper) = rest.upper() {
             hint.set_upper(buffered + upper);

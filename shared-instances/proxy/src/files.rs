@@ -28,7 +28,8 @@ pub(crate) async fn follow(
     stopping: CancellationToken,
     mut on_change: impl FnMut(&[Vec<u8>]),
 ) {
-    let (mut watch, mut is_new) = (FileWatch::new(paths.clone()).await, true);
+    let mut watch = FileWatch::new(paths.clone()).await;
+    let mut is_new = true;
     let mut ticks = interval(POLL_INTERVAL);
     // Do not catch up on missed ticks, for example after the host was suspended.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

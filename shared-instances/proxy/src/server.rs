@@ -119,7 +119,8 @@ impl<A: App> Server<A> {
     /// close.
     pub(crate) async fn run(self, listener: Listener) {
         let mut listener = listener.with_timeouts(self.first_call * 2, IDLE_TIMEOUT);
-        let (connections, server) = (TaskTracker::new(), Arc::new(self));
+        let connections = TaskTracker::new();
+        let server = Arc::new(self);
         let stopped = server.lifetime.stopping.clone();
         stopped
             .run_until_cancelled(server.clone().accept(&mut listener, &connections))
@@ -177,7 +178,8 @@ impl<A: App> Server<A> {
     where
         I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let (connection, state) = (Arc::new(connection), Arc::new(ConnectionState::default()));
+        let connection = Arc::new(connection);
+        let state = Arc::new(ConnectionState::default());
         let service = service_fn(|request| {
             let call = client.call();
             let response = self.respond(&connection, &state, request);
@@ -186,11 +188,10 @@ impl<A: App> Server<A> {
         let builder = self.builder();
         let mut served =
             pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
-        let (mut expired, mut stopping) = (
-            pin!(self.expired(&state)),
-            pin!(self.lifetime.stopping.cancelled()),
-        );
-        let (mut is_expired, mut is_stopping) = (false, false);
+        let mut expired = pin!(self.expired(&state));
+        let mut stopping = pin!(self.lifetime.stopping.cancelled());
+        let mut is_expired = false;
+        let mut is_stopping = false;
         loop {
             tokio::select! {
                 result = &mut served => {
@@ -274,7 +275,9 @@ impl<A: App> Server<A> {
         // The span has no path, because paths can contain users' data, such as the keys of state.
         let span =
             tracing::debug_span!("request", method = %request.method(), key = Empty, api = Empty);
-        let (app, connection, state) = (self.app.clone(), connection.clone(), state.clone());
+        let app = self.app.clone();
+        let connection = connection.clone();
+        let state = state.clone();
         async move {
             let mut response = app.call(connection, request).await;
             let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;

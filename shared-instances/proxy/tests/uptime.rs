@@ -43,8 +43,10 @@ fn deploy(server: &ApiServer, release: u8) {
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
     trilby_identity::install_crypto_provider();
-    let (server, authority) = (ApiServer::new(), Authority::new());
-    let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
+    let server = ApiServer::new();
+    let authority = Authority::new();
+    let folder = tempfile::tempdir().unwrap();
+    let port = free_port();
     let file = |name: &str| folder.path().join(name).display().to_string();
     issue(&authority, folder.path());
     deploy(&server, 0);
@@ -62,7 +64,9 @@ async fn resource_usage_is_stable_for_sixty_days() {
     ]);
     let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
     let proxy = Proxy::new(flags);
-    let (service, client, mut releases) = (proxy.service(), server.client(), 1..);
+    let service = proxy.service();
+    let client = server.client();
+    let mut releases = 1..;
     let mut handshakes = HANDSHAKES;
     let start = |process| proxy.start_with(Some(client), process);
     sixty_days(&server, service, start, async || {

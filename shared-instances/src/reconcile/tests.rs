@@ -73,11 +73,9 @@ async fn changes_strategy_only_if_trilby_owns_it(#[case] manager: &str, #[case] 
         "name": "checkout", "resourceVersion": "9", "managedFields": entries,
     }});
     let script = scripted_api(move |_, _| (200, existing.clone()));
-    let (context, mut applied, app) = (
-        context_with_anchors(&script),
-        AppliedObjects::default(),
-        app(),
-    );
+    let context = context_with_anchors(&script);
+    let mut applied = AppliedObjects::default();
+    let app = app();
     let reconciler = Reconciler {
         checks_secrets: true,
         context: &context,
@@ -135,11 +133,9 @@ async fn handover_skips_deleted_or_replaced_services(#[case] code: u16, #[case] 
             json!({"kind": "Status", "code": code, "metadata": {"name": "checkout-dapr"}}),
         )
     });
-    let (context, mut applied, app) = (
-        context_with_anchors(&script),
-        AppliedObjects::default(),
-        app(),
-    );
+    let context = context_with_anchors(&script);
+    let mut applied = AppliedObjects::default();
+    let app = app();
     let reconciler = Reconciler {
         checks_secrets: true,
         context: &context,

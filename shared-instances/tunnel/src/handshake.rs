@@ -204,7 +204,8 @@ fn request(
 
 fn versions(headers: &HeaderMap) -> Option<(u32, u32, &str)> {
     let mut words = headers.get(VERSION_HEADER)?.to_str().ok()?.split(' ');
-    let (oldest, newest) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let oldest = words.next()?.parse().ok()?;
+    let newest = words.next()?.parse().ok()?;
     Some((
         oldest,
         newest,

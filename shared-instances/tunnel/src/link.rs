@@ -107,7 +107,8 @@ impl Link {
         Other: DeserializeOwned + PartialEq,
     {
         let (outer, inner) = tokio::io::duplex(2 * CHUNK_BYTES);
-        let ((sink, messages), (reader, writer)) = (self.0.split(), tokio::io::split(inner));
+        let (sink, messages) = self.0.split();
+        let (reader, writer) = tokio::io::split(inner);
         let running = async move {
             let Err(error) = tokio::select! {
                 sent = send(sink, reader, own) => sent,
@@ -133,7 +134,8 @@ async fn send<Own: Serialize>(
     mut reader: ReadHalf<DuplexStream>,
     mut own: watch::Receiver<Own>,
 ) -> Result<Infallible, LinkError> {
-    let (mut pings, mut buffer) = (interval(PING_INTERVAL), BytesMut::new());
+    let mut pings = interval(PING_INTERVAL);
+    let mut buffer = BytesMut::new();
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
     own.mark_changed();
     loop {
@@ -192,14 +194,16 @@ mod tests {
     }
 
     fn start(link: Link) -> (DuplexStream, impl Future<Output = LinkError>) {
-        let (own, other) = (watch::channel(1).1, watch::Sender::new(0));
+        let own = watch::channel(1).1;
+        let other = watch::Sender::new(0);
         link.start(own, other)
     }
 
     #[tokio::test(start_paused = true)]
     async fn delivers_at_once_after_a_day_without_traffic() {
         let (client, proxy) = pair().await;
-        let ((mut client, one), (mut proxy, other)) = (start(client), start(proxy));
+        let (mut client, one) = start(client);
+        let (mut proxy, other) = start(proxy);
         let exchange = async {
             sleep(Duration::from_hours(24)).await;
             let sent = Instant::now();
@@ -216,7 +220,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn closes_when_the_other_end_is_frozen() {
         let (_frozen, proxy) = pair().await;
-        let (started, (_stream, running)) = (Instant::now(), start(proxy));
+        let started = Instant::now();
+        let (_stream, running) = start(proxy);
         assert!(matches!(running.await, LinkError::Silent));
         assert_eq!(started.elapsed(), SILENCE_TIMEOUT);
     }

@@ -76,7 +76,8 @@ fn report(outcomes: &[Outcome]) -> Result<()> {
     let failed = outcomes.iter().filter(|outcome| outcome.failure.is_some());
     let failed: Vec<&str> = failed.map(|outcome| outcome.name).collect();
     let cases: usize = outcomes.iter().map(|outcome| outcome.cases).sum();
-    let (total, passed) = (outcomes.len(), outcomes.len() - failed.len());
+    let total = outcomes.len();
+    let passed = outcomes.len() - failed.len();
     println!("{passed} of {total} suites passed, with {cases} passing test cases");
     ensure!(
         failed.is_empty(),

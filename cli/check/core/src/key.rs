@@ -67,7 +67,8 @@ impl ObjectKey {
     /// Returns a `kubectl` command for the object. `verb` is the subcommand, such as `rollout
     /// restart`.
     pub fn kubectl(&self, verb: &str) -> String {
-        let (kind, name) = (self.kind.to_lowercase(), &self.name);
+        let kind = self.kind.to_lowercase();
+        let name = &self.name;
         match &*self.namespace {
             "" => format!("kubectl {verb} {kind}/{name}"),
             namespace => format!("kubectl -n {namespace} {verb} {kind}/{name}"),

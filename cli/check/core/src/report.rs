@@ -80,7 +80,8 @@ pub fn check(name: &str, facts: &Facts, ignore: &[Reason]) -> Report {
     let mut found = Findings::default();
     let possible = || rules(facts).filter(|rule| rule.is_possible(facts));
     possible().for_each(|rule| (rule.run)(facts, &mut found));
-    let (mut findings, mut ignored) = (found.0, Vec::new());
+    let mut findings = found.0;
+    let mut ignored = Vec::new();
     findings.sort_by(|one, other| order(one).cmp(&order(other)));
     findings.retain_mut(|finding| {
         finding.place = facts.places.get(&finding.object).cloned();

@@ -32,7 +32,8 @@ pub(super) fn write(out: &mut impl Write, reports: &[Report], flags: &Flags) -> 
         }
     }
     for ((Reverse(severity), reason), findings) in groups {
-        let (name, color) = (severity.name().to_uppercase(), color(severity));
+        let name = severity.name().to_uppercase();
+        let color = color(severity);
         writeln!(
             out,
             "\n{color}{name}{color:#} {BOLD}{}{BOLD:#}: {}",
@@ -67,7 +68,8 @@ fn table(out: &mut impl Write, reports: &[Report]) -> io::Result<()> {
     let head = "KUBERNETES   APPS  TRUST UNTIL  CONTROL PLANE";
     writeln!(out, "{:width$}  {head}", "CLUSTER")?;
     for report in reports {
-        let (name, overview) = (&report.name, &report.overview);
+        let name = &report.name;
+        let overview = &report.overview;
         let kubernetes = overview.kubernetes.as_deref().unwrap_or("-");
         let expiry_date = overview
             .roots_expire
@@ -133,7 +135,8 @@ fn objects(
 /// Lists the sources that could not be read. If `--all` is set, also lists the ignored findings.
 fn ignored_and_unread(out: &mut impl Write, report: &Report, flags: &Flags) -> io::Result<()> {
     for ignored in report.ignored.iter().filter(|_| flags.all) {
-        let (finding, because) = (&ignored.finding, &ignored.because);
+        let finding = &ignored.finding;
+        let because = &ignored.because;
         writeln!(
             out,
             "\nIgnored: {} for {} ({because})",
@@ -143,7 +146,9 @@ fn ignored_and_unread(out: &mut impl Write, report: &Report, flags: &Flags) -> i
     }
     for gap in &report.not_read {
         let names: Vec<&str> = gap.not_checked.iter().map(|reason| reason.name()).collect();
-        let (source, cause, names) = (&gap.source, &gap.cause, names.join(", "));
+        let source = &gap.source;
+        let cause = &gap.cause;
+        let names = names.join(", ");
         write!(out, "\n{BOLD}Not checked{BOLD:#}: ")?;
         if names.is_empty() {
             writeln!(out, "{source}: {cause}")?;

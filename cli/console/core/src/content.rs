@@ -202,7 +202,8 @@ impl Cell {
             return Self::default();
         };
         let mut cell = Self::of(relative_time(time, now));
-        (cell.style, cell.number) = (Style::Time(time), Some(time.as_second()));
+        cell.style = Style::Time(time);
+        cell.number = Some(time.as_second());
         cell
     }
 

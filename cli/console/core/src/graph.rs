@@ -94,7 +94,8 @@ pub(crate) fn table<'a>(arrows: impl IntoIterator<Item = &'a Arrow<'a>>) -> Tabl
 impl<'a> Arrow<'a> {
     /// Returns `None` for the invocations that an app handles, which its callers report by name.
     fn of(view: View<'_>, apps: &Apps<'a>, edge: &'a Edge) -> Option<Self> {
-        let (namespace, id) = (&*edge.app.namespace, &*edge.app.id);
+        let namespace = &*edge.app.namespace;
+        let id = &*edge.app.id;
         let app = Node::app(namespace, id, apps.get(&(id, namespace)).copied());
         let peer = |kind| Node {
             kind,
@@ -183,7 +184,8 @@ impl<'a> Arrow<'a> {
 /// Returns the app that an edge invokes. The metrics omit its namespace, so the app is assumed to
 /// be in the caller's namespace, or else in the only visible namespace that has this app ID.
 fn invoked<'a>(view: View<'_>, apps: &Apps<'a>, edge: &'a Edge) -> Node<'a> {
-    let (own, id) = (&*edge.app.namespace, peer_name(&edge.peer));
+    let own = &*edge.app.namespace;
+    let id = peer_name(&edge.peer);
     if let Some(health) = apps.get(&(id, own)) {
         return Node::app(own, id, Some(*health));
     }

@@ -34,7 +34,8 @@ impl Health {
         app: &App<'_>,
         ready_pods: impl Fn(Name<'_>) -> Option<usize>,
     ) -> (Self, String) {
-        let (ready, pods) = (app.ready(), app.pods.len());
+        let ready = app.ready();
+        let pods = app.pods.len();
         if pods == 0 {
             return (Self::NoPods, String::new());
         }

@@ -36,7 +36,8 @@ pub(crate) fn listing_of(
     columns: &[&str],
     query: &Query,
 ) -> Content {
-    let (total, filter) = (rows.len(), filter_fields(&table, &rows, columns));
+    let total = rows.len();
+    let filter = filter_fields(&table, &rows, columns);
     retain(&table, &mut rows, columns, query);
     sort(&table, &mut rows, query.get(SORT));
     let pages = rows.len().div_ceil(ROWS_PER_PAGE).max(1);

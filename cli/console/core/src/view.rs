@@ -357,7 +357,8 @@ impl<'a> View<'a> {
 
     /// Returns the path of the page that has details about the object, if there is one.
     pub(crate) fn link(self, key: &ObjectKey) -> Option<String> {
-        let (namespace, name) = (&key.namespace, &key.name);
+        let namespace = &key.namespace;
+        let name = &key.name;
         if let Some(kind) = Kind::ALL.into_iter().find(|kind| kind.name() == &*key.kind) {
             let plural = kind.resource_type().plural;
             return Some(format!("resources/{plural}/{namespace}/{name}"));

@@ -35,7 +35,8 @@ impl Prometheus {
         let url = format!("{}{path}", self.url.trim_end_matches('/'));
         let mut request =
             Request::post(url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-        let (mut token, mut ca) = (None, None);
+        let mut token = None;
+        let mut ca = None;
         if let Some(folder) = &self.credentials {
             token = credentials::read(folder, "token").await?;
             ca = credentials::read(folder, "ca.crt").await?;

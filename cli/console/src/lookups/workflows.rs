@@ -35,7 +35,8 @@ pub(super) struct Workflows(Channel);
 impl Workflows {
     pub(super) async fn connect(loopback: Loopback, port: LoopbackPort) -> Result<Self, BoxError> {
         let connector = service_fn(move |_| {
-            let (loopback, port) = (loopback.clone(), port.clone());
+            let loopback = loopback.clone();
+            let port = port.clone();
             async move { loopback.open(&port).await.map(TokioIo::new) }
         });
         let endpoint = Endpoint::from_static("http://localhost");

@@ -16,7 +16,8 @@ pub(crate) struct Attempt {
 impl Attempt {
     /// Returns the cookie value `<state>.<nonce>.<verifier>`.
     pub(crate) fn to_cookie(&self) -> String {
-        let (state, nonce) = (self.state.secret(), self.nonce.secret());
+        let state = self.state.secret();
+        let nonce = self.nonce.secret();
         format!("{state}.{nonce}.{}", self.verifier.secret())
     }
 

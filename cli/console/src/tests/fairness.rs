@@ -121,10 +121,8 @@ async fn tenant_queries_pods_for_one_large_page_at_a_time() {
     fixture
         .server
         .react(|request| review(request).or(Some(Reaction::Silence)));
-    let (router, path) = (
-        routes::with_login(fixture.console.clone()),
-        "/apps/shop/cart/workflows",
-    );
+    let router = routes::with_login(fixture.console.clone());
+    let path = "/apps/shop/cart/workflows";
     get(&router, "/", &[ANN]).await;
     for _ in 0..300 {
         start_request(&router, bearer_request(path, "t")).await;
@@ -146,10 +144,8 @@ async fn unread_pages_count_against_their_tenant() {
     fixture
         .server
         .react(move |request| review(request).or(Some(Reaction::Text(log.clone()))));
-    let (router, path) = (
-        routes::with_login(fixture.console.clone()),
-        "/apps/shop/cart/logs",
-    );
+    let router = routes::with_login(fixture.console.clone());
+    let path = "/apps/shop/cart/logs";
     let mut unread = Vec::new();
     for _ in 0..10 {
         unread.push(get(&router, path, &[ANN]).await);

@@ -36,7 +36,8 @@ struct Login {
 impl SingleSignOn {
     async fn new() -> Self {
         trilby_identity::install_crypto_provider();
-        let (credentials, key) = (TempDir::new().unwrap(), SigningKey::generate("first"));
+        let credentials = TempDir::new().unwrap();
+        let key = SigningKey::generate("first");
         std::fs::write(credentials.path().join("client-secret"), "secret").unwrap();
         let (issuer, provider) = FakeProvider::start(credentials.path(), &key).await;
         let mut console = Fixture::new().await.console;
@@ -138,7 +139,8 @@ async fn login_uses_independent_state_nonce_and_verifier() {
     let response = sso.finish(&login, sso.key.sign(&login.claims)).await;
     sso.assert_logged_in(response).await;
     let (_, body) = sso.provider.lock().token_request.take().unwrap();
-    let (query, verifier) = (&login.query, &parse_form(&body)["code_verifier"]);
+    let query = &login.query;
+    let verifier = &parse_form(&body)["code_verifier"];
     assert_eq!(query["scope"], "openid email");
     assert_eq!(query["code_challenge"], sha256(verifier));
     let secrets = [&query["state"], &query["nonce"], verifier];
@@ -197,7 +199,8 @@ async fn rejects_unsigned_token() {
 #[tokio::test]
 async fn rejects_wrong_state_before_the_code_exchange() {
     let sso = SingleSignOn::new().await;
-    let (mut login, other) = (sso.begin().await, sso.begin().await);
+    let mut login = sso.begin().await;
+    let other = sso.begin().await;
     login.query = other.query;
     let response = sso.finish(&login, sso.key.sign(&login.claims)).await;
     assert_rejected(response, "another browser").await;

@@ -28,7 +28,8 @@ const LINES_PER_MINUTE: u32 = 100_000;
 /// Adds the objects of the fixture to the API server.
 pub(crate) fn fill(server: &ApiServer) {
     let mut ca = CertificateParams::default();
-    (ca.not_before, ca.not_after) = (date_time_ymd(2026, 1, 1), date_time_ymd(2036, 1, 1));
+    ca.not_before = date_time_ymd(2026, 1, 1);
+    ca.not_after = date_time_ymd(2036, 1, 1);
     let roots = ca.self_signed(&KeyPair::generate().unwrap());
     let roots = roots.unwrap().pem();
     let text = HEALTHY.replace("@ROOTS@", &roots.replace(['\r', '\n'], "\\n"));
@@ -109,7 +110,9 @@ fn faults(server: &ApiServer, roots: &str) {
 fn put(server: &ApiServer, object: Value) {
     let has_kind = |source: &FactSource| object["kind"] == source.resource_type().kind;
     let kind = FactSource::all().find(has_kind).unwrap().resource_type();
-    let (group, version, plural) = (kind.group, kind.version, kind.plural);
+    let group = kind.group;
+    let version = kind.version;
+    let plural = kind.plural;
     let collection = match group {
         "" => format!("/api/{version}/{plural}"),
         _ => format!("/apis/{group}/{version}/{plural}"),
@@ -201,11 +204,13 @@ fn respond_as_pod(request: &Request, started: Instant) -> Option<Reaction> {
 /// Returns the most recent log lines of a pod. The `front` app logs at a high rate, and each of its
 /// pods writes a third of the lines.
 fn log(pod: &str, started: Instant) -> String {
-    let (now, gap) = (Timestamp::now(), Duration::from_mins(3) / LINES_PER_MINUTE);
+    let now = Timestamp::now();
+    let gap = Duration::from_mins(3) / LINES_PER_MINUTE;
     let last = started.elapsed().as_nanos() / gap.as_nanos();
     let newest = if pod.starts_with("front") { 200 } else { 5 };
     let lines = (0..newest).rev().map(|back| {
-        let (time, number) = (now - gap * back, last.saturating_sub(back.into()));
+        let time = now - gap * back;
+        let number = last.saturating_sub(back.into());
         format!("{time} level=info msg=\"order {number} was taken by {pod}\" app_id=front\n")
     });
     lines.collect()
@@ -237,7 +242,8 @@ fn metadata(namespace: &str, id: &str) -> Value {
 fn metrics(id: &str, seconds: f64) -> String {
     let count = |rate: f64| (rate * (seconds + 4.0 * (seconds / 14.0).sin())).floor();
     let calls = |counter: &str, histogram: &str, labels: &str, rate: f64| {
-        let (count, millis) = (count(rate), count(rate) * 4.0 + seconds * rate);
+        let millis = count(rate) * 4.0 + seconds * rate;
+        let count = count(rate);
         format!(
             "{counter}{{{labels}}} {count}\n{histogram}_count{{{labels}}} {count}\n\
              {histogram}_sum{{{labels}}} {millis}\n"

@@ -45,7 +45,8 @@ async fn console(server: &ApiServer, certificate: Option<(PathBuf, PathBuf)>) ->
         reporter: None,
         report_tokens: None,
     };
-    let (client, (sender, address)) = (server.client(), oneshot::channel());
+    let client = server.client();
+    let (sender, address) = oneshot::channel();
     spawn(async move {
         let supervised = supervise(service, async move |process| {
             sender
@@ -98,12 +99,14 @@ fn certificate(folder: &Path) -> (PathBuf, PathBuf) {
 #[tokio::test]
 async fn other_users_of_the_host_cannot_guess_the_url() {
     let server = ApiServer::new();
-    let (url, other_url) = (console(&server, None).await, console(&server, None).await);
+    let url = console(&server, None).await;
+    let other_url = console(&server, None).await;
     let split = |url: &str| {
         let (origin, secret) = url.trim_end_matches('/').rsplit_once('/').unwrap();
         (origin.to_owned(), secret.to_owned())
     };
-    let ((origin, _), (_, other_secret)) = (split(&url), split(&other_url));
+    let (origin, _) = split(&url);
+    let (_, other_secret) = split(&other_url);
     for (url, status) in [
         (format!("{url}apps"), 200),
         (format!("{origin}/"), 403),
@@ -122,7 +125,9 @@ async fn pages(
     tests: &'static str,
 ) {
     trilby_identity::install_crypto_provider();
-    let (server, started, folder) = (ApiServer::new(), Instant::now(), TempDir::new().unwrap());
+    let server = ApiServer::new();
+    let started = Instant::now();
+    let folder = TempDir::new().unwrap();
     cluster::fill(&server);
     server.react(move |request| cluster::respond(request, started));
     let files = certificate(folder.path());

@@ -105,7 +105,8 @@ impl AppHistory {
         let rounds = self.points.iter().zip(&self.edges);
         let rounds =
             rounds.take_while(|(point, _)| point.has_data && Some(point.missing) == missing);
-        let (mut sums, mut count) = (Vec::new(), 0.0);
+        let mut sums = Vec::new();
+        let mut count = 0.0;
         for (_, edges) in rounds {
             count += 1.0;
             for edge in edges {

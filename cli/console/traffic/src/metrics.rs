@@ -177,7 +177,8 @@ impl Family {
     /// Returns the target of a request to daprd's API, if the request is a service invocation. Only
     /// the URL of the HTTP API names the target.
     fn invoked_app(&self, labels: &Labels<'_>) -> Option<Peer> {
-        let (path, method) = (label(labels, "path"), label(labels, "grpc_server_method"));
+        let path = label(labels, "path");
+        let method = label(labels, "grpc_server_method");
         let is_proxied = |name: &str, own: &[&str]| {
             !name.is_empty() && !own.iter().any(|prefix| name.starts_with(prefix))
         };
@@ -204,7 +205,8 @@ fn label<'a>(labels: &Labels<'a>, name: &str) -> &'a str {
 /// faults.
 fn has_failed(labels: &Labels<'_>) -> bool {
     // The label `status` holds an HTTP status or the number of a gRPC code.
-    let (status, code) = (label(labels, "status"), label(labels, "grpc_server_status"));
+    let status = label(labels, "status");
+    let code = label(labels, "grpc_server_status");
     status.len() == 3 && status.starts_with('5')
         || GRPC_FAULTS
             .iter()

@@ -110,7 +110,8 @@ impl Range {
 impl PrometheusQuery {
     /// Returns the path and the form-encoded body of the two POST requests to send.
     pub fn requests(&self) -> [(&'static str, String); 2] {
-        let (range, step) = (self.range, self.range.step());
+        let range = self.range;
+        let step = self.range.step();
         let totals = [
             ("query", self.totals()),
             ("start", (range.end - STEPS * step).to_string()),

@@ -28,7 +28,8 @@ impl Sizing {
             return None;
         }
         cpu.sort_by(f64::total_cmp);
-        let (first, last) = (known.clone().next()?.0, known.clone().next_back()?.0);
+        let first = known.clone().next()?.0;
+        let last = known.clone().next_back()?.0;
         Some(Self {
             period: last.duration_since(first),
             cpu: cpu[cpu.len() * 9 / 10] * 1000.0,

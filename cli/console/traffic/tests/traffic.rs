@@ -57,7 +57,8 @@ impl Rounds {
     fn edges(&self) -> Vec<(CallKind, String, f64, f64)> {
         let edges = self.history.edges(|_| true).into_iter();
         let edges = edges.map(|edge| {
-            let (peer, rates) = (edge.peer, edge.rates);
+            let peer = edge.peer;
+            let rates = edge.rates;
             (peer.kind, peer.name.into(), rates.calls, rates.failures)
         });
         edges.collect()
@@ -181,7 +182,8 @@ fn a_new_pod_does_not_add_its_earlier_calls() {
 
 #[test]
 fn slow_sidecars_take_turns() {
-    let (mut rounds, mut attempts) = (Rounds::default(), Vec::new());
+    let mut rounds = Rounds::default();
+    let mut attempts = Vec::new();
     for _ in 0..3 {
         let pods = (0..8).map(|number| number.to_string());
         let due: Vec<_> = pods

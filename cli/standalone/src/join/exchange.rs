@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn the_server_rejects_a_client_without_the_token() {
-        let (token, other) = (Token::generate(), Token::generate());
+        let token = Token::generate();
+        let other = Token::generate();
         let genuine = Client::new(&token).unwrap().request();
         let attacker = Client::new(&other).unwrap();
         let swapped = [&attacker.public_key, &genuine[PUBLIC_KEY_SIZE..]].concat();
@@ -166,7 +167,8 @@ mod tests {
 
     #[test]
     fn the_client_rejects_a_server_without_the_token() {
-        let (token, other) = (Token::generate(), Token::generate());
+        let token = Token::generate();
+        let other = Token::generate();
         let client = Client::new(&token).unwrap();
         let resigned = Client {
             public_key: client.public_key.clone(),

@@ -48,7 +48,8 @@ fn keys(dapr: &Value, trilby: &Value) -> Option<BTreeSet<String>> {
     match (dapr, trilby) {
         (Value::Object(a), Value::Object(b)) => Some(a.keys().chain(b.keys()).cloned().collect()),
         (Value::Array(a), Value::Array(b)) => {
-            let (a, b) = (names(a)?, names(b)?);
+            let a = names(a)?;
+            let b = names(b)?;
             let shared = |all: &[&str], other: &[&str]| -> Vec<String> {
                 let shared = all.iter().filter(|name| other.contains(name));
                 shared.map(|name| (*name).to_owned()).collect()

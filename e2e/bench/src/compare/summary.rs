@@ -103,7 +103,9 @@ impl<'a> Summary<'a> {
     fn reasons(&self, f: &mut Formatter<'_>) -> fmt::Result {
         writeln!(f, "\nIntended differences:")?;
         for intended in self.intended {
-            let (pods, name, reason) = (intended.cases.len(), &intended.name, &intended.reason);
+            let pods = intended.cases.len();
+            let name = &intended.name;
+            let reason = &intended.reason;
             writeln!(f, "{pods:>4} {name}: {reason}")?;
         }
         Ok(())
@@ -152,8 +154,10 @@ fn trimmed(dapr: &Value, trilby: &Value) -> (Value, Value) {
         return (dapr.clone(), trilby.clone());
     };
     let begin = a.iter().zip(b).take_while(|(a, b)| a == b).count();
-    let (a, b) = (&a[begin..], &b[begin..]);
-    let (back, other) = (a.iter().rev(), b.iter().rev());
+    let a = &a[begin..];
+    let b = &b[begin..];
+    let back = a.iter().rev();
+    let other = b.iter().rev();
     let end = back.zip(other).take_while(|(a, b)| a == b).count();
     (json!(a[..a.len() - end]), json!(b[..b.len() - end]))
 }

@@ -17,7 +17,8 @@ const OTHER_HISTOGRAMS: usize = 15;
 /// store once per second.
 pub(super) fn start(tasks: &mut JoinSet<()>) -> Result<u16> {
     let listener = Listener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()], 64)?;
-    let (port, started) = (listener.address()?.port(), Instant::now());
+    let port = listener.address()?.port();
+    let started = Instant::now();
     let router = Router::new().fallback(async move || metrics(started.elapsed().as_secs()));
     tasks.spawn(serve(listener, router, 0, pending()));
     Ok(port)

@@ -37,7 +37,8 @@ pub(super) async fn drive<C: Caller>(
     time: Duration,
 ) -> Result<Vec<Figure>> {
     call_all(&mut callers, WARM_UP).await?;
-    let (started_at, before) = (Instant::now(), usage::cpu(pid)?);
+    let started_at = Instant::now();
+    let before = usage::cpu(pid)?;
     let latencies = call_all(&mut callers, time).await?;
     let outcome = Outcome {
         elapsed: started_at.elapsed(),

@@ -84,13 +84,15 @@ struct Usage {
 }
 
 async fn measure(pid: u32, transport: Transport, size: Size) -> Result<Vec<Figure>> {
-    let (crowd, started_at) = (Crowd::new(transport), Instant::now());
+    let crowd = Crowd::new(transport);
+    let started_at = Instant::now();
     (0..size.sidecars).for_each(|_| crowd.join());
     let mut in_time = crowd.unlocked_above(0).await;
     let initial_join = started_at.elapsed();
     sleep(PAUSE).await;
     let before = Usage::now(pid, &crowd)?;
-    let (mut joins, mut waited) = (Vec::new(), Duration::ZERO);
+    let mut joins = Vec::new();
+    let mut waited = Duration::ZERO;
     for _ in 0..size.cycles {
         for is_join in [true, false] {
             let version = crowd.version();

@@ -52,7 +52,8 @@ pub(super) async fn run(
     site: &Site,
     flags: &Flags,
 ) -> Result<Vec<Figure>> {
-    let (pid, time) = (running.pid(), flags.load());
+    let pid = running.pid();
+    let time = flags.load();
     let dialer = Dialer::for_app(stage, APP, "dapr-scheduler", site.port).await?;
     schedule(&dialer, LISTED_JOBS, || LONG_DELAY).await?;
     let listers = try_join_all((0..LISTERS).map(|_| Lister::connect(&dialer))).await?;

@@ -27,13 +27,16 @@ const SIGNED_METRIC: &str = "dapr_sentry_cert_sign_success_total";
 pub(super) async fn run(stage: &Stage, site: &Site) -> Result<Vec<Figure>> {
     let launches = (0..PODS).map(|number| daprd(stage, site, number));
     let launches = launches.collect::<Result<Vec<_>>>()?;
-    let (before, start, mut restarts) = (signed(site).await?, Instant::now(), 0_u32);
+    let before = signed(site).await?;
+    let start = Instant::now();
+    let mut restarts = 0_u32;
     let processes = launches.iter().map(Launch::start);
     let mut processes = processes.collect::<Result<Vec<_>>>()?;
     let is_done = async || {
         for (launch, process) in launches.iter().zip(&mut processes) {
             if process.alive().is_err() {
-                (*process, restarts) = (launch.start()?, restarts + 1);
+                *process = launch.start()?;
+                restarts = restarts + 1;
             }
         }
         Ok(signed(site).await? >= before + PODS)

@@ -107,7 +107,8 @@ impl Caller for Lister {
 async fn changes(pid: u32, stage: &Stage, sidecars: &Sidecars) -> Result<Vec<Figure>> {
     let mut crowd = Crowd::connect(sidecars, STREAMS).await?;
     let api = components(stage).await?;
-    let (mut times, before) = (Vec::new(), usage::cpu(pid)?);
+    let mut times = Vec::new();
+    let before = usage::cpu(pid)?;
     for version in 1..=CHANGES {
         let started_at = Instant::now();
         change(&api, 0, version).await?;

@@ -27,7 +27,8 @@ pub(super) async fn run(pid: u32, site: &Site, time: Duration) -> Result<Vec<Fig
     let dialer = Dialer::new(&site.anchors(), "dapr-sentry", site.port)?;
     let mut figures = Vec::new();
     for (name, key) in [("Ed25519", ED25519), ("P-256", P256)] {
-        let (dialer, request) = (dialer.clone(), request("shop", key)?);
+        let dialer = dialer.clone();
+        let request = request("shop", key)?;
         let starter = Starter { dialer, request };
         let connected = try_join_all((0..CALLERS).map(|_| starter.connect())).await?;
         figures.extend(drive(&format!("{name} certificates"), pid, connected, time).await?);

@@ -111,7 +111,8 @@ async fn isolation(route: &Route, seconds: u64) -> Result<()> {
 }
 
 async fn flood(address: SocketAddr, rate: u32) -> Result<Infallible> {
-    let (client, mut ticks) = (client(false), interval(Duration::from_secs(1) / rate));
+    let client = client(false);
+    let mut ticks = interval(Duration::from_secs(1) / rate);
     loop {
         ticks.tick().await;
         let request = Request::get(format!("http://{address}/v1.0/metadata"))
@@ -144,7 +145,9 @@ fn create_key(server: &ApiServer, number: u8, rate: u32) -> Result<()> {
 
 /// Returns the number of calls per second that [`CALLERS`] concurrent callers complete.
 async fn throughput(address: SocketAddr, duration: Duration) -> Result<u64> {
-    let (client, end, mut callers) = (client(false), Instant::now() + duration, JoinSet::new());
+    let client = client(false);
+    let end = Instant::now() + duration;
+    let mut callers = JoinSet::new();
     for _ in 0..CALLERS {
         let client = client.clone();
         callers.spawn(async move {

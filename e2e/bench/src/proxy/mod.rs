@@ -117,7 +117,8 @@ async fn measure(address: SocketAddr, http2: bool, seconds: u64) -> Result<Vec<D
     for _ in 0..WARM_UP_CALLS {
         call(client.clone(), address).await?;
     }
-    let (mut ticks, mut calls) = (interval(Duration::from_secs(1) / RATE), JoinSet::new());
+    let mut ticks = interval(Duration::from_secs(1) / RATE);
+    let mut calls = JoinSet::new();
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for _ in 0..u64::from(RATE) * seconds {
         ticks.tick().await;

@@ -56,10 +56,8 @@ async fn call(sidecar: &Sidecar, client: usize, is_done: &Cell<bool>) -> Vec<(Du
     let mut calls = Vec::new();
     while !is_done.get() {
         let actor = (client + calls.len() * CLIENTS) % ACTORS;
-        let (path, start) = (
-            format!("actors/counter/a{actor}/method/increment"),
-            Instant::now(),
-        );
+        let path = format!("actors/counter/a{actor}/method/increment");
+        let start = Instant::now();
         let is_ok = sidecar.post(&path, "").await.is_ok();
         calls.push((start.elapsed(), is_ok));
         sleep(PAUSE).await;

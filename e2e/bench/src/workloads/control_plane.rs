@@ -90,7 +90,8 @@ async fn start(directory: &Path, (name, arguments): Command) -> Result<Running> 
 }
 
 fn dev(directory: &Path, placement: u16, scheduler: u16) -> Result<Command> {
-    let ([etcd], directory) = (free_ports()?, directory.display());
+    let [etcd] = free_ports()?;
+    let directory = directory.display();
     let arguments = format!(
         "dev --data-dir={directory}/data --placement-port={placement} \
          --scheduler-port={scheduler} --etcd-port={etcd}"
@@ -106,7 +107,8 @@ fn services(
     scheduler: u16,
     replicas: usize,
 ) -> Result<Vec<Command>> {
-    let ([raft], directory) = (free_ports()?, directory.display());
+    let [raft] = free_ports()?;
+    let directory = directory.display();
     let ports = (0..replicas).map(|_| free_ports());
     let ports: Vec<[u16; 3]> = ports.collect::<Result<_>>()?;
     let peers = ports.iter().enumerate();

@@ -59,9 +59,11 @@ impl Deployment {
         item: &str,
         load: impl Future<Output = Result<usize>>,
     ) -> Result<Vec<Figure>> {
-        let (before, start) = (self.cpu()?, Instant::now());
+        let before = self.cpu()?;
+        let start = Instant::now();
         let count = u32::try_from(load.await?)?;
-        let (elapsed, after) = (start.elapsed(), self.cpu()?);
+        let elapsed = start.elapsed();
+        let after = self.cpu()?;
         let cpu = |index: usize| after[index].saturating_sub(before[index]) / count;
         Ok(vec![
             Figure::new(

@@ -64,7 +64,8 @@ impl<'s> Client<'s> {
     /// Creates a client that runs a three-step workflow: an activity, a timer of 0 s, and another
     /// activity. The workflow creates six jobs in the scheduler.
     fn trip(sidecar: &'s Sidecar) -> Self {
-        let (name, input) = ("trip", "0");
+        let name = "trip";
+        let input = "0";
         Self {
             sidecar,
             name,
@@ -74,7 +75,8 @@ impl<'s> Client<'s> {
 
     /// Creates a client for a workflow that runs ten activities in sequence.
     fn ten_steps(sidecar: &'s Sidecar) -> Self {
-        let (name, input) = ("chain", "10");
+        let name = "chain";
+        let input = "10";
         Self {
             sidecar,
             name,
@@ -85,7 +87,8 @@ impl<'s> Client<'s> {
 
 impl Caller for Client<'_> {
     async fn call(&mut self) -> Result<()> {
-        let (mut client, instance_id) = (self.sidecar.workflows(), self.sidecar.next_id());
+        let mut client = self.sidecar.workflows();
+        let instance_id = self.sidecar.next_id();
         let started = client.start_instance(CreateInstanceRequest {
             instance_id: instance_id.clone(),
             name: self.name.into(),

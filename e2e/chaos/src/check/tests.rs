@@ -34,7 +34,8 @@ fn requested(period: Option<u64>) -> Event {
 }
 
 fn delivered(second: u64) -> (u64, Event) {
-    let (job, sidecar) = ("job".into(), Node::Sidecar(0));
+    let job = "job".into();
+    let sidecar = Node::Sidecar(0);
     (second, Event::Delivered { job, sidecar })
 }
 
@@ -54,12 +55,14 @@ fn injected(second: u64) -> (u64, Event) {
 }
 
 fn called(index: u8) -> (u64, Event) {
-    let (actor, sidecar) = ("actor".into(), Node::Sidecar(index));
+    let actor = "actor".into();
+    let sidecar = Node::Sidecar(index);
     (0, Event::Called { actor, sidecar })
 }
 
 fn deactivated(index: u8) -> (u64, Event) {
-    let (actor, sidecar) = ("actor".into(), Node::Sidecar(index));
+    let actor = "actor".into();
+    let sidecar = Node::Sidecar(index);
     (0, Event::Deactivated { actor, sidecar })
 }
 

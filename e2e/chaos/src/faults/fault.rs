@@ -111,7 +111,8 @@ async fn keep_killing_etcd(testbed: &Testbed, node: Node, duration: Duration) ->
 /// Keeps the volume full for `duration` by refilling it every second. Refilling is necessary
 /// because etcd frees its preallocated log space when it exits.
 async fn fill(volume: &Path, duration: Duration) -> Result<()> {
-    let (path, end) = (volume.join("ballast"), Instant::now() + duration);
+    let path = volume.join("ballast");
+    let end = Instant::now() + duration;
     let file = File::create(&path)?;
     while Instant::now() < end {
         let mut file = file.try_clone()?;

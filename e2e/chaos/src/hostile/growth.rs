@@ -63,7 +63,8 @@ impl Growth {
         history: &History,
         duration: Duration,
     ) {
-        let (end, mut samples) = (Instant::now() + duration, interval(SAMPLE_INTERVAL));
+        let end = Instant::now() + duration;
+        let mut samples = interval(SAMPLE_INTERVAL);
         for sample in (1..).take_while(|_| Instant::now() < end) {
             samples.tick().await;
             let largest = self.sample(testbed);
@@ -94,7 +95,8 @@ impl Growth {
     pub(super) fn failures(&self) -> Vec<String> {
         let mut failures = Vec::new();
         for replica in &self.0 {
-            let (node, peak) = (replica.node, replica.peak_growth);
+            let node = replica.node;
+            let peak = replica.peak_growth;
             for (resource, growth, limit) in [
                 ("memory", peak.resident, MAX_MEMORY_MIB),
                 ("disk", peak.disk, MAX_DISK_MIB),
@@ -111,7 +113,8 @@ impl Growth {
 impl fmt::Display for Growth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for replica in &self.0 {
-            let (node, peak) = (replica.node, replica.peak_growth);
+            let node = replica.node;
+            let peak = replica.peak_growth;
             writeln!(f, "{node} peak growth: {peak}")?;
         }
         Ok(())

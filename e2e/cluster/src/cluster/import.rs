@@ -24,7 +24,8 @@ fn load_one(cluster: &Cluster, image: &Image, progress: Progress) -> Result<()> 
     let digest = image.id();
     let mut outdated = Vec::new();
     for node in cluster.node_names()? {
-        let (record, containers) = (record(cluster, &node, image), Containers::new(&node));
+        let record = record(cluster, &node, image);
+        let containers = Containers::new(&node);
         let known = fs::read_to_string(&record).is_ok_and(|found| found == digest);
         if !(known && containers.images()?.contains(&image.name)) {
             outdated.push((record, containers));

@@ -21,7 +21,8 @@ pub struct Status {
 impl Status {
     /// Returns the status of a stopped cluster.
     pub(super) fn down() -> Self {
-        let (processes, nodes) = (Vec::new(), Vec::new());
+        let processes = Vec::new();
+        let nodes = Vec::new();
         Self {
             started: false,
             elsewhere: None,

@@ -240,7 +240,8 @@ impl Program {
     /// Returns a hash of the build inputs: the module graph with its checksums, the package, the
     /// flags and the components.
     pub(super) fn stamp(&self, paths: &Paths) -> Result<String> {
-        let (folder, mut hash) = (self.build.folder(paths), Sha256::new());
+        let folder = self.build.folder(paths);
+        let mut hash = Sha256::new();
         let main = Path::new(self.package).join("main.go");
         let local_source = self.package.starts_with('.').then_some(main.as_path());
         for name in [Path::new("go.mod"), Path::new("go.sum")]

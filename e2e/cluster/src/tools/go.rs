@@ -86,7 +86,8 @@ impl<'a> PendingBuild<'a> {
             })
         })?;
         if let [_, ..] = self.build.components {
-            let (name, components) = (self.name, self.build.components.join(" "));
+            let name = self.name;
+            let components = self.build.components.join(" ");
             progress.note(&format!(
                 "{name} was built with only these components: {components}"
             ));

@@ -55,7 +55,8 @@ fn main() -> std::io::Result<()> {
         return Ok(());
     }
     let wrapper = env::current_exe().expect("failed to find the current executable");
-    let (folder, name) = (wrapper.parent(), wrapper.file_name());
+    let folder = wrapper.parent();
+    let name = wrapper.file_name();
     let service = folder
         .expect("the executable's path has no parent")
         .join("served")
@@ -106,7 +107,8 @@ async fn serve(kubeconfig: &Path) {
         lists: Mutex::default(),
     });
     server.react(move |request| {
-        let (adapter, request) = (adapter.clone(), request.clone());
+        let adapter = adapter.clone();
+        let request = request.clone();
         Some(Reaction::Later(Box::pin(async move {
             Some(adapter.respond(&request).await)
         })))

@@ -36,10 +36,8 @@ impl Repository {
         let url = format!("http://{}", listener.local_addr()?);
         let trilby_chart = install.workspace.join("charts/dapr");
         let dapr_chart = DaprModule::find(install.workspace)?.chart();
-        let (dashboard, tag) = (
-            trilby_chart.with_file_name("dapr-dashboard"),
-            &*install.images.tag,
-        );
+        let dashboard = trilby_chart.with_file_name("dapr-dashboard");
+        let tag = &*install.images.tag;
         for (chart, version, tag) in [
             (trilby_chart, tag, tag),
             (dashboard, DASHBOARD_VERSION, tag),

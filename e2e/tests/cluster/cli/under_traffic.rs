@@ -112,10 +112,8 @@ fn dapr_cli_switches_from_dapr_to_trilby_and_back() {
         for name in &names {
             wait_until_reachable(apps, &names, name);
         }
-        let (pods, root) = (
-            names.clone().map(|name| pod(apps.kube, &name).unwrap()),
-            releases.root(),
-        );
+        let pods = names.clone().map(|name| pod(apps.kube, &name).unwrap());
+        let root = releases.root();
         during(apps, &names, || {
             dapr.run(&format!("upgrade -k {}", dapr.values()));
             install.ready().unwrap();

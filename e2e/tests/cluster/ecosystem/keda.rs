@@ -72,7 +72,8 @@ fn app_scales_from_zero_to_three_and_back_without_losing_a_message() {
 
 /// Installs KEDA's operator and metrics adapter from the manifests in its Go module.
 fn install(kube: &Kube) {
-    let (kube, tools) = (&kube.in_namespace("keda"), tools(&[Group::Keda]));
+    let kube = &kube.in_namespace("keda");
+    let tools = tools(&[Group::Keda]);
     let config = source("keda", "github.com/kedacore/keda/v2").join("config/minimal");
     let manifests = output(kube.kubectl(&["kustomize"]).arg(config)).unwrap();
     let [operator, adapter] =

@@ -93,7 +93,8 @@ fn edit_each(apps: &Apps<'_>) {
 }
 
 fn unready(apps: &Apps<'_>, done: &AtomicBool) -> Duration {
-    let (mut unready, mut last) = (Duration::ZERO, Instant::now());
+    let mut unready = Duration::ZERO;
+    let mut last = Instant::now();
     while !done.load(Ordering::Relaxed) {
         let pods = apps.kube.json(&["get", "pods"]);
         let passed = last.elapsed();

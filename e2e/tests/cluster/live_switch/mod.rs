@@ -22,7 +22,8 @@ fn switches_to_trilby_and_back_without_failed_calls(#[values(false, true)] ha: b
         for name in &names {
             late::wait_until_reachable(apps, &names, name);
         }
-        let (before, root) = (Sidecars::of(apps), releases.root());
+        let before = Sidecars::of(apps);
+        let root = releases.root();
         for (round, implementation) in [
             ("ours", Implementation::Trilby),
             ("original", Implementation::Dapr),

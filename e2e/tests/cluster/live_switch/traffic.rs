@@ -23,7 +23,8 @@ pub(crate) fn during<T: Send>(
 ) -> T {
     thread::scope(|scope| {
         let worker = scope.spawn(work);
-        let (mut calls, mut last) = (Outcome::default(), false);
+        let mut calls = Outcome::default();
+        let mut last = false;
         while !last {
             last = worker.is_finished();
             round(apps, names, &mut calls);
@@ -35,7 +36,8 @@ pub(crate) fn during<T: Send>(
 }
 
 fn round(apps: &Apps<'_>, names: &[String], calls: &mut Outcome) {
-    let (loads, started) = (loads(names), Instant::now());
+    let loads = loads(names);
+    let started = Instant::now();
     thread::scope(|scope| {
         let loads = names
             .iter()

@@ -109,7 +109,8 @@ fn with_proxy(mut pod: Value) -> Value {
         Value::Array(containers) => containers,
         _ => Vec::new(),
     };
-    let (mut init_containers, mut containers) = (list("initContainers"), list("containers"));
+    let mut init_containers = list("initContainers");
+    let mut containers = list("containers");
     for container in init_containers.iter_mut().chain(&mut containers) {
         for probe in ["startupProbe", "readinessProbe", "livenessProbe"] {
             if let Some(request) = container.pointer_mut(&format!("/{probe}/httpGet")) {

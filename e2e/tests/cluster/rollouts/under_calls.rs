@@ -27,7 +27,8 @@ fn no_call_message_or_workflow_is_lost() {
         install.up_with(&[rollout::SHUTDOWN_DELAY]).unwrap();
         start_apps(apps);
         let started = Instant::now();
-        let (mut calls, mut batches) = (Outcome::default(), 0);
+        let mut calls = Outcome::default();
+        let mut batches = 0;
         thread::scope(|scope| {
             let upgrade = scope.spawn(|| {
                 rollout::start(install, &next, &[]).unwrap();

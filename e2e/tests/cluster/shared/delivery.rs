@@ -89,7 +89,8 @@ fn grpc_calls_are_balanced_before_and_after_scale_up() {
             };
             app.up(apps).unwrap();
             let counts = count_calls_per_pod(apps, "many");
-            let (min, max) = (counts.values().min(), counts.values().max());
+            let min = counts.values().min();
+            let max = counts.values().max();
             println!("{replicas} pods: {min:?} to {max:?} of 2000 calls");
             assert_eq!(counts.len(), usize::from(replicas), "{counts:?}");
             let fair = 2000 / usize::from(replicas);

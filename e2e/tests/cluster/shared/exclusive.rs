@@ -33,7 +33,8 @@ fn cron_binding_ticks_once_with_two_instances_and_after_failover() {
         println!("two instances: {twice} ticks duplicated, {missed} missed");
         assert_eq!((twice, missed), (0, 0), "{:?}", ticks(apps));
 
-        let (old_leader, settled) = (leader(apps), ticks(apps).len());
+        let old_leader = leader(apps);
+        let settled = ticks(apps).len();
         let args = ["delete", "pod", &old_leader, "--wait=false"];
         apps.kube.run(&args).unwrap();
         let another = || Ok(Some(leader(apps)).filter(|now| *now != old_leader));

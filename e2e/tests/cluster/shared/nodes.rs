@@ -48,10 +48,8 @@ fn node_loss_causes_only_a_short_outage_on_the_other_node() {
             || Ok((pods_on_node(&instances(apps, "nodal"), &nodes[1]).len() == 1).then_some(()));
         until("each node has an instance pod", TIMEOUT, on_both).unwrap();
         let pods = live(apps, "app=nodal");
-        let (remaining, doomed) = (
-            pods_on_node(&pods, &nodes[0]),
-            pods_on_node(&pods, &nodes[1]),
-        );
+        let remaining = pods_on_node(&pods, &nodes[0]);
+        let doomed = pods_on_node(&pods, &nodes[1]);
         assert!(
             !doomed.is_empty(),
             "no app pod runs on the node that will be cut off"

@@ -82,7 +82,8 @@ fn apps_call_each_other_while_a_host_fails_and_returns() {
         };
         until("shop reaches travel on every host", DEADLINE, reaches_all).unwrap();
     }
-    let (mut calls, mut slowest) = (0, Duration::ZERO);
+    let mut calls = 0;
+    let mut slowest = Duration::ZERO;
     thread::scope(|scope| {
         let failure = scope.spawn(|| {
             three.kill(2);
@@ -94,7 +95,8 @@ fn apps_call_each_other_while_a_host_fails_and_returns() {
         while !failure.is_finished() {
             let start = Instant::now();
             call(calls % 2).unwrap();
-            (calls, slowest) = (calls + 1, slowest.max(start.elapsed()));
+            calls = calls + 1;
+            slowest = slowest.max(start.elapsed());
             thread::sleep(Duration::from_millis(20));
         }
     });

@@ -25,7 +25,8 @@ pub(super) enum Support {
 /// Looks up daprd's support for a component type and version. The lookup ignores case, as daprd
 /// does.
 pub(super) fn support(name: &str, version: &str) -> Support {
-    let (name, version) = (name.to_lowercase(), version.to_lowercase());
+    let name = name.to_lowercase();
+    let version = version.to_lowercase();
     let Some((_, details)) = all().find(|(known, _)| *known == name) else {
         return Support::Unknown(nearest(&name, all().map(|(known, _)| known)));
     };

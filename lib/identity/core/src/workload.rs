@@ -57,7 +57,8 @@ impl Workload {
     pub fn spiffe_id(&self) -> Result<SpiffeId, WorkloadError> {
         let path = ["ns", &self.namespace, &self.app_id];
         SpiffeId::from_segments(self.trust_domain.clone(), &path).map_err(|source| {
-            let (namespace, app_id) = (self.namespace.clone(), self.app_id.clone());
+            let namespace = self.namespace.clone();
+            let app_id = self.app_id.clone();
             WorkloadError::Segment {
                 namespace,
                 app_id,

@@ -48,7 +48,8 @@ impl Leadership {
     pub fn new(process: &Process, client: Client, name: &'static str, election: bool) -> Self {
         let (leading, changes) = watch::channel(!election);
         if election {
-            let (health, stopping) = (process.health().clone(), process.stopping());
+            let health = process.health().clone();
+            let stopping = process.stopping();
             let electing = run_election(client, name, health, leading, stopping);
             process.spawn("leader", electing);
         }

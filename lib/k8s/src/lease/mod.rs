@@ -104,7 +104,8 @@ impl Election {
             let due = match self.candidate.next(wants, now.into_std()) {
                 Step::Wait(due) => due.map(Instant::from_std),
                 Step::Hold if !self.health.is_live() => {
-                    let (name, loops) = (&self.name, self.health.stalled().join(", "));
+                    let name = &self.name;
+                    let loops = self.health.stalled().join(", ");
                     tracing::warn!(name, loops, "not holding the Lease: main loop is stalled");
                     Some(now + RETRY_DELAY)
                 }
@@ -172,7 +173,8 @@ impl Election {
         let sent = Instant::now();
         // Leadership expires by the local clock, so do not wait for the API server beyond that
         // time.
-        let (latest, expiry) = (sent + WRITE_TIMEOUT, self.expiry());
+        let latest = sent + WRITE_TIMEOUT;
+        let expiry = self.expiry();
         let deadline = expiry
             .filter(|expiry| *expiry > sent)
             .map_or(latest, |expiry| expiry.min(latest));
@@ -190,7 +192,8 @@ impl Election {
                 changed
             }
             Err(error) => {
-                let (error, name) = (chain(&error), &self.name);
+                let error = chain(&error);
+                let name = &self.name;
                 tracing::warn!(error, name, "failed to write Lease; retrying");
                 self.pause = Some(Instant::now() + RETRY_DELAY);
                 false

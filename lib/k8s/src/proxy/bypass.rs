@@ -6,7 +6,8 @@ use std::net::IpAddr;
 /// Returns true if `host` is a loopback address or matches an entry of `no_proxy`. Entries are
 /// separated by commas. Invalid entries match nothing.
 pub(super) fn applies(host: &str, port: u16, no_proxy: &str) -> bool {
-    let (host, no_proxy) = (host.to_ascii_lowercase(), no_proxy.to_ascii_lowercase());
+    let host = host.to_ascii_lowercase();
+    let no_proxy = no_proxy.to_ascii_lowercase();
     let mut entries = no_proxy.split(',').map(str::trim);
     host == "localhost"
         || ip(&host).is_some_and(|address| address.is_loopback())

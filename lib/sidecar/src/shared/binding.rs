@@ -108,7 +108,8 @@ impl Binding {
     /// Adds the shutdown delay. A pod that is already bound has the delay, but another webhook may
     /// have added a mesh proxy since then.
     fn add_shutdown_delay(&mut self, operations: &mut Operations) {
-        let (pod, options) = (&self.pod, &self.options);
+        let pod = &self.pod;
+        let options = &self.options;
         let bound = pod.metadata.labels.get(BOUND_TO);
         if bound.is_some_and(|label| label == self.names.app_id()) {
             operations.extend(shutdown::missing_proxy_hook(pod, options));
@@ -121,7 +122,8 @@ impl Binding {
     /// Adds the `trilby.dev/bound-to` label and the app ID label. An existing app ID label is kept,
     /// because the pod's controller may select pods by that label.
     fn add_labels(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
-        let (labels, app_id) = (&self.pod.metadata.labels, self.names.app_id());
+        let labels = &self.pod.metadata.labels;
+        let app_id = self.names.app_id();
         if labels.is_empty() {
             operations.add(&["metadata", "labels"], serde_json::Map::new())?;
         }

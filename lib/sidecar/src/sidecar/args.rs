@@ -66,7 +66,8 @@ fn identity(args: &mut Args, sidecar: &Sidecar<'_>) {
 }
 
 fn control_plane(args: &mut Args, sidecar: &Sidecar<'_>) {
-    let (config, options) = (sidecar.config, sidecar.options);
+    let config = sidecar.config;
+    let options = sidecar.options;
     args.value("--control-plane-address", config.api_address())
         .value("--sentry-address", config.sentry_address())
         .optional(

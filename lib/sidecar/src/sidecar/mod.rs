@@ -120,7 +120,8 @@ fn ports(options: &Options) -> Vec<ContainerPort> {
         ("dapr-debug", listen.debug_port),
     ];
     let port = |(name, port): (&str, Option<i32>)| {
-        let (name, container_port) = (Some(name.to_owned()), port?);
+        let name = Some(name.to_owned());
+        let container_port = port?;
         Some(ContainerPort {
             name,
             container_port,

@@ -130,7 +130,8 @@ fn sidecar_started_after_change_releases_component() {
 /// the canary.
 #[test]
 fn starting_and_terminating_pods_do_not_release_component() {
-    let (mut starting, mut terminating) = (pod(1, None), pod(1, None));
+    let mut starting = pod(1, None);
+    let mut terminating = pod(1, None);
     starting["status"] = json!({});
     starting["metadata"]["creationTimestamp"] = json!(at(11));
     terminating["metadata"]["deletionTimestamp"] = json!(at(12));
@@ -184,7 +185,8 @@ fn recreated_component_needs_no_canary_if_the_app_had_loaded_it(
 #[test]
 fn deleting_a_failed_canary_starts_a_new_trial() {
     let pods = [pod(1, Some(15)), pod(2, None), pod(3, None)];
-    let (mut namespace, component) = (namespace(&pods, 300), component("c", 10));
+    let mut namespace = namespace(&pods, 300);
+    let component = component("c", 10);
     assert_eq!(allowed_pods_for(&mut namespace, &component), [1]);
     namespace.update(sidecars(&pods[1..]), at(305));
     assert_eq!(allowed_pods_for(&mut namespace, &component), [1, 2]);
@@ -214,7 +216,8 @@ fn the_trial_starts_when_the_operator_receives_the_change(
 /// successfully.
 #[test]
 fn tracks_each_component_separately() {
-    let (broken, valid) = (component("broken", 10), component("sound", 100));
+    let broken = component("broken", 10);
+    let valid = component("sound", 100);
     let mut namespace = namespace(&[pod(1, Some(15)), pod(2, None)], 120);
     assert!(namespace.may_load("app", address(2), &valid));
     assert!(!namespace.may_load("app", address(2), &broken));
@@ -236,7 +239,8 @@ fn pod_cache_expires_sooner_after_a_change(
     #[case] later: i64,
     #[case] expected: bool,
 ) {
-    let (mut namespace, component) = (namespace(&[], 100), component("c", written));
+    let mut namespace = namespace(&[], 100);
+    let component = component("c", written);
     assert!(namespace.is_outdated(&component, at(100)));
     let is_outdated = namespace.is_outdated(&component, at(100 + later));
     assert_eq!(is_outdated, expected);

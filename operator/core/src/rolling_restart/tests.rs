@@ -49,7 +49,8 @@ fn run(count: usize, restarts: &[Restart], changes: &[Duration]) -> Outcome {
     for (number, sidecar) in sidecars.iter().enumerate() {
         operators[number % count].open(sidecar.address, Duration::ZERO);
     }
-    let (mut outcome, mut now) = (Outcome::default(), Duration::ZERO);
+    let mut outcome = Outcome::default();
+    let mut now = Duration::ZERO;
     while now < seconds(3600) {
         now += STEP;
         let newest = changes.iter().filter(|at| **at <= now).count();
@@ -97,7 +98,8 @@ impl Sidecar {
         if let Some(back) = self.back {
             if now >= back {
                 // A starting sidecar reads all resources and then opens its streams.
-                (self.back, self.known) = (None, newest);
+                self.back = None;
+                self.known = newest;
                 self.address.set_port(self.address.port() + 1);
                 replicas.open(self.address, now);
             }
@@ -107,7 +109,8 @@ impl Sidecar {
         if !has_fresh_change || !replicas.may_restart(self.address, now, false) {
             return false;
         }
-        (self.known, self.notified) = (newest, self.notified + 1);
+        self.known = newest;
+        self.notified = self.notified + 1;
         if let Some(restart) = self.restart {
             replicas.close(self.address);
             self.back = Some(now.saturating_add(restart));
@@ -187,7 +190,8 @@ fn reconnecting_replica_reports_its_notification_time() {
 
 #[test]
 fn disconnected_replicas_are_removed() {
-    let (mut replicas, address) = (Replicas::default(), (Ipv4Addr::LOCALHOST, 1).into());
+    let mut replicas = Replicas::default();
+    let address = (Ipv4Addr::LOCALHOST, 1).into();
     replicas.open(address, Duration::ZERO);
     replicas.open(address, Duration::ZERO);
     assert!(!replicas.may_restart(address, Duration::ZERO, false));

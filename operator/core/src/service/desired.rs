@@ -27,7 +27,8 @@ pub(super) struct App<'a> {
 impl App<'_> {
     /// Returns the desired Service. `mtls` is true if sidecar-to-sidecar traffic uses mTLS.
     pub(super) fn service(&self, mtls: bool) -> Option<Service> {
-        let (key, primary) = (self.primary.service_key()?, self.primary.spec.as_ref()?);
+        let key = self.primary.service_key()?;
+        let primary = self.primary.spec.as_ref()?;
         let spec = WorkloadSpec {
             selector: self.selector(primary),
             annotations: primary.annotations.clone(),

@@ -143,7 +143,8 @@ impl Workload {
 
     /// Returns an error message if the workload's app ID does not form a valid Service name.
     pub fn problem(&self) -> Option<String> {
-        let (spec, OwnerReference { kind, name, .. }) = (self.spec.as_ref()?, &self.reference);
+        let spec = self.spec.as_ref()?;
+        let OwnerReference { kind, name, .. } = &self.reference;
         self.service_key().is_none().then(|| {
             format!(
                 "{kind} {}/{name} gets no Service: its app ID {:?} must be a DNS label of at most 58 characters",
@@ -173,8 +174,10 @@ fn is_updating(kind: WorkloadKind, object: &Value) -> bool {
 /// Returns true if the pods of a template get the labels that Dapr's and Trilby's injectors set. A
 /// template with its own daprd is not injected, so it has these labels only if it declares them.
 fn has_sidecar_labels(template: &Value) -> bool {
-    let (metadata, spec) = (&template["metadata"], &template["spec"]);
-    let (labels, app_id) = (&metadata["labels"], &metadata["annotations"][APP_ID]);
+    let metadata = &template["metadata"];
+    let spec = &template["spec"];
+    let labels = &metadata["labels"];
+    let app_id = &metadata["annotations"][APP_ID];
     let lists = ["containers", "initContainers"].map(|list| spec[list].as_array());
     if lists.into_iter().flatten().flatten().any(runs_daprd) {
         return labels[SIDECAR_INJECTED] == "true" && labels[APP_ID] == *app_id;

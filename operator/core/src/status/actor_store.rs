@@ -35,7 +35,8 @@ pub fn other_actor_stores<'a>(store: &Resource, components: &[&'a Resource]) -> 
         return Vec::new();
     }
     let overlaps = |other: &&Resource| {
-        let (left, right) = (store.scopes(), other.scopes());
+        let left = store.scopes();
+        let right = other.scopes();
         left.is_empty() || right.is_empty() || left.iter().any(|scope| right.contains(scope))
     };
     let others = components.iter().copied().filter(overlaps);

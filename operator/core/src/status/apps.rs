@@ -88,7 +88,8 @@ mod tests {
 
     #[test]
     fn app_stays_known_until_retention_expires() {
-        let (mut apps, start) = (Apps::default(), Duration::ZERO);
+        let mut apps = Apps::default();
+        let start = Duration::ZERO;
         assert_eq!(apps.apply(pod("a", 0)), Some(app("a")));
         assert_eq!(apps.apply(pod("a", 1)), None);
         assert_eq!(apps.apply(pod("a", 1)), None);
@@ -103,7 +104,8 @@ mod tests {
 
     #[test]
     fn relist_detects_new_and_removed_apps_but_returning_app_is_not_new() {
-        let (mut apps, start) = (Apps::default(), Duration::ZERO);
+        let mut apps = Apps::default();
+        let start = Duration::ZERO;
         apps.apply(pod("a", 0));
         assert_eq!(apps.reset([pod("b", 0)], start), [app("b")]);
         assert_eq!(apps.reset([pod("a", 1), pod("b", 0)], start), []);

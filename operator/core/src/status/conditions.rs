@@ -219,7 +219,8 @@ fn valid(problems: &[Problem]) -> Condition {
 }
 
 fn secrets(resource: &Resource, object: &Value, known: &BTreeMap<Box<str>, Presence>) -> Condition {
-    let (kind, namespace) = (resource.kind().name(), resource.namespace());
+    let kind = resource.kind().name();
+    let namespace = resource.namespace();
     let which = |presence: &Presence| {
         let found = known.iter().filter(|(_, actual)| *actual == presence);
         quoted(found.map(|(name, _)| &**name))
@@ -310,7 +311,8 @@ fn references(missing: &[(Reason, String)]) -> Condition {
 }
 
 fn scopes(resource: &Resource, apps: &Apps, now: Timestamp) -> Condition {
-    let (namespace, scopes) = (resource.namespace(), resource.scopes());
+    let namespace = resource.namespace();
+    let scopes = resource.scopes();
     let unknown = scopes.iter().filter(|scope| {
         !apps.knows(&App {
             namespace: namespace.into(),

@@ -38,7 +38,8 @@ pub(super) fn find_secrets(value: &Value, annotations: &Value, found: &mut Vec<S
 impl SecretKey {
     /// Parses a `secretKeyRef`. Returns `None` if no `dapr.io/` annotation mentions the Secret.
     fn read(reference: &Value, annotations: &Value) -> Option<Self> {
-        let (secret, key) = (reference["name"].as_str()?, reference["key"].as_str()?);
+        let secret = reference["name"].as_str()?;
+        let key = reference["key"].as_str()?;
         let mut requesting = annotations.as_object()?.iter().filter(|(name, value)| {
             name.starts_with("dapr.io/") && value.as_str().is_some_and(|text| text.contains(secret))
         });
@@ -56,7 +57,8 @@ impl SecretKey {
         namespace: &str,
         known: &BTreeMap<Box<str>, Presence>,
     ) -> Option<(Reason, String)> {
-        let (secret, key) = (&self.secret, &self.key);
+        let secret = &self.secret;
+        let key = &self.key;
         let (reason, problem) = match known.get(secret)? {
             Presence::Missing => (
                 Reason::SecretNotFound,

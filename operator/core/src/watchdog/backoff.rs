@@ -130,7 +130,8 @@ mod tests {
 
     #[test]
     fn replacements_without_a_sidecar_wait_longer_each_time() {
-        let (mut backoff, mut now) = (EvictionBackoff::default(), 1000);
+        let mut backoff = EvictionBackoff::default();
+        let mut now = 1000;
         backoff.evicted("o", Eviction::First, now);
         for wait in [60, 120, 240, 480, 960, 1920, 3600, 3600] {
             let created = now + 1;

@@ -6,7 +6,8 @@ use trilby_placement_core::{Event, Operation, StreamId};
 use crate::script::{Script, host, sent};
 
 fn opened(script: &mut Script, stream: u64, types: &[&str], operation: Operation) -> String {
-    let (host, stream) = (host(stream, types, operation), StreamId(stream));
+    let host = host(stream, types, operation);
+    let stream = StreamId(stream);
     sent(&script.commands(Event::Opened { stream, host }))
 }
 

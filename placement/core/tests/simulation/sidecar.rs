@@ -67,7 +67,8 @@ impl Rings {
             |kind: &&String| reset != self.reset || self.ring.get(*kind) != ring.get(*kind);
         let changed: BTreeSet<_> = types.filter(differs).cloned().collect();
         self.blocked.extend(changed.clone());
-        (self.ring, self.reset) = (ring, reset);
+        self.ring = ring;
+        self.reset = reset;
         changed
     }
 }

@@ -283,9 +283,11 @@ impl Simulation {
 
     fn reconnect(&mut self, stream: StreamId) {
         let sidecar = self.sidecar(stream);
-        (sidecar.open, sidecar.serves) = (false, false);
+        sidecar.open = false;
+        sidecar.serves = false;
         let reconnect_event = sidecar.reconnect_event();
-        let (reconnects_at, noticed) = (self.soon(), self.soon());
+        let reconnects_at = self.soon();
+        let noticed = self.soon();
         self.at(reconnects_at, reconnect_event);
         self.at(noticed, SimulatedEvent::Close(stream));
     }
@@ -313,7 +315,8 @@ impl Simulation {
 
     fn leave(&mut self, stream: StreamId) {
         let sidecar = self.sidecar(stream);
-        (sidecar.open, sidecar.serves) = (false, false);
+        sidecar.open = false;
+        sidecar.serves = false;
         self.closed(stream);
     }
 
@@ -366,7 +369,8 @@ impl Simulation {
         let Some(frame) = sidecar.outbox.pop() else {
             return;
         };
-        let (explicit, step) = (sidecar.explicit, frame.order.step);
+        let explicit = sidecar.explicit;
+        let step = frame.order.step;
         if let Some(ack) = sidecar.handle_order(frame) {
             if step == Step::Unlock {
                 self.count_conflicts(stream);
@@ -417,7 +421,8 @@ impl Simulation {
         if matches!(frame.order.step, Step::Reset | Step::Update) {
             self.check_warm_up();
         }
-        let (now, soon) = (self.now, self.soon());
+        let now = self.now;
+        let soon = self.soon();
         let sidecar = self.sidecar(stream);
         if sidecar.frozen && !push && frame.order.step == Step::Lock {
             sidecar.pending_since.get_or_insert(now);
@@ -502,7 +507,8 @@ impl Simulation {
     /// Returns the table that is expected for the currently open streams. A terminating host is
     /// listed only for types that have no other host.
     fn expected(&self) -> Ring {
-        let (mut active, mut terminating) = (Ring::new(), Ring::new());
+        let mut active = Ring::new();
+        let mut terminating = Ring::new();
         for sidecar in self.sidecars.values().filter(|sidecar| sidecar.open) {
             let deleted = self.deleted.contains(&sidecar.address());
             let ring = if deleted {

@@ -46,7 +46,8 @@ impl Follower {
     /// Stops acting as a follower of Dapr's replicas. Called once Trilby's replicas have elected a
     /// leader.
     pub(super) fn leave(&mut self) {
-        (self.is_following, self.left) = (false, Some(Instant::now()));
+        self.is_following = false;
+        self.left = Some(Instant::now());
     }
 
     /// Returns true if the Trilby replicas have a leader, or may be about to elect the next one.

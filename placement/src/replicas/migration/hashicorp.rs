@@ -144,7 +144,8 @@ mod tests {
 
     #[test]
     fn encodes_request_as_type_and_map() {
-        let (mut codec, mut bytes) = (Codec::<u8>(PhantomData), BytesMut::new());
+        let mut codec = Codec::<u8>(PhantomData);
+        let mut bytes = BytesMut::new();
         let request = || (TIMEOUT_NOW, Body::new(7));
         codec.encode(request(), &mut bytes).unwrap();
         assert!(bytes.starts_with(b"\x03\x87\xafProtocolVersion\x03\xa4Term\x07"));
@@ -178,7 +179,8 @@ mod tests {
     fn rejects_malformed_deeply_nested_or_oversized_response() {
         let field = |value: &[u8]| [b"\xa0\x81\xa1x", value].concat();
         let long = [&[0xdb, 1, 0, 0, 0][..], &vec![0; MAX_MESSAGE_BYTES]].concat();
-        let (deep, long) = (field(&[0x91; 100]), field(&long));
+        let deep = field(&[0x91; 100]);
+        let long = field(&long);
         for bytes in [&b"{\"Vote\":1}"[..], b"\xc0", &[0xa0; 8], &deep, &long] {
             assert!(decode::<String>(&mut bytes.into()).is_err());
         }

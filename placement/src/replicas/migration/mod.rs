@@ -112,7 +112,8 @@ impl Migration {
     fn address(&self, id: &str) -> PeerAddress {
         let peer = self.directory.address(id);
         let host = peer.rsplit_once(':').map_or(&*peer, |(host, _)| host);
-        let (api, tls) = (format!("{host}:{}", self.api), self.tls.clone());
+        let api = format!("{host}:{}", self.api);
+        let tls = self.tls.clone();
         PeerAddress { peer, api, tls }
     }
 

@@ -45,7 +45,8 @@ pub(crate) struct Pod {
 
 impl Pod {
     pub(super) fn read(pod: &Value) -> Option<Self> {
-        let (metadata, status) = (&pod["metadata"], &pod["status"]);
+        let metadata = &pod["metadata"];
+        let status = &pod["status"];
         let is_managed = [SIDECAR_INJECTED, INSTANCE]
             .iter()
             .any(|label| metadata["labels"][label].is_string());
@@ -97,7 +98,8 @@ fn owner(metadata: &Value) -> Option<(SmolStr, SmolStr)> {
     let Some(owner) = controller(metadata) else {
         return Some(("Pod".into(), text(&metadata["name"])?));
     };
-    let (kind, name) = (owner["kind"].as_str()?, owner["name"].as_str()?);
+    let kind = owner["kind"].as_str()?;
+    let name = owner["name"].as_str()?;
     let hash = metadata["labels"][TEMPLATE_HASH].as_str();
     match deployment_name(kind, name, hash) {
         Some(deployment) => Some(("Deployment".into(), deployment.into())),

@@ -40,7 +40,8 @@ pub(crate) struct Workload {
 
 impl Workload {
     pub(super) fn read(source: Source, workload: &Value) -> Option<Self> {
-        let (metadata, spec) = (&workload["metadata"], &workload["spec"]);
+        let metadata = &workload["metadata"];
+        let spec = &workload["spec"];
         let template = &spec["template"]["metadata"];
         let annotations = &template["annotations"];
         let is_control_plane = annotations["dapr.io/control-plane"].is_string();

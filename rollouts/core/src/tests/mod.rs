@@ -48,10 +48,8 @@ fn instances_go_first_and_waves_grow_after_the_canary() {
 #[test]
 fn completed_rollout_needs_no_further_round() {
     let mut simulation = Simulation::new(&["a"]);
-    let (cluster, later) = (
-        simulation.cluster(),
-        simulation.now + jiff::SignedDuration::from_hours(9),
-    );
+    let cluster = simulation.cluster();
+    let later = simulation.now + jiff::SignedDuration::from_hours(9);
     let decision =
         simulation
             .planner
@@ -144,7 +142,8 @@ fn second_upgrade_starts_with_a_canary_and_keeps_the_images_in_use() {
 #[test]
 fn previous_image_holds_workloads_if_rollouts_are_enabled_with_an_upgrade() {
     let mut simulation = Simulation::new(&["a", "b"]);
-    (simulation.images, simulation.rollout.status) = (Images::default(), None);
+    simulation.images = Images::default();
+    simulation.rollout.status = None;
     simulation.settings.previous_image = Some(OLD.into());
     simulation.upgrade("daprd:crash");
     simulation.run_until(Phase::Halted);
@@ -183,7 +182,8 @@ fn status_from_before_rollouts_were_disabled_does_not_skip_the_canary() {
     earlier.upgrade(NEW);
     earlier.run_until(Phase::Complete);
     let mut simulation = Simulation::new(&["a", "b"]);
-    (simulation.images, simulation.rollout) = (Images::default(), earlier.rollout);
+    simulation.images = Images::default();
+    simulation.rollout = earlier.rollout;
     simulation.settings.previous_image = Some(OLD.into());
     simulation.upgrade(NEW);
     simulation.run_while(|simulation| simulation.steps().is_empty());

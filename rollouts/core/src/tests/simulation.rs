@@ -297,10 +297,8 @@ impl App {
     }
 
     fn pod(&self, index: u8, image: &str, anchors: &str, now: Timestamp) -> Value {
-        let (name, now) = (
-            self.object["metadata"]["name"].as_str().unwrap(),
-            now.to_string(),
-        );
+        let name = self.object["metadata"]["name"].as_str().unwrap();
+        let now = now.to_string();
         let waiting = |reason| json!({"waiting": {"reason": reason}});
         let status = match image {
             "daprd:crash" => {

@@ -104,7 +104,8 @@ pub(super) fn earliest<'j>(
             .filter_map(|prefix| name.strip_prefix(prefix));
         rests.any(|rest| rest.contains(text))
     };
-    let (mut earliest, mut omitted) = (BinaryHeap::new(), 0);
+    let mut earliest = BinaryHeap::new();
+    let mut omitted = 0;
     for (name, entry) in
         jobs.filter(|(name, entry)| entry.state != State::Finishing && matches(name))
     {

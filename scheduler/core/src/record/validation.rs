@@ -115,7 +115,8 @@ fn with_failure_policy(mut spec: Spec) -> Spec {
 /// Converts a time to a protobuf timestamp. The nanoseconds of the result are never negative, even
 /// before 1970.
 pub(crate) fn to_proto(time: Timestamp) -> prost_types::Timestamp {
-    let (seconds, nanos) = (time.as_second(), time.subsec_nanosecond());
+    let seconds = time.as_second();
+    let nanos = time.subsec_nanosecond();
     let mut proto = prost_types::Timestamp { seconds, nanos };
     proto.normalize();
     proto

@@ -109,7 +109,8 @@ impl Cron {
         let last_year = self.zone.to_datetime(start).year() + MAX_SEARCH_YEARS;
         let mut changes = self.zone.following(start).map(|change| change.timestamp());
         for _ in 0..MAX_CLOCK_CHANGES {
-            let (offset, end) = (self.zone.to_offset(start), changes.next());
+            let offset = self.zone.to_offset(start);
+            let end = changes.next();
             let from = offset.to_datetime(start);
             if from.year() > last_year {
                 break;
@@ -127,14 +128,16 @@ impl Cron {
     /// Returns the first matching local time at or after `from`. Examines each day at most once.
     fn next_local(&self, from: DateTime, last_year: i16) -> Option<DateTime> {
         let first_time = self.next_time(Time::midnight())?;
-        let (mut date, mut time) = (from.date(), self.next_time(from.time()));
+        let mut date = from.date();
+        let mut time = self.next_time(from.time());
         while date.year() <= last_year {
             if !self.month.has(date.month()) {
                 date = date.last_of_month();
             } else if let Some(time) = time.filter(|_| self.matches_day(date)) {
                 return Some(date.to_datetime(time));
             }
-            (date, time) = (date.tomorrow().ok()?, Some(first_time));
+            date = date.tomorrow().ok()?;
+            time = Some(first_time);
         }
         None
     }
@@ -142,13 +145,15 @@ impl Cron {
     /// Returns the first matching time of day at or after `from`.
     fn next_time(&self, from: Time) -> Option<Time> {
         let first = |field: Field| field.next(0);
-        let (hour, minute) = (from.hour(), from.minute());
+        let hour = from.hour();
+        let minute = from.minute();
         let in_this_minute = || {
             let second = self.second.next(from.second())?;
             (self.hour.has(hour) && self.minute.has(minute)).then_some((hour, minute, second))
         };
         let in_this_hour = || {
-            let (minute, second) = (self.minute.next(minute + 1)?, first(self.second)?);
+            let minute = self.minute.next(minute + 1)?;
+            let second = first(self.second)?;
             self.hour.has(hour).then_some((hour, minute, second))
         };
         let later = || {

@@ -62,7 +62,9 @@ fn after_iso8601(text: &str, base: Timestamp) -> Option<Timestamp> {
         None => text,
     };
     let mut rest = duration.strip_prefix('P')?;
-    let (mut months, mut days, mut seconds) = (0_i64, 0_i64, 0_i64);
+    let mut months = 0_i64;
+    let mut days = 0_i64;
+    let mut seconds = 0_i64;
     let mut in_time = false;
     while let Some((number, designator, after)) = part(rest) {
         rest = after;

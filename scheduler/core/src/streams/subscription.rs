@@ -79,7 +79,8 @@ impl Subscription {
     /// Returns the name prefixes of the jobs that the stream accepts, one per app or actor type.
     pub(super) fn consumers(&self) -> Result<BTreeSet<String>, SubscriptionError> {
         let listed = |target| self.accept.iter().filter(|kind| **kind == target).count();
-        let (jobs, reminders) = (listed(TargetType::Job), listed(TargetType::ActorReminder));
+        let jobs = listed(TargetType::Job);
+        let reminders = listed(TargetType::ActorReminder);
         if jobs > 1 || reminders > 1 {
             return Err(SubscriptionError::Duplicate);
         }

@@ -235,7 +235,8 @@ impl Simulation {
                 }
             }
             ReplicaTask::Load(load) => {
-                let (jobs, log) = (self.store.load(), self.store.log.len());
+                let jobs = self.store.load();
+                let log = self.store.log.len();
                 self.soon(replica, ReplicaTask::Loaded(load, jobs, log));
             }
             ReplicaTask::Loaded(load, jobs, log) => self.loaded(replica, load, jobs, log),
@@ -355,7 +356,8 @@ impl Simulation {
 
     fn lose_quorum(&mut self, replica: usize) {
         let found = &mut self.replicas[replica];
-        (found.quorum, found.watched) = (None, None);
+        found.quorum = None;
+        found.watched = None;
         self.handle(replica, Event::QuorumLost);
     }
 
@@ -456,7 +458,8 @@ impl Simulation {
             let stream = &mut self.streams[index];
             if stream.client == client && stream.is_open {
                 stream.is_open = false;
-                let (replica, wait) = (stream.replica, self.draw(8_000));
+                let replica = stream.replica;
+                let wait = self.draw(8_000);
                 self.after(wait, replica, ReplicaTask::Close(StreamId(index as u64)));
             }
         }
@@ -468,7 +471,8 @@ impl Simulation {
         let is_due = trigger.due <= self.clock(replica);
         assert!(is_due || has_waited, "{:?} is early", trigger.version);
         let found = &self.replicas[replica];
-        let (key, incarnation) = (found.replica.key(), found.incarnation);
+        let key = found.replica.key();
+        let incarnation = found.incarnation;
         let is_leased = self.store.is_leased(self.now, key, incarnation);
         let was_set = found.skew != 0 || self.now >= HEALED;
         assert!(is_leased || was_set, "{key} fires without a lease");
@@ -485,7 +489,8 @@ impl Simulation {
         if let Some(before) = before {
             let was_closed = !before.is_acknowledged && !self.is_open(before.stream);
             let is_allowed = was_closed || self.unsettled >= before.at;
-            let (version, now) = (&trigger.version, self.now);
+            let version = &trigger.version;
+            let now = self.now;
             assert!(
                 is_allowed,
                 "{version:?} was delivered again at {now}, after {before:?}"

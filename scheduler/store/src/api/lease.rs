@@ -50,7 +50,8 @@ impl Lease for Api {
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> RpcResult<Self::LeaseKeepAliveStream> {
         let mut renewals = request.into_inner();
-        let (shared, stopping) = (self.requests.shared.clone(), self.stopping.clone());
+        let shared = self.requests.shared.clone();
+        let stopping = self.stopping.clone();
         let responses = stream! {
             while let Some(Ok(Some(LeaseKeepAliveRequest { id }))) =
                 stopping.run_until_cancelled(renewals.message()).await

@@ -66,7 +66,8 @@ pub(crate) async fn with_store_and_etcd(test: impl AsyncFnOnce(Server, Server)) 
 /// Serves a store while a test runs, and then closes the store.
 pub(crate) async fn serving(store: Store, test: impl AsyncFnOnce(Server)) {
     let listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], None).await;
-    let (listener, stopping) = (listener.unwrap(), CancellationToken::new());
+    let listener = listener.unwrap();
+    let stopping = CancellationToken::new();
     let address = format!("http://{}", listener.address().unwrap());
     let tested = async {
         test(Server::at(address).await).await;
@@ -102,8 +103,10 @@ impl Server {
 
     /// Sends a request and formats the response, omitting the fields that differ between servers.
     pub(crate) async fn send(&mut self, request: &TestRequest) -> String {
-        let (channel, revision) = (self.channel.clone(), self.revision);
-        let (mut kv, mut leases) = (KvClient::new(channel.clone()), LeaseClient::new(channel));
+        let channel = self.channel.clone();
+        let revision = self.revision;
+        let mut kv = KvClient::new(channel.clone());
+        let mut leases = LeaseClient::new(channel);
         match request.clone() {
             TestRequest::Range(range, back) => {
                 let revision = back.map_or(0, |back| (revision - back).max(1));
@@ -176,7 +179,8 @@ impl Server {
 
     /// Returns the changes to all keys except `a`, from revision `from` to revision `to`.
     pub(crate) async fn changes(&self, from: i64, to: i64) -> Vec<Event> {
-        let (mut responses, mut changes) = (self.watch(from, true).await, Vec::<Event>::new());
+        let mut responses = self.watch(from, true).await;
+        let mut changes = Vec::<Event>::new();
         let is_last = |change: &Event| change.kv.as_ref().unwrap().mod_revision >= to;
         while !changes.last().is_some_and(is_last) {
             changes.extend(next(&mut responses).await.events);

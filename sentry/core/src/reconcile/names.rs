@@ -34,7 +34,8 @@ pub struct Names {
 impl Names {
     /// Returns the names of all five entries.
     pub fn all(&self) -> [&String; 5] {
-        let (chain, key) = (&self.issuer_chain, &self.issuer_key);
+        let chain = &self.issuer_chain;
+        let key = &self.issuer_key;
         [&self.anchors, chain, key, &self.jwt_key, &self.key_set]
     }
 

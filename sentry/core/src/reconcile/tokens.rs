@@ -10,7 +10,8 @@ pub(super) fn decide(
     names: &Names,
     inputs: &Inputs<'_>,
 ) -> Result<(Option<jwt::Signer>, Writes)> {
-    let (key, key_set) = (store.get(&names.jwt_key), store.get(&names.key_set));
+    let key = store.get(&names.jwt_key);
+    let key_set = store.get(&names.key_set);
     let stored = key.zip(key_set).map(|(key, key_set)| jwt::Parts {
         key: key.clone(),
         key_set: key_set.to_vec(),

@@ -285,7 +285,8 @@ impl CrossSignedBundle {
             extension::key_usage(&[KeyUsage::DigitalSignature, KeyUsage::KeyCertSign]),
             extension::ca_constraints(),
         ];
-        let (root_key_id, signer) = (chain::subject_key_id(&root), chain::subject_key_id(&issuer));
+        let root_key_id = chain::subject_key_id(&root);
+        let signer = chain::subject_key_id(&issuer);
         extensions.extend(root_key_id.as_deref().map(extension::subject_key_id));
         extensions.extend(signer.as_deref().map(extension::authority_key_id));
         let skew = inputs.config.profile.skew.as_nanos();

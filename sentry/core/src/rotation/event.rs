@@ -61,10 +61,8 @@ impl BundleEvent {
     }
 
     fn replaced(reason: &'static str, note: &str, root: &Root, cross_signed: bool) -> Self {
-        let (root, rest) = (
-            Fingerprint::of(root),
-            if cross_signed { "" } else { RESTART_HINT },
-        );
+        let root = Fingerprint::of(root);
+        let rest = if cross_signed { "" } else { RESTART_HINT };
         Self::new(
             reason,
             !cross_signed,

@@ -228,7 +228,8 @@ impl<'a> Rotation<'a> {
         if should_rotate && !self.is_overdue() && self.would_cut_off_sidecars() {
             self.events.extend(requested.then(BundleEvent::postponed));
         } else if should_rotate {
-            let (new, old) = (CrossSignedBundle::read(&next.parts)?, self.bundle.clone());
+            let new = CrossSignedBundle::read(&next.parts)?;
+            let old = self.bundle.clone();
             let cross_signed = self.take_over(new, &old, true)?;
             let root = self.bundle.anchors.first();
             self.events
@@ -242,7 +243,8 @@ impl<'a> Rotation<'a> {
     /// certificate chain. Also returns true if the chain is at its maximum length and the root
     /// certificates of the sidecars are unknown.
     fn would_cut_off_sidecars(&self) -> bool {
-        let (bundle, now) = (&self.bundle, self.inputs.now);
+        let bundle = &self.bundle;
+        let now = self.inputs.now;
         let is_cut_off = |known: &KnownRoots| !bundle.can_still_lead_to(known, now);
         let known = self.inputs.known;
         bundle.is_full() && known.is_none_or(|known| known.iter().any(is_cut_off))
@@ -251,7 +253,8 @@ impl<'a> Rotation<'a> {
     /// Returns the next CA if it is usable, and discards it otherwise. A next CA that is already
     /// overdue for rotation is used only as a last resort, when the current CA has expired.
     fn usable_next(&mut self) -> Option<Next> {
-        let (next, now) = (self.state.next.clone()?, self.inputs.now);
+        let next = self.state.next.clone()?;
+        let now = self.inputs.now;
         let bundle = CrossSignedBundle::read(&next.parts).ok()?;
         let is_last_resort = self.bundle.active(now).is_none();
         let is_fresh = overdue_at(&bundle).is_some_and(|late| now < late);
@@ -266,7 +269,8 @@ impl<'a> Rotation<'a> {
 
     /// Generates the next CA and adds its root to the trust anchors that new sidecars receive.
     fn publish(&mut self) -> Result<Next> {
-        let (parts, published_at) = (self.inputs.generate()?, self.inputs.now);
+        let parts = self.inputs.generate()?;
+        let published_at = self.inputs.now;
         for root in &CrossSignedBundle::read(&parts)?.anchors {
             self.bundle.announce(root);
             self.events.push(BundleEvent::published(root));
@@ -283,7 +287,8 @@ impl<'a> Rotation<'a> {
     /// the CA must have been active for the whole rotation interval. In addition, the next root
     /// must have been published at least half an interval ago.
     fn is_due(&self, published_at: Timestamp) -> bool {
-        let (now, interval) = (self.inputs.now, self.inputs.config.rotation_interval);
+        let now = self.inputs.now;
+        let interval = self.inputs.config.rotation_interval;
         let issuer = self.bundle.issuer();
         let began = issuer.as_ref().map(chain::not_before);
         let began = self.state.activated_at.or(began);
@@ -328,7 +333,8 @@ impl<'a> Rotation<'a> {
     /// workload certificates from that CA have expired, and no sidecar needs `root`. If
     /// `trilby.dev/forget-roots` is set, the root of every retired CA is unneeded.
     fn is_unneeded(&self, root: &CertificateDer<'static>) -> bool {
-        let (now, fingerprint) = (self.inputs.now, Fingerprint::of(root));
+        let now = self.inputs.now;
+        let fingerprint = Fingerprint::of(root);
         let mut retired = self.state.retired.iter().rev();
         let Some(retired) = retired.find(|retired| retired.root == fingerprint) else {
             return false;
@@ -344,7 +350,8 @@ impl<'a> Rotation<'a> {
 /// Returns the time at which two thirds of the issuer's lifetime have passed.
 fn overdue_at(bundle: &CrossSignedBundle) -> Option<Timestamp> {
     let issuer = bundle.issuer()?;
-    let (not_before, not_after) = (chain::not_before(&issuer), chain::not_after(&issuer));
+    let not_before = chain::not_before(&issuer);
+    let not_after = chain::not_after(&issuer);
     not_before
         .checked_add(not_after.duration_since(not_before) / 3 * 2)
         .ok()

@@ -56,7 +56,8 @@ pub fn validate(
     if token.is_empty() {
         return Err(Error::Text("the request does not contain a token"));
     }
-    let (trust_domain, images) = (caller.check()?, Vec::new());
+    let trust_domain = caller.check()?;
+    let images = Vec::new();
     let subject = Workload::new(trust_domain.clone(), caller.namespace, caller.app_id);
     let subject = subject.spiffe_id()?.to_string();
     let claims = keys.verify(token)?;

@@ -154,7 +154,8 @@ pub fn authorize(
     pod: &Pod,
     control_plane: &ControlPlane,
 ) -> Result<TrustDomainSource> {
-    let (namespace, app_id) = (caller.namespace, caller.app_id);
+    let namespace = caller.namespace;
+    let app_id = caller.app_id;
     if account.namespace != namespace {
         return Err(Error::Detail(
             "namespace mismatch; received namespace",

@@ -134,7 +134,8 @@ impl SigningCaller<'_> {
 /// # Errors
 /// Fails only if the request is malformed (see [`SigningCaller::check`]).
 pub fn insecure(caller: &SigningCaller<'_>) -> Result<Grant> {
-    let (trust_domain, images) = (caller.check()?, Vec::new());
+    let trust_domain = caller.check()?;
+    let images = Vec::new();
     Ok(Grant {
         trust_domain,
         images,

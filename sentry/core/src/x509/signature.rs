@@ -19,12 +19,14 @@ pub(crate) fn verify(
     signature: &BitString<'_>,
     message: &[u8],
 ) -> Result<()> {
-    let (used, kind) = (identifier(algorithm), identifier(&key.algorithm));
+    let used = identifier(algorithm);
+    let kind = identifier(&key.algorithm);
     let known = ALL_VERIFICATION_ALGS.iter().find(|known| {
         used.as_deref() == Some(&*known.signature_alg_id())
             && kind.as_deref() == Some(&*known.public_key_alg_id())
     });
-    let (key, signature) = (&key.subject_public_key.data, &signature.data);
+    let key = &key.subject_public_key.data;
+    let signature = &signature.data;
     let is_valid = match known {
         Some(known) => known.verify_signature(key, message, signature).is_ok(),
         // Some corporate root certificates still use SHA-1.

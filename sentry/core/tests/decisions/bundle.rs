@@ -86,7 +86,8 @@ fn signs_with_every_combination_of_key_types() {
 #[test]
 fn accepts_long_chain_with_root_and_comments() {
     let [root, middle, issuer, next] = ["root", "middle", "issuer", "next"].map(UserCa::new);
-    let (first, second) = (issuer.issued_by(&middle), middle.issued_by(&root));
+    let first = issuer.issued_by(&middle);
+    let second = middle.issued_by(&root);
     let chain = format!("# issuer\n{first}{second}{}", root.root());
     let anchors = format!("# roots\n{}\n{}", root.root(), next.root());
     let bundle = load(&anchors, &chain, &issuer).unwrap();
@@ -119,7 +120,8 @@ fn rejects_missing_parts(#[case] change: fn(&mut Parts), #[case] expected: &str)
 #[test]
 fn rejects_mismatched_parts() {
     let [root, other, issuer] = ["root", "root", "issuer"].map(UserCa::new);
-    let (chain, anchors) = (issuer.issued_by(&root), root.root());
+    let chain = issuer.issued_by(&root);
+    let anchors = root.root();
     let reversed = format!("{anchors}{chain}");
     let other_key = "the issuer key does not match the issuer certificate";
     let no_anchor = "trust anchor 1 is not a self-signed CA certificate";
@@ -140,10 +142,8 @@ fn rejects_mismatched_parts() {
 #[test]
 fn rejects_chains_that_peers_would_reject() {
     type Change = fn(&mut CertificateParams);
-    let (not_a_ca, time) = (
-        "is not allowed to sign certificates",
-        "expired or not yet valid",
-    );
+    let not_a_ca = "is not allowed to sign certificates";
+    let time = "expired or not yet valid";
     let cases: [(&str, Change); 5] = [
         (not_a_ca, |issuer| issuer.is_ca = IsCa::NoCa),
         (not_a_ca, |issuer| {
@@ -175,7 +175,8 @@ fn rejects_chains_that_peers_would_reject() {
 
 #[test]
 fn uses_longest_lived_trust_anchor() {
-    let (root, issuer) = (UserCa::new("root"), UserCa::new("issuer"));
+    let root = UserCa::new("root");
+    let issuer = UserCa::new("issuer");
     let short = root.root();
     let chain = issuer.issued_by(&root);
     let sooner = root.with(|params| params.not_after = rcgen::date_time_ymd(2026, 3, 1));

@@ -59,7 +59,8 @@ proptest! {
 
     #[test]
     fn corrupt_bundle_never_yields_other_certificates(damage in damage(), part in 0..5_usize) {
-        let (good, mut bad) = (parts(), parts());
+        let good = parts();
+        let mut bad = parts();
         let corrupt_der = |text: &[u8]| {
             let der = damaged(&pem::certificates(text).unwrap()[0], &damage);
             pem::encode("CERTIFICATE", &der).into_bytes()

@@ -35,7 +35,8 @@ fn validity(certificate: &X509Certificate<'_>) -> [i64; 2] {
 
 #[test]
 fn workload_certificate_has_expected_fields() {
-    let (bundle, key) = (bundle(), public_key());
+    let bundle = bundle();
+    let key = public_key();
     let issued = issue(&bundle, &key, VALIDITY);
     assert_eq!(issued.chain.len(), 2, "the chain must not include the root");
     let [leaf, by] = [0, 1].map(|at: usize| parse(&issued.chain[at]));
@@ -104,7 +105,8 @@ fn authority_key_id_matches_subject_key_id_of_signer() {
     let roots = pem::certificates(&parts().anchors).unwrap();
     let chain = [&issued.chain[0], &issued.chain[1], &roots[0]];
     for (signed, by) in [(chain[0], chain[1]), (chain[1], chain[2])] {
-        let (signed, by) = (parse(signed), parse(by));
+        let signed = parse(signed);
+        let by = parse(by);
         let authority = find(&signed, |extension| match extension {
             ParsedExtension::AuthorityKeyIdentifier(id) => id.key_identifier.clone(),
             _ => None,
@@ -128,7 +130,8 @@ fn find<'a, T>(
 
 #[test]
 fn encodes_hosts_before_spiffe_id_and_images_as_octet_string() {
-    let (key, workload) = (public_key(), workload("ns", "dapr-operator"));
+    let key = public_key();
+    let workload = workload("ns", "dapr-operator");
     let daprd = Image::new("daprd", "daprio/daprd", "x@sha256:1");
     let images = [daprd, Image::new("app", "a", "")];
     let spec = CertificateSpec {
@@ -160,7 +163,8 @@ fn encodes_hosts_before_spiffe_id_and_images_as_octet_string() {
 
 #[test]
 fn never_outlives_its_issuer() {
-    let (bundle, key) = (bundle(), public_key());
+    let bundle = bundle();
+    let key = public_key();
     let end = bundle.issuer_not_after();
     let ttl = GoDuration::from_secs(500 * 24 * 3600);
     let issued = issue(&bundle, &key, Validity { ttl, ..VALIDITY });
@@ -182,7 +186,9 @@ fn assert_time_until_renewal(issued: &Issued, at: Timestamp, life: i64) {
 
 #[test]
 fn certificate_capped_by_issuer_expiry_is_not_renewed_immediately() {
-    let (bundle, key, workload) = (bundle(), public_key(), workload("default", "myapp"));
+    let bundle = bundle();
+    let key = public_key();
+    let workload = workload("default", "myapp");
     for remaining in [20 * 3600, 13 * 60, 9] {
         let at = bundle.issuer_not_after() - SignedDuration::from_secs(remaining);
         let issued = bundle.issue(&spec(&key, &workload), VALIDITY, at, &Counter::default());
@@ -209,7 +215,8 @@ fn short_lived_certificate_is_not_renewed_immediately(#[case] ttl: i64, #[case] 
 #[case::no_namespace("app", "")]
 #[case::bad_namespace("app", "a b")]
 fn rejects_invalid_spiffe_id(#[case] app_id: &str, #[case] namespace: &str) {
-    let (key, workload) = (public_key(), workload(namespace, app_id));
+    let key = public_key();
+    let workload = workload(namespace, app_id);
     let error = bundle().issue(&spec(&key, &workload), VALIDITY, now(), &Counter::default());
     let error = error.unwrap_err().to_string();
     assert_eq!(error, "failed to construct SPIFFE ID for requestor");
@@ -234,7 +241,9 @@ proptest! {
     /// Returning an error is also acceptable.
     #[test]
     fn any_validity_stays_within_issuer_lifetime(ttl in any::<i64>(), skew in any::<i64>(), serial in any::<u8>()) {
-        let (bundle, key, workload) = (bundle(), public_key(), workload("default", "app"));
+        let bundle = bundle();
+        let key = public_key();
+        let workload = workload("default", "app");
         let [ttl, skew] = [ttl, skew].map(GoDuration::from_nanos);
         let random = Counter(serial.wrapping_sub(1).into());
         let issued = bundle.issue(&spec(&key, &workload), Validity { ttl, skew }, now(), &random);

@@ -113,7 +113,8 @@ fn validates_claims(
 #[case::after(SUBJECT, json!(now().as_second()), false)]
 #[case::other_app("spiffe://public/ns/default/other", json!(0), false)]
 fn rejects_revoked_tokens(#[case] revoked: &str, #[case] iat: Value, #[case] is_rejected: bool) {
-    let (mut set, mut claims) = (set(|_| ()), claims());
+    let mut set = set(|_| ());
+    let mut claims = claims();
     set["trilby.dev/not-before"] = json!({revoked: now().as_second()});
     claims["iat"] = iat;
     let keys = KeySet::parse(set.to_string().as_bytes()).unwrap();
@@ -176,7 +177,8 @@ fn validates_request_before_signature() {
 
 #[test]
 fn parses_inline_key_set_as_json_or_base64() {
-    let (set, alone) = (set(|_| ()), set(|_| ())["keys"][0].to_string());
+    let alone = set(|_| ())["keys"][0].to_string();
+    let set = set(|_| ());
     let encoded = STANDARD.encode(set.to_string());
     let expected = keys(|_| ());
     let unpadded = encoded.trim_end_matches('=');

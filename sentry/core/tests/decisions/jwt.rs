@@ -65,7 +65,8 @@ fn each_key_type_signs_verifiable_tokens_with_its_algorithms(
     #[case] kind: &'static SignatureAlgorithm,
     #[case] supported: &[&str],
 ) {
-    let (key, foreign) = (key(kind), key(kind));
+    let foreign = key(kind);
+    let key = key(kind);
     for algorithm in [
         "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA",
     ] {
@@ -86,7 +87,8 @@ fn each_key_type_signs_verifiable_tokens_with_its_algorithms(
 }
 
 fn verify(key: &KeyPair, foreign: &KeyPair, algorithm: &str) {
-    let (signer, foreign) = (signer(key, algorithm), signer(foreign, algorithm));
+    let foreign = signer(foreign, algorithm);
+    let signer = signer(key, algorithm);
     let token = sign(&signer, &["public"]);
     let set: JwkSet = serde_json::from_str(signer.key_set()).unwrap();
     let header = jsonwebtoken::decode_header(&token).unwrap();
@@ -109,7 +111,8 @@ fn verify_es512(key: &KeyPair, token: &str) {
 #[test]
 fn header_and_claims_match_dapr() {
     let signer = signer(&key(&rcgen::PKCS_ED25519), "EdDSA");
-    let (token, jwk) = (sign(&signer, &["public", "a", "a"]), only_jwk(&signer));
+    let token = sign(&signer, &["public", "a", "a"]);
+    let jwk = only_jwk(&signer);
     let header = json!({"alg": "EdDSA", "typ": "JWT", "kid": jwk["kid"]});
     assert_eq!(section(&token, 0), header);
     let at = now().as_second();

@@ -161,7 +161,8 @@ fn derives_identity_from_pod_annotations(
     #[case] annotations: &[(&str, &str)],
     #[case] expected: &str,
 ) {
-    let (account, pod) = (account(namespace), pod(namespace, annotations));
+    let account = account(namespace);
+    let pod = pod(namespace, annotations);
     let decided = decide(app_id, namespace, &account, &pod);
     let decided = decided.unwrap_or_else(|error| error.to_string());
     assert_eq!(decided, expected);
@@ -169,17 +170,20 @@ fn derives_identity_from_pod_annotations(
 
 #[test]
 fn rejects_mismatched_identity() {
-    let (mut pod, mut account) = (pod("ns", &[]), account("ns"));
+    let mut pod = pod("ns", &[]);
+    let mut account = account("ns");
     let error_for = |namespace, account: &_, pod: &_| {
         let result = decide("pod-1", namespace, account, pod);
         result.unwrap_err().to_string()
     };
     let text = "namespace mismatch; received namespace: else";
     assert_eq!(error_for("else", &account, &pod), text);
-    (account.pod_uid, pod.uid) = (Some("1".to_owned()), Some("2".to_owned()));
+    account.pod_uid = Some("1".to_owned());
+    pod.uid = Some("2".to_owned());
     let text = "pod of identity was replaced since the token was issued";
     assert_eq!(error_for("ns", &account, &pod), text);
-    (pod.uid, pod.service_account) = (account.pod_uid.clone(), "other".to_owned());
+    pod.uid = account.pod_uid.clone();
+    pod.service_account = "other".to_owned();
     let text = "pod service account mismatch";
     assert_eq!(error_for("ns", &account, &pod), text);
 }
@@ -204,7 +208,8 @@ proptest! {
         control_plane in proptest::option::of("(operator|x)"),
     ) {
         let mut pod = pod(&pod_namespace, &[]);
-        (pod.app_id, pod.control_plane) = (annotated.clone(), control_plane.clone());
+        pod.app_id = annotated.clone();
+        pod.control_plane = control_plane.clone();
         if decide(&app_id, &namespace, &account(&pod_namespace), &pod).is_ok() {
             prop_assert_eq!(namespace, pod_namespace);
             prop_assert_eq!(control_plane, None);

@@ -37,7 +37,8 @@ fn steps(
 
 #[test]
 fn skips_object_unchanged_since_last_apply() {
-    let (mut applied, service) = (AppliedObjects::default(), desired(ObjectKind::Service, "a"));
+    let mut applied = AppliedObjects::default();
+    let service = desired(ObjectKind::Service, "a");
     let owned = observed(Some("owner"), &json!({"f:spec": {}}));
     let all = [service.clone()];
     let new = Step::Apply {
@@ -56,7 +57,8 @@ fn skips_object_unchanged_since_last_apply() {
 
 #[test]
 fn reapplies_changed_or_replaced_object() {
-    let (mut applied, service) = (AppliedObjects::default(), desired(ObjectKind::Service, "a"));
+    let mut applied = AppliedObjects::default();
+    let service = desired(ObjectKind::Service, "a");
     let owned = observed(Some("owner"), &json!({"f:spec": {"f:type": {}}}));
     applied.insert(service.clone(), owned.clone());
     let taken = observed(Some("owner"), &json!({"f:spec": {}}));
@@ -80,10 +82,8 @@ fn reapplies_changed_or_replaced_object() {
 #[test]
 fn never_touches_objects_of_other_owners() {
     let applied = AppliedObjects::default();
-    let (service, other) = (
-        desired(ObjectKind::Service, "a"),
-        desired(ObjectKind::Role, "b"),
-    );
+    let service = desired(ObjectKind::Service, "a");
+    let other = desired(ObjectKind::Role, "b");
     for owner in [None, Some("another")] {
         let foreign = observed(owner, &json!({}));
         let observed = [(&service, foreign.clone()), (&other, foreign)];
@@ -95,10 +95,8 @@ fn never_touches_objects_of_other_owners() {
 #[test]
 fn deletes_unneeded_objects_except_secret() {
     let applied = AppliedObjects::default();
-    let (service, secret) = (
-        desired(ObjectKind::Service, "a"),
-        desired(ObjectKind::Secret, "s"),
-    );
+    let service = desired(ObjectKind::Service, "a");
+    let secret = desired(ObjectKind::Secret, "s");
     let owned = observed(Some("owner"), &json!({}));
     let observed = [(&service, owned.clone()), (&secret, owned)];
     let expected = [Step::Delete {
@@ -111,10 +109,8 @@ fn deletes_unneeded_objects_except_secret() {
 #[test]
 fn keeps_old_workload_until_new_one_has_ready_pod() {
     let mut applied = AppliedObjects::default();
-    let (former, next) = (
-        desired(ObjectKind::Deployment, "a"),
-        desired(ObjectKind::DaemonSet, "a"),
-    );
+    let former = desired(ObjectKind::Deployment, "a");
+    let next = desired(ObjectKind::DaemonSet, "a");
     let owned = observed(Some("owner"), &json!({}));
     applied.insert(next.clone(), owned.clone());
     let all = [next.clone()];

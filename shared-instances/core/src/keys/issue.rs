@@ -92,10 +92,8 @@ impl KeyPlan {
         if existing.is_some_and(|secret| !self.owns(secret)) {
             return (SecretStep::Keep, SecretState::NameTaken);
         }
-        let (namespace, app_id) = (
-            self.key.namespace().unwrap_or_default(),
-            &self.key.spec.app_id,
-        );
+        let namespace = self.key.namespace().unwrap_or_default();
+        let app_id = &self.key.spec.app_id;
         let data = existing.and_then(|secret| secret.data.as_ref());
         let token = data.and_then(|data| String::from_utf8(data.get(API_TOKEN)?.0.clone()).ok());
         let token = token.filter(|token| key::app_of_token(token) == Some((&namespace, app_id)));

@@ -83,7 +83,8 @@ impl App<'_> {
 
     /// Adds the actions and Events for the app's keys.
     pub(super) fn decide_keys(&self, names: &Names, decision: &mut Decision) {
-        let (usage, instance) = (self.usage(names), self.instances.first().copied());
+        let usage = self.usage(names);
+        let instance = self.instances.first().copied();
         let plan = instance.filter(|_| !self.keys.is_empty());
         let plan = plan.map(|instance| self.plan(instance, names.clone(), None, None));
         for (index, key) in self.keys.iter().enumerate() {
@@ -194,7 +195,8 @@ fn waiting_message(app_id: &str, instance: Option<&SharedInstance>) -> String {
 }
 
 fn can_receive(protocol: ReceiveProtocol, plan: &Plan) -> ConditionValue {
-    let (protocol, app_protocol) = (protocol.as_str(), plan.app_protocol());
+    let protocol = protocol.as_str();
+    let app_protocol = plan.app_protocol();
     let (status, reason, message) = match plan.app() {
         AppLocation::Address { host, .. } => (
             "False",

@@ -90,7 +90,8 @@ fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
         selector: labels(plan),
         annotations: plan.settings.clone(),
     };
-    let (name, app_id) = (plan.names.dapr_service(), plan.names.app_id());
+    let name = plan.names.dapr_service();
+    let app_id = plan.names.app_id();
     let mut service = service::build(name, app_id, &spec, inputs.mtls);
     let instance_metadata = metadata(plan, String::new());
     service.metadata.namespace = instance_metadata.namespace;

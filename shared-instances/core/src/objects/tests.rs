@@ -427,7 +427,8 @@ proptest! {
             spec["app"] = json!({"selector": {"app": "web"}});
         }
         let inputs = TemplateInputs { secrets, kubernetes: (1, minor), ..inputs() };
-        let (mut applied, mut observed) = (AppliedObjects::default(), std::collections::BTreeMap::new());
+        let mut applied = AppliedObjects::default();
+        let mut observed = std::collections::BTreeMap::new();
         for round in 0..2 {
             let steps = applied.steps("uid-checkout", build(&spec, &inputs), &observed);
             prop_assert!(round == 0 || steps.is_empty(), "{steps:?}");

@@ -41,7 +41,8 @@ fn step(tokens: &Tokens, seed: u8, now: i64, oldest_pod: Option<i64>) -> Tokens 
 #[test]
 fn accepts_token_before_and_after_it_is_issued() {
     let first = Tokens::new(entropy(1), at(0));
-    let (day, delay) = (DAY.as_secs(), PROPAGATION_DELAY.as_secs());
+    let day = DAY.as_secs();
+    let delay = PROPAGATION_DELAY.as_secs();
     assert_eq!(step(&first, 2, day - 1, None), first);
     let added = step(&first, 2, day, None);
     assert_eq!(added.issued(), first.issued());
@@ -139,7 +140,8 @@ fn debug_output_omits_tokens() {
 proptest! {
     #[test]
     fn tokens_round_trip_through_secret(seeds in prop::collection::vec((1..200_i64, any::<bool>()), 0..30)) {
-        let (mut now, mut tokens) = (0, Tokens::new(entropy(0), at(0)));
+        let mut now = 0;
+        let mut tokens = Tokens::new(entropy(0), at(0));
         for (number, (hours, pod)) in seeds.into_iter().enumerate() {
             now += hours * 3600;
             let seed = u8::try_from(number).unwrap();
@@ -158,7 +160,8 @@ proptest! {
     ) {
         let mut history = vec![(0_i64, secret(&Tokens::new(entropy(0), at(0))))];
         let mut pods: Vec<(i64, String)> = Vec::new();
-        let (mut now, mut seed) = (0_i64, 0_u8);
+        let mut now = 0_i64;
+        let mut seed = 0_u8;
         for (event, hours, staleness, pod_index) in events {
             let long = event == 0 && pod_index % 2 == 0;
             now += if long { hours * 3600 } else { hours };

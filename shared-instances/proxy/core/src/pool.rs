@@ -146,7 +146,8 @@ impl Pool {
         let Some(cheapest) = available().min_by_key(|member| member.cost(spill)) else {
             return Err(self.unavailable());
         };
-        let (distance, least) = (cheapest.distance, cheapest.outstanding);
+        let distance = cheapest.distance;
+        let least = cheapest.outstanding;
         let tier = || available().filter(|member| member.distance == distance);
         let busy = tier().fold(0, |sum: u32, member| sum.saturating_add(member.outstanding));
         let average = busy.div_ceil(u32::try_from(tier().count()).unwrap_or(u32::MAX));

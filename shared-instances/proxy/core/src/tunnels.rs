@@ -68,7 +68,8 @@ impl Tunnels {
         }
         self.opened += 1;
         let ip = Ipv6Addr::from_bits(DISCARD_PREFIX | u128::from(self.opened));
-        let (address, name) = (SocketAddr::new(ip.into(), 0), self.unique(&client.name));
+        let address = SocketAddr::new(ip.into(), 0);
+        let name = self.unique(&client.name);
         let tunnel = Tunnel {
             requested_name: std::mem::replace(&mut client.name, name.clone()),
             session: session.to_owned(),

@@ -47,7 +47,8 @@ pub async fn follow(
     interval: Duration,
     stopping: CancellationToken,
 ) {
-    let (mut known, mut ticks) = (BTreeSet::new(), tokio::time::interval(interval));
+    let mut known = BTreeSet::new();
+    let mut ticks = tokio::time::interval(interval);
     while stopping.run_until_cancelled(ticks.tick()).await.is_some() {
         match lookup_host(host.0.as_str()).await {
             Ok(addresses) => {

@@ -61,7 +61,8 @@ pub async fn follow(
 /// Returns `None` if no restart is needed, or if an instance has already requested one. An earlier
 /// request is detected by comparing the Lease's revision with this instance's initial revision.
 fn revision(exclusive: &Exclusive, lease: Option<&Lease>) -> Option<String> {
-    let (own, drift) = (&exclusive.revision, *exclusive.drift.borrow());
+    let own = &exclusive.revision;
+    let drift = *exclusive.drift.borrow();
     let current = lease?
         .annotations()
         .get(REVISION)

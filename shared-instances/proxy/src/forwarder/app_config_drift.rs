@@ -111,7 +111,8 @@ impl Forwarder {
         };
         let has_room = self.config_requests.requests.lock().len() < MAX_REQUESTS;
         if let Some(digest) = digest.filter(|_| has_room) {
-            let (path, config) = (parts.uri.path().to_owned(), &self.config_requests);
+            let path = parts.uri.path().to_owned();
+            let config = &self.config_requests;
             config.requests.lock().insert(path.clone(), parts.clone());
             config.drift.lock().record_daprd(path, digest);
             self.changes.send_replace(());
@@ -183,10 +184,8 @@ impl Forwarder {
                 continue;
             };
             // Send the request twice, to detect apps that respond differently each time.
-            let (one, other) = (
-                self.poll(endpoint, &parts).await,
-                self.poll(endpoint, &parts).await,
-            );
+            let one = self.poll(endpoint, &parts).await;
+            let other = self.poll(endpoint, &parts).await;
             let mut drift = self.config_requests.drift.lock();
             match (one, other) {
                 (Some(one), Some(other)) if one == other => {

@@ -149,7 +149,8 @@ impl Forwarder {
     }
 
     fn next(self: &Arc<Self>, call: &AppCall<'_>) -> Result<Step, Reason> {
-        let (mut state, now) = (self.state.lock(), Instant::now());
+        let mut state = self.state.lock();
+        let now = Instant::now();
         let AppCall::Actor(call) = call else {
             let address = state.pool.choose(now).map_err(Reason::Unavailable)?;
             let connection = state.streams.begin(address);

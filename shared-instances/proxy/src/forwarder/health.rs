@@ -55,8 +55,10 @@ impl Forwarder {
         let Some(checks) = &self.checks else {
             return stopping.cancelled().await;
         };
-        let (mut changes, mut failures) = (self.changes.subscribe(), HashMap::new());
-        let (mut known, mut next) = (Vec::new(), Instant::now());
+        let mut changes = self.changes.subscribe();
+        let mut failures = HashMap::new();
+        let mut known = Vec::new();
+        let mut next = Instant::now();
         loop {
             let endpoints = self.state.lock().pool.ready();
             // Check new endpoints immediately, because they receive no calls until their first

@@ -109,7 +109,8 @@ impl Hosted {
     ) {
         let revoked = permit.as_ref().map(|permit| permit.0.revoked.clone());
         let key = permit.as_ref().map(|permit| permit.0.grant().name.clone());
-        let (client, key) = (&endpoint.name, key.as_deref());
+        let client = &endpoint.name;
+        let key = key.as_deref();
         tracing::info!(client, key, "a client opened a tunnel");
         let revoked = revoked.unwrap_or_default();
         let reason = match revoked

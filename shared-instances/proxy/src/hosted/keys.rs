@@ -96,7 +96,8 @@ impl Keys {
     /// Applies changes to the keys until the stream ends, and revokes keys when they expire. Each
     /// event holds the UID of an `ApiKey`, and its rights if it has any.
     pub async fn apply(&self, events: impl Stream<Item = Event<(String, Option<Grant>)>>) {
-        let (mut events, mut grants) = (pin!(events), Grants::new());
+        let mut events = pin!(events);
+        let mut grants = Grants::new();
         loop {
             let until_expiry = self.revoke_expired(trilby_runtime::now());
             let event = tokio::select! {
@@ -220,7 +221,8 @@ impl Key {
 
     /// Keeps `body` in a place from which a revocation drops it.
     pub(super) fn revocable(&self, body: Body) -> Arc<Revocable> {
-        let (body, mut bodies) = (Arc::new(Mutex::new(Some(body))), self.bodies.lock());
+        let body = Arc::new(Mutex::new(Some(body)));
+        let mut bodies = self.bodies.lock();
         if bodies.len() == bodies.capacity() {
             bodies.retain(|body| body.strong_count() > 0);
         }

@@ -20,7 +20,8 @@ const MAX_BACKOFF: Duration = Duration::from_mins(5);
 
 /// Writes this pod's report to the `ConfigMap` `name` whenever the report changes. Never returns.
 pub async fn report_usage(hosted: Arc<Hosted>, api: Api<ConfigMap>, name: String) {
-    let (mut last_used, mut clients) = (hosted.keys.last_used(), hosted.forwarder.clients());
+    let mut last_used = hosted.keys.last_used();
+    let mut clients = hosted.forwarder.clients();
     let mut backoff = Backoff::new(MIN_INTERVAL, MAX_BACKOFF);
     // The first write removes a report from before a restart of this container.
     let mut written = None;

@@ -40,7 +40,8 @@ impl Proxy {
             ),
         ];
         for (name, address, port, authorization, tls) in ports {
-            let (listener, lifetime) = (listen(name, address, port)?, self.lifetime(process));
+            let listener = listen(name, address, port)?;
+            let lifetime = self.lifetime(process);
             spawn(
                 process,
                 name,
@@ -59,7 +60,8 @@ impl Proxy {
         process: &Process,
     ) {
         let namespace = self.flags.app.namespace.clone();
-        let (keys, peers) = (hosted.keys().clone(), hosted.peers().clone());
+        let keys = hosted.keys().clone();
+        let peers = hosted.peers().clone();
         let api = Api::namespaced(client.clone(), &namespace);
         process.spawn_until_stopping("api-keys", keys.follow(api, names.app_id().to_owned()));
         let api = Api::namespaced(client.clone(), &namespace);

@@ -103,9 +103,11 @@ impl Proxy {
     /// - `outstanding`: pending calls, and calls that the app is handling
     /// - `ready`: ready endpoints
     pub fn service(&self) -> Service {
-        let (forwarder, in_flight) = (self.forwarder.clone(), self.metrics.in_flight(Side::App));
+        let forwarder = self.forwarder.clone();
+        let in_flight = self.metrics.in_flight(Side::App);
         let scale = async move || {
-            let (pending, ready) = (forwarder.pending(), forwarder.counts().ready);
+            let pending = forwarder.pending();
+            let ready = forwarder.counts().ready;
             let outstanding = pending + usize::try_from(in_flight.get()).unwrap_or_default();
             Json(json!({ "pending": pending, "outstanding": outstanding, "ready": ready }))
         };
@@ -149,7 +151,8 @@ impl Proxy {
         if self.flags.app.is_configured() {
             self.start_forwarder(client.clone(), &process)?;
         }
-        let (daprd_token, tls) = (DaprdToken::default(), self.tls(&process).await?);
+        let daprd_token = DaprdToken::default();
+        let tls = self.tls(&process).await?;
         self.follow_daprd_token(&daprd_token, &process).await;
         self.start_hosted(client, daprd_token.clone(), tls.clone(), &process)?;
         self.start_guard(daprd_token, tls, &process).await
@@ -159,7 +162,8 @@ impl Proxy {
         let app = &self.flags.app;
         let address = &app.forwarder_listen_address;
         let listener = listen("forwarder", address, app.forwarder_port)?;
-        let (stopping, timeout) = (process.stopping(), positive(self.flags.drain_timeout));
+        let stopping = process.stopping();
+        let timeout = positive(self.flags.drain_timeout);
         let lifetime = ConnectionLifetime::until_stopped(stopping.clone(), timeout);
         let serving = self.forwarder.clone().serve(listener, lifetime);
         spawn(process, "forwarder", serving);
@@ -191,7 +195,8 @@ impl Proxy {
     }
 
     fn follow_app(&self, client: Option<Client>, process: &Process) {
-        let (app, forwarder) = (&self.flags.app, self.forwarder.clone());
+        let app = &self.flags.app;
+        let forwarder = self.forwarder.clone();
         let stopping = process.stopping();
         if let (Some(client), Some(service)) = (client, app.app_service.clone()) {
             let namespace = app.namespace.clone();
@@ -276,7 +281,8 @@ impl Proxy {
     /// reports that it is not ready and asks its clients to reconnect.
     fn handle_drain_signal(&self, process: &Process) -> Result<(), StartError> {
         let mut drain = signal(SignalKind::user_defined1()).map_err(StartError::Signal)?;
-        let (draining, stopping) = (self.draining.clone(), process.stopping());
+        let draining = self.draining.clone();
+        let stopping = process.stopping();
         let ready = process.health().target("not-draining");
         ready.ready();
         spawn(process, "drain", async move {

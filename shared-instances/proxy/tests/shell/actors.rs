@@ -79,7 +79,8 @@ const CALL: &str = "/actors/Counter/1/method/add";
 #[tokio::test]
 async fn moves_actor_after_calls_complete_and_it_is_deactivated() {
     let gate = Arc::new(Semaphore::new(0));
-    let (old, new) = (gated(&gate).await, Backend::echo().await);
+    let old = gated(&gate).await;
+    let new = Backend::echo().await;
     let proxy = forwarder_for(&[old.address]).await;
     let caller = Caller::new(proxy.address, Http::One);
     let call = |headers: &'static [(&str, &str)]| {
@@ -123,7 +124,8 @@ async fn moves_actor_after_calls_complete_and_it_is_deactivated() {
 #[tokio::test]
 async fn reentrant_call_fails_when_removed_pod_refuses_connections() {
     let gate = Arc::new(Semaphore::new(0));
-    let (old, new) = (gated(&gate).await, Backend::echo().await);
+    let old = gated(&gate).await;
+    let new = Backend::echo().await;
     let proxy = forwarder_for(&[old.address]).await;
     let caller = Caller::new(proxy.address, Http::One);
     let turn = caller.clone();

@@ -103,7 +103,8 @@ impl Backend {
             .await
         {
             let (stream, _) = accepted.unwrap();
-            let (backend, handler) = (self.clone(), handler.clone());
+            let backend = self.clone();
+            let handler = handler.clone();
             let service = service_fn(move |request: Request<Incoming>| {
                 backend.requests.lock().unwrap().push(ReceivedRequest {
                     method: request.method().to_string(),

@@ -69,7 +69,8 @@ async fn expired_http2_connection_closes_after_its_calls_complete() {
 
 #[tokio::test]
 async fn connection_of_a_workflow_worker_closes_only_when_the_proxy_drains() {
-    let (daprd, lifetime) = (Backend::echo().await, aged(Duration::from_millis(500)));
+    let daprd = Backend::echo().await;
+    let lifetime = aged(Duration::from_millis(500));
     let address = guarding(open_guard(), daprd.address, lifetime.clone()).await;
     let (mut worker, connection) = connect(address).await;
     let stream = request("/TaskHubSidecarService/GetWorkItems");
@@ -124,7 +125,8 @@ async fn closes_http2_connection_without_requests() {
 
 #[tokio::test]
 async fn drain_closes_existing_connections_and_serves_new_ones() {
-    let (daprd, lifetime) = (Backend::echo().await, no_max_age());
+    let daprd = Backend::echo().await;
+    let lifetime = no_max_age();
     let address = guarding(open_guard(), daprd.address, lifetime.clone()).await;
     let (mut sender, connection) = connect(address).await;
     sender.send_request(request("/")).await.unwrap();

@@ -30,7 +30,8 @@ fn slice(pods: &Value, version: u32) -> Value {
 /// Starts a fake API server that lists the slice `first`, and sends `events` to watchers.
 async fn api_server(first: Value, events: watch::Receiver<Value>) -> Backend {
     Backend::start(move |request: Request<Incoming>| {
-        let (first, events) = (first.clone(), events.clone());
+        let first = first.clone();
+        let events = events.clone();
         async move {
             if !request
                 .uri()
@@ -70,7 +71,8 @@ async fn watches_endpoint_slices_of_service() {
     let config = kube::Config::new(format!("http://{}", server.address).parse().unwrap());
     let client = kube::Client::try_from(config).unwrap();
     let proxy = forwarder_for(&[]).await;
-    let (namespace, service) = ("shop".into(), "orders".into());
+    let namespace = "shop".into();
+    let service = "orders".into();
     let stopping = CancellationToken::new();
     let following = endpoints::follow_service(
         proxy.forwarder.clone(),

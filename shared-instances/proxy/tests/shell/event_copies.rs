@@ -33,7 +33,8 @@ impl Instance {
 
     fn observe(&mut self, lease: &LeaseSpec, now: Instant) {
         self.candidate.observe(Some(lease), now);
-        let (leads, other) = (self.candidate.holds(), self.candidate.other_alive());
+        let leads = self.candidate.holds();
+        let other = self.candidate.other_alive();
         self.leadership.observe(leads, other, now);
     }
 
@@ -54,7 +55,8 @@ fn lease(holder: &str, renewed: usize) -> LeaseSpec {
 
 #[test]
 fn drops_copy_only_if_leader_was_alive_after_it_arrived() {
-    let (mut other, started) = (Instance::new("other"), Instant::now());
+    let mut other = Instance::new("other");
+    let started = Instant::now();
     assert_eq!(
         other.decide(started),
         Decision::Wait,
@@ -74,7 +76,8 @@ fn drops_copy_only_if_leader_was_alive_after_it_arrived() {
     );
     other.observe(&lease("one", 3), started + MAX_SKEW);
     assert_eq!(other.decide(started), Decision::Drop);
-    let (late, end) = (started + 3 * SECOND, started + 3 * SECOND + MAX_SKEW);
+    let late = started + 3 * SECOND;
+    let end = started + 3 * SECOND + MAX_SKEW;
     other.observe(&lease("", 4), end);
     assert_eq!(other.decide(late), Decision::Drop);
     assert_eq!(other.decide(end), Decision::Wait);
@@ -89,7 +92,8 @@ fn drops_copy_only_if_leader_was_alive_after_it_arrived() {
 
 #[test]
 fn former_leader_delivers_late_copies() {
-    let (mut one, started) = (Instance::new("one"), Instant::now());
+    let mut one = Instance::new("one");
+    let started = Instant::now();
     one.observe(&lease("one", 1), started);
     one.observe(&lease("", 2), started + 3 * SECOND);
     assert_eq!(one.decide(started + 3 * SECOND), Decision::Deliver);

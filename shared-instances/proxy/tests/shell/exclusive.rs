@@ -120,7 +120,8 @@ impl Instance {
         .await;
         let config = kube::Config::new(format!("http://{}", server.address).parse().unwrap());
         let api: Api<Lease> = Api::namespaced(Client::try_from(config).unwrap(), "shop");
-        let (draining, stopping) = (CancellationToken::new(), CancellationToken::new());
+        let draining = CancellationToken::new();
+        let stopping = CancellationToken::new();
         let known = exclusive.clone();
         let name = "orders-shared".to_owned();
         let health = trilby_runtime::Health::default();
@@ -167,7 +168,8 @@ impl Instance {
 
 #[tokio::test]
 async fn leader_delivers_event_and_follower_acknowledges_it() {
-    let ((_, server), app) = (Store::start().await, Backend::echo().await);
+    let (_, server) = Store::start().await;
+    let app = Backend::echo().await;
     let one = Instance::start("one", &server, &app).await;
     one.leads().await;
     let other = Instance::start("other", &server, &app).await;
@@ -201,7 +203,8 @@ async fn leader_delivers_event_and_follower_acknowledges_it() {
 
 #[tokio::test]
 async fn follower_delivers_other_requests() {
-    let ((_, server), app) = (Store::start().await, Backend::echo().await);
+    let (_, server) = Store::start().await;
+    let app = Backend::echo().await;
     let one = Instance::start("one", &server, &app).await;
     one.leads().await;
     let other = Instance::start("other", &server, &app).await;
@@ -226,7 +229,8 @@ async fn follower_delivers_other_requests() {
 
 #[tokio::test]
 async fn next_leader_delivers_event_that_dead_leader_missed() {
-    let ((store, server), app) = (Store::start().await, Backend::echo().await);
+    let (store, server) = Store::start().await;
+    let app = Backend::echo().await;
     let one = Instance::start("one", &server, &app).await;
     one.leads().await;
     let other = Instance::start("other", &server, &app).await;
@@ -242,7 +246,8 @@ async fn next_leader_delivers_event_that_dead_leader_missed() {
 
 #[tokio::test]
 async fn draining_leader_hands_over_immediately() {
-    let ((_, server), app) = (Store::start().await, Backend::echo().await);
+    let (_, server) = Store::start().await;
+    let app = Backend::echo().await;
     let one = Instance::start("one", &server, &app).await;
     one.leads().await;
     let other = Instance::start("other", &server, &app).await;
@@ -297,7 +302,8 @@ impl Store {
 
 #[tokio::test]
 async fn requests_restart_when_all_pods_change_subscriptions() {
-    let ((store, server), old) = (Store::start().await, subscribing("orders").await);
+    let (store, server) = Store::start().await;
+    let old = subscribing("orders").await;
     let one = Instance::start("one", &server, &old).await;
     let get = async |path: &str| Caller::new(one.proxy.address, Http::One).get(path).await;
     let subscriptions = get("/dapr/subscribe").await;
@@ -338,10 +344,8 @@ async fn requests_restart_when_all_pods_change_subscriptions() {
 async fn requests_restart_when_a_new_pod_accepts_a_binding() {
     let responding =
         |status, text: &'static str| Backend::start(move |_| async move { reply(status, text) });
-    let ((store, server), old) = (
-        Store::start().await,
-        responding(404, "on the old pod").await,
-    );
+    let (store, server) = Store::start().await;
+    let old = responding(404, "on the old pod").await;
     let one = Instance::start("one", &server, &old).await;
     Caller::new(one.proxy.address, Http::One)
         .call("OPTIONS", "/binding", &[], "")

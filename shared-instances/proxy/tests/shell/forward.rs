@@ -104,7 +104,8 @@ async fn retries_another_endpoint_when_connection_fails(#[case] http: Http) {
         unused_address().await,
     ])
     .await;
-    let (caller, body) = (Caller::new(proxy.address, http), vec![7; 200_000]);
+    let caller = Caller::new(proxy.address, http);
+    let body = vec![7; 200_000];
     for _ in 0..10 {
         let response = caller.call("POST", "/event", &[], body.clone()).await;
         assert_eq!(
@@ -119,7 +120,8 @@ async fn retries_another_endpoint_when_connection_fails(#[case] http: Http) {
 /// counter of its connections.
 async fn hangs_up() -> (std::net::SocketAddr, Arc<std::sync::atomic::AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, count) = (listener.local_addr().unwrap(), Arc::default());
+    let address = listener.local_addr().unwrap();
+    let count = Arc::default();
     let counted: Arc<std::sync::atomic::AtomicUsize> = Arc::clone(&count);
     tokio::spawn(async move {
         loop {
@@ -154,7 +156,8 @@ async fn spreads_over_ten_endpoints(#[case] http: Http) {
         .collect()
         .await;
     let addresses: Vec<_> = backends.iter().map(|backend| backend.address).collect();
-    let (half, proxy) = (&addresses[..5], forwarder_for(&addresses[..5]).await);
+    let half = &addresses[..5];
+    let proxy = forwarder_for(&addresses[..5]).await;
     let caller = Caller::new(proxy.address, http);
     let calls = async |count: usize| {
         let calls = stream::iter(0..count).map(|_| caller.call("POST", "/", &[], "x"));
@@ -199,7 +202,8 @@ async fn calls_over_http2_do_not_wait_for_each_other() {
 
 #[tokio::test]
 async fn prefers_endpoint_on_same_node() {
-    let (near, far) = (Backend::echo().await, Backend::echo().await);
+    let near = Backend::echo().await;
+    let far = Backend::echo().await;
     let on = |backend: &Backend, node: &str| Endpoint {
         node: Some(node.into()),
         ..Endpoint::bare(backend.address)

@@ -110,7 +110,8 @@ async fn forwards_client_token_when_authentication_is_disabled() {
 #[case::configured_token("of daprd", "of daprd")]
 #[tokio::test]
 async fn connection_header_cannot_strip_token(#[case] daprd_token: &str, #[case] seen: &str) {
-    let (daprd, settings) = (Backend::echo().await, open_guard());
+    let daprd = Backend::echo().await;
+    let settings = open_guard();
     settings.daprd_token.set(daprd_token);
     let address = guarding(settings, daprd.address, no_max_age()).await;
     let headers = [

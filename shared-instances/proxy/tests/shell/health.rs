@@ -62,11 +62,10 @@ async fn ready(proxy: &Forwarding, count: usize) {
 #[case::grpc(Protocol::Grpc)]
 #[tokio::test]
 async fn only_healthy_endpoints_are_chosen(#[case] protocol: Protocol) {
-    let (healthy, recovering) = (
-        Arc::new(AtomicBool::new(true)),
-        Arc::new(AtomicBool::new(false)),
-    );
-    let (good, bad) = (pod(&healthy).await, pod(&recovering).await);
+    let healthy = Arc::new(AtomicBool::new(true));
+    let recovering = Arc::new(AtomicBool::new(false));
+    let good = pod(&healthy).await;
+    let bad = pod(&recovering).await;
     let options = ForwarderOptions {
         checks: Some(checks(protocol)),
         ..ForwarderOptions::default()

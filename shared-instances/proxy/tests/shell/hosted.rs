@@ -67,11 +67,14 @@ impl HostedProxy {
             connect: Duration::from_secs(1),
             app,
         };
-        let (metrics, mut registry) = (Metrics::default(), Registry::default());
+        let metrics = Metrics::default();
+        let mut registry = Registry::default();
         metrics.register(&mut registry);
         let hosted = Hosted::new(settings, forwarding.forwarder.clone(), metrics);
-        let (listener, (events, received)) = (port(100), unbounded_channel());
-        let (address, keys) = (listener.address().unwrap(), hosted.keys().clone());
+        let listener = port(100);
+        let (events, received) = unbounded_channel();
+        let address = listener.address().unwrap();
+        let keys = hosted.keys().clone();
         tokio::spawn(async move { keys.apply(UnboundedReceiverStream::new(received)).await });
         tokio::spawn(
             hosted

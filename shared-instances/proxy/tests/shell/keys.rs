@@ -101,7 +101,8 @@ async fn valid_key_is_not_called_invalid_before_the_keys_are_loaded() {
 #[tokio::test]
 async fn deletion_ends_only_the_streams_of_that_key() {
     let (_daprd, proxy, caller) = start([grant("old"), grant("other")]).await;
-    let (old, mut other) = (stream(&caller, "old").await, stream(&caller, "other").await);
+    let old = stream(&caller, "old").await;
+    let mut other = stream(&caller, "other").await;
     let limits = Limits::default();
     proxy.set_keys([Grant {
         limits,
@@ -213,10 +214,8 @@ async fn denied_requests_and_shutdown_never_reach_daprd() {
             && String::from_utf8_lossy(&denied.body).contains("add Urls to spec.allow")
     );
     assert_eq!(post(&caller, "key", "/v1.0/shutdown", "").await.status, 403);
-    let (path, headers) = (
-        "/dapr.proto.runtime.v1.Dapr/GetSecret",
-        [GRPC, ("dapr-api-token", "key")],
-    );
+    let path = "/dapr.proto.runtime.v1.Dapr/GetSecret";
+    let headers = [GRPC, ("dapr-api-token", "key")];
     let denied = caller
         .call(
             "POST",

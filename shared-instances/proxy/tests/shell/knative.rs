@@ -55,7 +55,8 @@ async fn startup_request_waits_for_a_route_and_for_the_app(
     // First there is no route, and then the app fails to start in time.
     let (ingress, daprd) = behind_ingress(&[404, 200, 504, 200, of_app]).await;
     assert_eq!(daprd.call(method, path, &[], "").await.status, of_app);
-    let (probe, request) = ("GET /", &*format!("{method} {path}"));
+    let probe = "GET /";
+    let request = &*format!("{method} {path}");
     assert_eq!(ingress.paths(), [probe, probe, request, probe, request]);
     assert_eq!(ingress.requests()[0].headers["k-network-probe"], "probe");
 }

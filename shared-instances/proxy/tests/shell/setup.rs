@@ -95,7 +95,8 @@ pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
     };
     let forwarder = Forwarder::new(settings, Metrics::default());
     forwarder.set_endpoints(options.endpoints);
-    let (listener, stopping) = (port(100), CancellationToken::new());
+    let listener = port(100);
+    let stopping = CancellationToken::new();
     let address = listener.address().unwrap();
     let lifetime = ConnectionLifetime::until_stopped(stopping.clone(), DEADLINE);
     tokio::spawn(forwarder.clone().serve(listener, lifetime));

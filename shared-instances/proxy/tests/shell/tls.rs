@@ -47,7 +47,8 @@ async fn reloads_certificate_when_files_change() {
     let paths = ["tls.crt", "tls.key"].map(|name| folder.path().join(name));
     let [chain, key] = paths;
     let certificate = FileCertificate::read(chain, key).await.unwrap();
-    let (settings, daprd) = (open_guard(), Backend::echo().await);
+    let settings = open_guard();
+    let daprd = Backend::echo().await;
     let tls = certificate.server(&[b"http/1.1"]).unwrap();
     let address = guarding_with(settings, daprd.address, no_max_age(), Some(tls.into())).await;
     assert!(is_served(address, &old).await);

@@ -37,10 +37,8 @@ async fn client(server: SocketAddr, app: SocketAddr, replace: bool) -> String {
         replace,
         ..Hello::default()
     };
-    let (route, app) = (
-        Route::with_key(variable).unwrap(),
-        LocalApp::new(app.port(), Some("local")).unwrap(),
-    );
+    let route = Route::with_key(variable).unwrap();
+    let app = LocalApp::new(app.port(), Some("local")).unwrap();
     let Err(error) = Session::new(&route, &app, hello).run().await;
     error.to_string()
 }
@@ -76,7 +74,8 @@ async fn delivers_a_held_call_with_the_local_token(
     #[case] http: Http,
     #[case] protocol: &'static str,
 ) {
-    let (forwarding, app) = (forwarder_for(&[]).await, Backend::echo().await);
+    let forwarding = forwarder_for(&[]).await;
+    let app = Backend::echo().await;
     let proxy = proxy(
         "pod",
         HostedApp::Endpoints {
@@ -125,12 +124,11 @@ async fn pods_take_over_when_the_port_closes_or_the_client_dies(
     #[case] replace: bool,
     #[case] expected: &[&str],
 ) {
-    let (pod, app) = (named("pod").await, named("client").await);
+    let pod = named("pod").await;
+    let app = named("client").await;
     let forwarding = forwarder_for(&[pod.address]).await;
-    let (proxy, daprd) = (
-        proxy("pod", HTTP_APP, &forwarding).await,
-        Caller::new(forwarding.address, Http::One),
-    );
+    let proxy = proxy("pod", HTTP_APP, &forwarding).await;
+    let daprd = Caller::new(forwarding.address, Http::One);
     while_connected(client(proxy.address, app.address, replace), async {
         until_served_by(&daprd, expected).await;
         app.stop();
@@ -152,10 +150,8 @@ async fn event_is_sent_again_if_its_tunnel_breaks(
     #[case] headers: &[(&str, &str)],
     #[case] status: u16,
 ) {
-    let (stuck, healthy) = (
-        Backend::start(|_| std::future::pending()).await,
-        Backend::echo().await,
-    );
+    let stuck = Backend::start(|_| std::future::pending()).await;
+    let healthy = Backend::echo().await;
     let forwarding = forwarder_for(&[]).await;
     let proxy = proxy("pod", HTTP_APP, &forwarding).await;
     let daprd = Caller::new(forwarding.address, Http::One);
@@ -179,10 +175,8 @@ async fn event_is_sent_again_if_its_tunnel_breaks(
 
 #[tokio::test]
 async fn event_for_a_route_that_the_client_lacks_is_not_discarded() {
-    let (forwarding, app) = (
-        forwarder_for(&[]).await,
-        Backend::start(async |_| reply(404, "")).await,
-    );
+    let forwarding = forwarder_for(&[]).await;
+    let app = Backend::start(async |_| reply(404, "")).await;
     let proxy = proxy("pod", HTTP_APP, &forwarding).await;
     while_connected(client(proxy.address, app.address, false), async {
         let daprd = Caller::new(forwarding.address, Http::One);
@@ -198,7 +192,8 @@ async fn event_for_a_route_that_the_client_lacks_is_not_discarded() {
 
 #[tokio::test]
 async fn revocation_closes_the_tunnel_and_stops_the_client() {
-    let (forwarding, app) = (forwarder_for(&[]).await, Backend::echo().await);
+    let forwarding = forwarder_for(&[]).await;
+    let app = Backend::echo().await;
     let proxy = proxy("pod", HTTP_APP, &forwarding).await;
     let revoke = async {
         Caller::new(forwarding.address, Http::One)
@@ -231,7 +226,8 @@ async fn refusal_says_what_to_change(
 
 #[tokio::test]
 async fn client_opens_one_tunnel_to_each_pod_behind_a_load_balancer() {
-    let (app, mut pods) = (Backend::start(echo).await, Vec::new());
+    let app = Backend::start(echo).await;
+    let mut pods = Vec::new();
     for name in ["a", "b", "c"] {
         let forwarding = forwarder_for(&[]).await;
         let proxy = proxy(name, HTTP_APP, &forwarding).await;
@@ -285,7 +281,8 @@ async fn startup_request_waits_for_an_expected_client_but_not_forever() {
     for (method, path) in [("GET", "/dapr/config"), ("OPTIONS", "/binding")] {
         assert_eq!(alone.call(method, path, &[], "").await.status, 503);
     }
-    let (forwarding, app) = (waiting(DEADLINE).await, Backend::echo().await);
+    let forwarding = waiting(DEADLINE).await;
+    let app = Backend::echo().await;
     let proxy = proxy("pod", HTTP_APP, &forwarding).await;
     while_connected(client(proxy.address, app.address, false), async {
         let daprd = Caller::new(forwarding.address, Http::One);

@@ -123,7 +123,8 @@ impl Environment {
 
 fn create_resources(kube: &Kube, folder: &Path) -> Result<()> {
     for name in NAMESPACES {
-        let (kube, image) = (&kube.in_namespace(name), String::new());
+        let kube = &kube.in_namespace(name);
+        let image = String::new();
         Apps { kube, image }.down()?;
     }
     let file = |name: &str| format!("--filename={}/{name}.yaml", folder.display());

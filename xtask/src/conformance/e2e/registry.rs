@@ -77,7 +77,8 @@ fn respond(mut client: &TcpStream, contents: &HashMap<String, Content>) -> io::R
     let lines = reader.lines().map_while(Result::ok);
     let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
     let mut request_line = head.first().into_iter().flat_map(|line| line.split(' '));
-    let (method, path) = (request_line.next(), request_line.next());
+    let method = request_line.next();
+    let path = request_line.next();
     let Some(Content {
         media_type,
         digest,

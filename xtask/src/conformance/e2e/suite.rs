@@ -102,7 +102,9 @@ fn cases<'a>(log: &'a str, result: &'a str) -> impl Iterator<Item = &'a str> {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, cases, seconds) = (self.name, self.cases, self.duration.as_secs());
+        let name = self.name;
+        let cases = self.cases;
+        let seconds = self.duration.as_secs();
         write!(f, "{name:<20} {cases:>4} cases {seconds:>4} s  ")?;
         match &self.failure {
             None => write!(f, "passed"),

@@ -58,7 +58,8 @@ pub(super) fn nodes(facts: &Facts, findings: &mut Findings) {
 fn colocation(service: Service<'_>, kind: &str, locations: &[&str]) -> Option<String> {
     let count = |location: &str| locations.iter().filter(|other| **other == location).count();
     let location = locations.iter().max_by_key(|location| count(location))?;
-    let (colocated, total) = (count(location), locations.len());
+    let colocated = count(location);
+    let total = locations.len();
     let works = service.works_with(i64::try_from(total - colocated).ok()?);
     (colocated > 1 && !works).then(|| format!("{colocated} of {total} pods run {kind} {location}"))
 }
@@ -88,7 +89,8 @@ pub(super) fn budgets(facts: &Facts, findings: &mut Findings) {
 
 pub(super) fn pod_specs(facts: &Facts, findings: &mut Findings) {
     for service in facts.services() {
-        let (key, spec) = (service.key, service.pod_spec());
+        let key = service.key;
+        let spec = service.pod_spec();
         let requests = service.container()["resources"]["requests"].as_object();
         if requests.is_none_or(serde_json::Map::is_empty) {
             findings.add(

@@ -104,7 +104,8 @@ pub(super) fn crds(facts: &Facts, findings: &mut Findings) {
     else {
         return;
     };
-    let (crds, version) = (facts.objects(FactSource::Crds), operator.version());
+    let crds = facts.objects(FactSource::Crds);
+    let version = operator.version();
     for (key, _) in crds.filter(|(_, crd)| is_older(crd, version)) {
         let message = format!("the CRD is older than the operator (version {version})");
         findings.add(CrdsOutdated, key, message);
@@ -124,7 +125,8 @@ pub(super) fn unready(facts: &Facts, findings: &mut Findings) {
             let cause = cause.map_or_else(String::new, |cause| format!(": {cause}"));
             let message = format!("{ready} of {desired} pods are ready{cause}");
             let finding = findings.add(ServiceNotReady, service.key, message);
-            let (works, namespace) = (service.works_with(ready), &service.key.namespace);
+            let works = service.works_with(ready);
+            let namespace = &service.key.namespace;
             finding.severity = if works { Warning } else { Critical };
             finding.remedy = format!(
                 "kubectl -n {namespace} describe pod -l app={0}; kubectl -n {namespace} logs -l app={0}",
@@ -145,7 +147,8 @@ fn restarts(facts: &Facts, service: Service<'_>, findings: &mut Findings) {
             let failure = container.last_failure.as_ref();
             let is_recent = |at| facts.time.duration_since(at).as_hours() < 1;
             if let Some(failure) = failure.filter(|failure| failure.at.is_some_and(is_recent)) {
-                let (number, cause) = (container.restarts, &failure.cause);
+                let number = container.restarts;
+                let cause = &failure.cause;
                 let message =
                     format!("a container has restarted {number} times; last failure: {cause}");
                 findings.add(ServiceRestarting, key, message);

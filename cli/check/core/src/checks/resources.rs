@@ -150,7 +150,8 @@ fn is_plain_secret(entry: &Value) -> bool {
     ];
     const PARTS: [&str; 3] = ["password=", "accountkey=", "sharedaccesskey="];
     let text = |field: &str| entry[field].as_str().unwrap_or_default().to_lowercase();
-    let (name, value) = (text("name"), text("value"));
+    let name = text("name");
+    let value = text("value");
     let is_secret = NAMES.iter().any(|ending| name.ends_with(ending));
     !value.is_empty() && (is_secret || PARTS.iter().any(|part| value.contains(part)))
 }

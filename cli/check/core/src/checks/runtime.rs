@@ -59,7 +59,8 @@ fn not_loaded(
             && !explained.contains(&component)
         {
             let message = format!("pod {} has not loaded Component {name}", key.name);
-            let (logs, restart) = (key.kubectl("logs"), pod.owner.restart());
+            let logs = key.kubectl("logs");
+            let restart = pod.owner.restart();
             let finding = findings.add(ResourceNotLoaded, &pod.owner, message);
             finding.remedy = format!(
                 "run `{logs} -c daprd | grep {name}` to find the cause and fix it; if the \
@@ -89,10 +90,8 @@ fn subscriptions(
     metadata: &Metadata,
     findings: &mut Findings,
 ) {
-    let (app, namespace) = (
-        pod.app_id.as_deref().unwrap_or_default(),
-        &*pod.owner.namespace,
-    );
+    let app = pod.app_id.as_deref().unwrap_or_default();
+    let namespace = &*pod.owner.namespace;
     for (pubsub, topic) in &metadata.subscriptions {
         let component = facts.resource(Kind::Component, namespace, pubsub);
         if !component.is_some_and(|component| component.is_visible_to(app)) {

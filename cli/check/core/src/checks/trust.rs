@@ -64,7 +64,8 @@ pub(super) fn anchors(facts: &Facts, findings: &mut Findings) {
                 .entry(&pod.owner)
                 .or_insert((stage, known.not_after(), 0));
             if stage > entry.0 {
-                (entry.0, entry.1) = (stage, known.not_after());
+                entry.0 = stage;
+                entry.1 = known.not_after();
             }
             entry.2 += 1;
         }

@@ -32,7 +32,8 @@ const DEFAULT_GRACEFUL_SHUTDOWN_SECS: u64 = 5;
 pub(super) fn templates(facts: &Facts, findings: &mut Findings) {
     let knows_all = facts.is_complete(FactSource::Resources(Kind::Configuration));
     for (key, workload) in &facts.workloads {
-        let (namespace, template) = (&*key.namespace, &workload.template);
+        let namespace = &*key.namespace;
+        let template = &workload.template;
         let exists = |name| {
             let configuration = facts.resource(Kind::Configuration, namespace, name);
             configuration.is_some()

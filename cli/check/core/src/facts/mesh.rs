@@ -38,7 +38,8 @@ pub(crate) struct Proxy {
 impl Membership {
     /// Returns `None` if the pod is not in a mesh.
     pub(super) fn read(pod: &Pod, spec: &PodSpec) -> Option<Self> {
-        let (annotations, labels) = (&pod.metadata.annotations, &pod.metadata.labels);
+        let annotations = &pod.metadata.annotations;
+        let labels = &pod.metadata.labels;
         let redirection = annotations
             .as_ref()
             .and_then(|all| all.get(AMBIENT_REDIRECTION));
@@ -61,7 +62,8 @@ impl Proxy {
         let mut all = regular.iter().chain(init);
         let mesh = all.find_map(|container| Mesh::of_proxy(&container.name))?;
         let classic = named(regular, mesh.proxy());
-        let (regular_daprd, native_daprd) = (named(regular, DAPRD), named(init, DAPRD));
+        let regular_daprd = named(regular, DAPRD);
+        let native_daprd = named(init, DAPRD);
         let daprd_args = regular_daprd
             .or(native_daprd)
             .and_then(|daprd| daprd.args.as_ref());

@@ -103,7 +103,8 @@ impl Pod {
     /// Extracts the fields that checks use from a pod. Returns `None` if the pod has finished, is
     /// being deleted, or is unrelated to Dapr.
     pub(super) fn read(key: &ObjectKey, pod: &core::Pod) -> Option<Self> {
-        let (metadata, spec) = (&pod.metadata, pod.spec.as_ref()?);
+        let metadata = &pod.metadata;
+        let spec = pod.spec.as_ref()?;
         let status = pod.status.as_ref();
         let phase = status.and_then(|status| status.phase.as_deref());
         if metadata.deletion_timestamp.is_some() || matches!(phase, Some("Succeeded" | "Failed")) {

@@ -43,7 +43,8 @@ impl Facts {
     /// Returns the probes that are due: first the metrics of control plane pods, then the metadata
     /// of one sidecar per app, most overdue first.
     pub fn probes(&self, now: Timestamp) -> Vec<PodRequest> {
-        let (loaded, mut sidecars) = (self.load_times(now), self.one_pod_per_app());
+        let loaded = self.load_times(now);
+        let mut sidecars = self.one_pod_per_app();
         let base_interval =
             INTERVAL_PER_APP.saturating_mul(sidecars.len().try_into().unwrap_or(i32::MAX));
         let is_due = |key: &ObjectKey| {

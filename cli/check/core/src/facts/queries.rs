@@ -161,7 +161,8 @@ impl Facts {
 
     /// Returns the pods of a control plane service.
     pub fn pods_of(&self, service: Service<'_>) -> impl Iterator<Item = (&ObjectKey, &Pod)> {
-        let (name, namespace) = (service.name, service.key.namespace.clone());
+        let name = service.name;
+        let namespace = service.key.namespace.clone();
         let pods = self.pods.range(ObjectKey::new("Pod", &namespace, "")..);
         let pods = pods.take_while(move |(key, _)| key.namespace == namespace);
         pods.filter_map(move |(key, pod)| (pod.service == Some(name)).then_some((key, &**pod)))

@@ -245,7 +245,8 @@ fn reports_only_the_injected_fault(#[case] expected: &str, #[case] at: &str, #[c
 #[case("checkout", &[])]
 #[case("other", &["MiddlewareNotFound"])]
 fn middleware_must_be_in_scope(#[case] scope: &str, #[case] expected: &[&str]) {
-    let (mut cluster, kind) = (Cluster::healthy(), "middleware.http.bearer");
+    let mut cluster = Cluster::healthy();
+    let kind = "middleware.http.bearer";
     let pipeline = json!({"handlers": [{"name": "bearer", "type": kind}]});
     cluster.patch(
         "Configuration shop/strict",
@@ -578,10 +579,8 @@ fn reports_kinds_unsupported_by_target_release(
 
 #[test]
 fn shared_instances_get_time_to_start() {
-    let (mut cluster, mut status) = (
-        Cluster::healthy(),
-        condition("Ready", "False", "InstancesNotReady"),
-    );
+    let mut cluster = Cluster::healthy();
+    let mut status = condition("Ready", "False", "InstancesNotReady");
     status["status"]["conditions"][0]["lastTransitionTime"] = "2026-05-31T23:59:00Z".into();
     cluster.patch(SHARED, &status);
     assert_eq!(cluster.names(), BTreeSet::new());

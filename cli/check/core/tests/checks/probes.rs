@@ -93,7 +93,8 @@ fn new_component_is_checked_after_its_load_time() {
     let mut cluster = cluster();
     let writer = json!({"manager": "kubectl", "time": "2026-06-01T00:00:00Z"});
     cluster.patch(BROKER, &json!({"metadata": {"managedFields": [writer]}}));
-    let (mut facts, without) = (cluster.facts(), metadata(&json!({"components": []})));
+    let mut facts = cluster.facts();
+    let without = metadata(&json!({"components": []}));
     run_probes(&mut facts, 0, &without, "");
     assert_eq!(run_probes(&mut facts, 14, &without, ""), [""; 0]);
     assert_eq!(found(&facts), [""; 0]);

@@ -80,7 +80,8 @@ fn finding(root: &str, group: &[(Finding, Option<String>)], limit: usize) -> Mar
     let is_shared = group
         .iter()
         .all(|(finding, _)| finding.remedy == first.remedy);
-    let (severity, name) = (first.severity.name(), first.reason.name());
+    let severity = first.severity.name();
+    let name = first.reason.name();
     let page = format!("{root}findings/{name}");
     html! {
         section .finding .(severity) {

@@ -29,7 +29,8 @@ pub(crate) fn graph(view: View<'_>, query: &Query) -> Content {
 }
 
 pub(super) fn picture_and_table(arrows: &[Arrow<'_>]) -> Vec<Part> {
-    let (total, mut parts) = (arrows.len(), Vec::new());
+    let total = arrows.len();
+    let mut parts = Vec::new();
     if total > MAX_ARROWS {
         let text = format!(
             "The graph shows {MAX_ARROWS} of {total} connections, and the table shows {}. Failing \

@@ -45,11 +45,9 @@ pub(crate) fn keys(view: View<'_>, query: &Query) -> Content {
 }
 
 fn key_row(view: View<'_>, object: &ObjectKey, key: &ApiKey) -> Vec<Cell> {
-    let (spec, status, now) = (
-        &key.spec,
-        key.status.clone().unwrap_or_default(),
-        view.now(),
-    );
+    let spec = &key.spec;
+    let status = key.status.clone().unwrap_or_default();
+    let now = view.now();
     let tone = match key.state(now) {
         READY => Tone::Good,
         "Expired" | "Pending" => Tone::Muted,

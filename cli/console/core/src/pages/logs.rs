@@ -35,7 +35,8 @@ pub(crate) fn logs(
         );
         return vec![Part::Note(Tone::Warning, text)];
     }
-    let (search, container) = (query.get("q").to_lowercase(), query.get("container"));
+    let search = query.get("q").to_lowercase();
+    let container = query.get("container");
     let mut lines = Vec::new();
     for response in responses {
         let PodEndpoint::Log(name) = &response.request.endpoint else {

@@ -69,7 +69,9 @@ fn findings_part<'a>(
 fn gaps(view: View<'_>) -> impl Iterator<Item = Part> {
     view.gaps().iter().map(move |gap| {
         let names: Vec<&str> = gap.not_checked.iter().map(|reason| reason.name()).collect();
-        let (source, cause, names) = (&gap.source, view.cause(&gap.cause), names.join(", "));
+        let source = &gap.source;
+        let cause = view.cause(&gap.cause);
+        let names = names.join(", ");
         let text = format!("Failed to read {source}: {cause}. Not checked: {names}");
         Part::Note(Tone::Warning, text)
     })

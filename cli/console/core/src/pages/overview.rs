@@ -41,7 +41,8 @@ fn health(view: View<'_>, services: &Table) -> Vec<Part> {
     let mut parts = vec![verdict(view, &unhealthy)];
     for row in &services.rows {
         if let Some(state) = row.iter().find(|cell| cell.tone < Tone::Plain) {
-            let (name, word) = (&row[0].text, state.text.to_lowercase());
+            let name = &row[0].text;
+            let word = state.text.to_lowercase();
             let text = format!("The control plane service {name} is {word}.");
             parts.push(Part::Verdict(state.tone, text));
         }

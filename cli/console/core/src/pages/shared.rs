@@ -19,7 +19,8 @@ const COLUMNS: &[&str] = &[
 
 pub(crate) fn shared(view: View<'_>, query: &Query) -> Content {
     let rows = view.shared_instances().map(|(key, instance)| {
-        let (spec, status) = (&instance["spec"], &instance["status"]);
+        let spec = &instance["spec"];
+        let status = &instance["status"];
         let id = spec["appId"].as_str().unwrap_or(&key.name);
         let (state, tone, cause) = state(status);
         let number = |field: &str| status[field].as_i64().unwrap_or_default();

@@ -84,7 +84,8 @@ pub(crate) fn traffic<'a>(
 fn notes(view: View<'_>, scope: Scope<'_>) -> Vec<Part> {
     let mut gaps = view.traffic_gaps().filter(|(name, _)| scope.contains(name));
     let gap = gaps.next().map(|(name, cause)| {
-        let (app, cause) = (format!("{}/{}", name.namespace, name.id), view.cause(cause));
+        let app = format!("{}/{}", name.namespace, name.id);
+        let cause = view.cause(cause);
         let text = match gaps.count() {
             0 => format!("The rates omit a sidecar of {app}: {cause}."),
             more => format!("The rates omit sidecars of {more} apps and of {app}: {cause}."),

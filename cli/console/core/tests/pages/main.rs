@@ -116,7 +116,8 @@ impl Console {
         respond: impl Fn(&trilby_console_core::PodRequest) -> Result<String, String>,
     ) -> Option<(String, Value)> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
-        let (page, query) = (Page::parse(path)?, Query::parse(query));
+        let page = Page::parse(path)?;
+        let query = Query::parse(query);
         let view = self.view();
         let requests = page.requests(view, &query).into_iter();
         let responses: Vec<PodResponse> = requests
@@ -158,7 +159,8 @@ fn shop_rights() -> Rights {
 
 #[test]
 fn pages_show_only_the_namespaces_of_the_user() {
-    let (all, shop_only) = (Rights::all(), shop_rights());
+    let all = Rights::all();
+    let shop_only = shop_rights();
     let [all, shop_only] = [all, shop_only].map(|rights| Console::new(&two_teams(), rights));
     for page in PAGES {
         let (html, json) = shop_only.get_with_pods_down(page).unwrap();
@@ -602,7 +604,8 @@ trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.workf
 trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.activity",type="actor",state="overdue"} 1
 trilby_scheduler_next_due_timestamp{job_namespace="shop",target="dapr.internal.shop.cart.workflow",type="actor"} 60
 "#;
-    let (mut cluster, app) = (two_teams(), json!({"app": "dapr-scheduler-server"}));
+    let mut cluster = two_teams();
+    let app = json!({"app": "dapr-scheduler-server"});
     let pod = json!({"metadata": {"labels": app}, "spec": {"containers": []}, "status": {"phase": "Running"}});
     for name in [
         "dapr-system/a",

@@ -10,7 +10,8 @@ use crate::{Console, PAGES, shop_rights, two_teams};
 
 /// Returns a console in which each of the two apps has reported its metrics for ten seconds.
 fn with_traffic(rights: Rights, checkout: &str, ledger: &str) -> Console {
-    let (mut console, mut collector) = (Console::new(&two_teams(), rights), Collector::default());
+    let mut console = Console::new(&two_teams(), rights);
+    let mut collector = Collector::default();
     for (seconds, texts) in [(0, ["dapr_a 1"; 2]), (10, [checkout, ledger])] {
         let time = Timestamp::UNIX_EPOCH + SignedDuration::from_secs(seconds);
         let apps = [("shop", "checkout"), ("bank", "bank-ledger")];
@@ -43,7 +44,8 @@ fn json_of(console: &Console, address: &str) -> Value {
 #[case::gap("broken")]
 fn a_tenant_sees_no_traffic_of_other_namespaces(#[case] ledger: &str) {
     let checkout = invoked("bank-ledger", 200, 50) + &invoked("bank-ledger", 500, 20);
-    let (tenant, admin) = (shop_rights(), Rights::all());
+    let tenant = shop_rights();
+    let admin = Rights::all();
     let [tenant, admin] = [tenant, admin].map(|rights| with_traffic(rights, &checkout, ledger));
     for page in PAGES {
         let (html, _) = tenant.get_with_pods_down(page).unwrap();
@@ -133,10 +135,8 @@ fn prometheus_is_asked_only_for_visible_namespaces(
 #[test]
 fn a_console_for_one_namespace_asks_prometheus_only_for_it() {
     let mut console = Console::new(&crate::Cluster::healthy(), Rights::all());
-    (
-        console.features.has_prometheus,
-        console.features.is_namespaced,
-    ) = (true, true);
+    console.features.has_prometheus = true;
+    console.features.is_namespaced = true;
     let lookup = Page::Graph.lookup(console.view(), &Query::parse("range=1h"));
     assert!(
         matches!(lookup, Some(Lookup::Traffic(query)) if query.selector.namespaces == Some(vec!["shop".to_owned()]))

@@ -71,7 +71,8 @@ impl FakeProvider {
 
 async fn listen(folder: &Path) -> Listener {
     let generated = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let (chain, key) = (folder.join("ca.crt"), folder.join("tls.key"));
+    let chain = folder.join("ca.crt");
+    let key = folder.join("tls.key");
     std::fs::write(&chain, generated.cert.pem()).unwrap();
     std::fs::write(&key, generated.signing_key.serialize_pem()).unwrap();
     let certificate = FileCertificate::read(chain, key).await.unwrap();

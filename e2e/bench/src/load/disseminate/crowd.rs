@@ -133,8 +133,10 @@ impl Crowd {
         let report = self.report(index).encode_to_vec();
         stream.write_all(&http2::open(&report)).await?;
         stream.flush().await?;
-        let (mut connection, mut buffer) = (Connection::default(), vec![0; BUFFER_BYTES]);
-        let (mut out, mut events) = (Vec::new(), Vec::new());
+        let mut connection = Connection::default();
+        let mut buffer = vec![0; BUFFER_BYTES];
+        let mut out = Vec::new();
+        let mut events = Vec::new();
         loop {
             let count = stream.read(&mut buffer).await?;
             let bytes = buffer.get(..count).filter(|bytes| !bytes.is_empty());

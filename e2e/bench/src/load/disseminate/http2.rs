@@ -112,7 +112,8 @@ impl Connection {
         let mut at = 0;
         while let Some(header) = self.frames.get(at..at + 9) {
             let length = u32::from_be_bytes([0, header[0], header[1], header[2]]) as usize;
-            let (kind, flags) = (header[3], header[4]);
+            let kind = header[3];
+            let flags = header[4];
             let Some(payload) = self.frames.get(at + 9..at + 9 + length) else {
                 break;
             };
@@ -174,7 +175,8 @@ impl Connection {
 /// Decodes the operation (lock, update or unlock) and the version of a `PlacementOrder` message.
 /// Skips the placement table in the message.
 fn order(mut body: &[u8]) -> (Step, u64) {
-    let (mut step, mut version) = (Step::Lock, 0);
+    let mut step = Step::Lock;
+    let mut version = 0;
     while !body.is_empty() {
         let tag = varint(&mut body);
         let number = varint(&mut body);
@@ -197,7 +199,8 @@ fn order(mut body: &[u8]) -> (Step, u64) {
 }
 
 fn varint(bytes: &mut &[u8]) -> u64 {
-    let (mut value, mut shift) = (0, 0);
+    let mut value = 0;
+    let mut shift = 0;
     while let Some((byte, rest)) = bytes.split_first() {
         *bytes = rest;
         value |= u64::from(byte & 0x7f) << shift;
@@ -226,7 +229,9 @@ mod tests {
 
     #[test]
     fn parses_orders_and_acknowledges_settings() {
-        let (mut bytes, mut out, mut events) = (vec![], vec![], vec![]);
+        let mut bytes = vec![];
+        let mut out = vec![];
+        let mut events = vec![];
         frame(&mut bytes, SETTINGS, 0, 0, &[]);
         message(&mut bytes, &[18, 4, b'l', b'o', b'c', b'k', 24, 7]);
         let mut connection = Connection::default();

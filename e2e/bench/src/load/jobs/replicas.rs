@@ -80,7 +80,8 @@ fn cluster(
 }
 
 async fn longest_wait(dialer: &Dialer) -> Result<Duration> {
-    let (end, mut longest) = (Instant::now() + OBSERVATION_TIME, Duration::ZERO);
+    let end = Instant::now() + OBSERVATION_TIME;
+    let mut longest = Duration::ZERO;
     while Instant::now() < end {
         let started_at = Instant::now();
         wait_until_accepting(dialer).await?;

@@ -68,7 +68,8 @@ async fn sidecars_receive_all_updates_when_operator_is_killed() {
 /// Runs one sidecar, reconnecting until it has seen every update. Returns the number of connection
 /// attempts.
 async fn run_sidecar(sidecars: &Sidecars, watching: &watch::Sender<usize>) -> u32 {
-    let (mut changed, mut attempts) = (HashSet::new(), 1);
+    let mut changed = HashSet::new();
+    let mut attempts = 1;
     while run_connection(sidecars, watching, &mut changed)
         .await
         .is_err()

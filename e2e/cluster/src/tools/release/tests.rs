@@ -119,7 +119,8 @@ fn unreachable_site_is_fatal_without_fallback() {
 
 #[test]
 fn skips_site_that_hangs_or_is_unreachable() {
-    let (fixture, (release, held)) = (Fixture::new(), std::sync::mpsc::channel::<()>());
+    let fixture = Fixture::new();
+    let (release, held) = std::sync::mpsc::channel::<()>();
     let silent = site(move |_stream| held.recv().unwrap_or_default());
     assert_eq!(fixture.install(&silent, &fixture.digest()).unwrap(), None);
     drop(release);

@@ -38,7 +38,8 @@ fn deleted_key_is_refused_by_every_replica_while_the_controller_is_down() {
                 == 2
         };
         wait_until(apps, "the clients are listed", is_reported);
-        let (pods, before) = (pod_states(apps), kept.output());
+        let pods = pod_states(apps);
+        let before = kept.output();
         let controller = ["scale", "deployment/dapr-shared-instances", "--replicas=0"];
         apps.kube.control_plane().run(&controller).unwrap();
         let has_stopped = || {

@@ -114,10 +114,8 @@ fn assert_receives_every_kind_of_call(apps: &Apps<'_>, client: &Client<'_>) {
 
 fn publish(apps: &Apps<'_>) {
     for batch in 0..BATCHES {
-        let (urls, body) = (
-            [format!("{DAPR}/publish/broker/orders")],
-            format!(r#""event-{batch}-#""#),
-        );
+        let urls = [format!("{DAPR}/publish/broker/orders")];
+        let body = format!(r#""event-{batch}-#""#);
         let load = json!({"urls": urls, "body": body, "rate": RATE, "seconds": BATCH_SECONDS});
         let outcome = load::run(apps, "front", &load);
         assert_eq!(outcome["failed"], 0, "{outcome}");
@@ -127,7 +125,8 @@ fn publish(apps: &Apps<'_>) {
 /// Causes the failures, and returns the client that runs at the end.
 fn cut_in_turn(apps: &Apps<'_>, client: &Client<'_>, first: Background) -> Background {
     let recover = |name: &str| {
-        let (before, started) = (client.events().len(), Instant::now());
+        let before = client.events().len();
+        let started = Instant::now();
         wait_until(apps, &format!("events arrive after {name}"), || {
             client.events().len() > before + RATE
         });

@@ -112,7 +112,8 @@ fn command(name: &str, folder: &Path, laptop: &Laptop, key: &BTreeMap<String, St
 
 /// Returns the option that makes the JVM trust the Gateway's private CA.
 fn java_trust_store(laptop: &Laptop) -> String {
-    let (mut keytool, store) = (Command::new("keytool"), laptop.file("trust.jks"));
+    let mut keytool = Command::new("keytool");
+    let store = laptop.file("trust.jks");
     keytool.args([
         "-importcert",
         "-noprompt",

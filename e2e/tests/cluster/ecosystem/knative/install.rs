@@ -12,10 +12,8 @@ const TRAEFIK: &str = include_str!("../../../../manifests/traefik.yaml");
 
 /// Installs Knative and waits until it is ready. An existing installation is kept.
 pub(super) fn knative(kube: &Kube) {
-    let (kube, tools) = (
-        &kube.in_namespace("knative-serving"),
-        tools(&[Group::Knative]),
-    );
+    let kube = &kube.in_namespace("knative-serving");
+    let tools = tools(&[Group::Knative]);
     if kube.run(&["get", "deployment", "traefik"]).is_ok() {
         return wait_for_deployments(kube);
     }

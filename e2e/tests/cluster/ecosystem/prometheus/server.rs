@@ -171,7 +171,8 @@ fn snake_case(object: &Value) -> Value {
 }
 
 fn scrape_config(monitor: &Value) -> Value {
-    let (metadata, spec) = (&monitor["metadata"], &monitor["spec"]);
+    let metadata = &monitor["metadata"];
+    let spec = &monitor["spec"];
     let endpoint = &spec["podMetricsEndpoints"][0];
     let port = "__meta_kubernetes_pod_container_port_name";
     let copy = |from: &str, to: &str| json!({"source_labels": [from], "target_label": to});
@@ -206,7 +207,8 @@ fn scrape_config(monitor: &Value) -> Value {
 
 /// Returns true if the selectors of a `PodMonitor` match a running pod.
 fn selects(monitor: &Value, pod: &Value) -> bool {
-    let (spec, metadata) = (&monitor["spec"], &pod["metadata"]);
+    let spec = &monitor["spec"];
+    let metadata = &pod["metadata"];
     let in_namespace = spec["namespaceSelector"]["any"] == true
         || metadata["namespace"] == monitor["metadata"]["namespace"];
     let is_met = |expression: &Value| {
@@ -224,7 +226,8 @@ fn selects(monitor: &Value, pod: &Value) -> bool {
 
 /// Returns one target for each port of a pod, including the ports of init containers.
 fn targets(pod: &Value) -> Vec<Value> {
-    let (metadata, spec) = (&pod["metadata"], &pod["spec"]);
+    let metadata = &pod["metadata"];
+    let spec = &pod["spec"];
     let mut targets = Vec::new();
     for container in items(&spec["containers"]).chain(items(&spec["initContainers"])) {
         for port in items(&container["ports"]) {

@@ -164,7 +164,8 @@ fn routes_to_each_app_location(
     #[case] proxy_prefix: &str,
 ) {
     let pods = pods(app, annotations);
-    let (daprd, proxy) = (args(daprd(&pods)), args(proxy(&pods)));
+    let daprd = args(daprd(&pods));
+    let proxy = args(proxy(&pods));
     match channel.map(|channel| channel.split_once(':').unwrap()) {
         Some((host, port)) => {
             assert!(daprd.contains(&format!("--app-port {port} ")), "{daprd}");
@@ -227,7 +228,8 @@ fn supports_user_provided_tokens() {
             ("app-token-secret", "app-secret"),
         ],
     );
-    let (daprd, proxy) = (daprd(&pods), proxy(&pods));
+    let daprd = daprd(&pods);
+    let proxy = proxy(&pods);
     let required = variable(daprd, "DAPR_API_TOKEN");
     assert_eq!(required["valueFrom"]["secretKeyRef"]["key"], "daprd-token");
     assert_eq!(variable(proxy, "DAPR_API_TOKEN"), required);
@@ -435,7 +437,8 @@ fn knative_service_is_called_through_its_ingress_without_health_checks() {
         &instance(App::Knative("cart".into()), &annotations),
         &config(),
     );
-    let (proxy, daprd) = (args(proxy(&pods)), args(daprd(&pods)));
+    let proxy = args(proxy(&pods));
+    let daprd = args(daprd(&pods));
     assert!(
         proxy.contains("--app-address cart.shop.svc.cluster.local:80 --knative "),
         "{proxy}"

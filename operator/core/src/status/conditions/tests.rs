@@ -195,7 +195,8 @@ fn missing_key_message_names_secret_and_remedy() {
 
 #[test]
 fn missing_app_is_a_problem_only_after_timeout() {
-    let (fields, known) = (json!({"scopes": ["x"]}), Known::all());
+    let fields = json!({"scopes": ["x"]});
+    let known = Known::all();
     let awaited = known.plan(&component(&fields)).unwrap();
     assert_eq!(awaited.worsened, []);
     assert!(awaited.conditions[2].message.contains("app ID \"x\""));
@@ -228,7 +229,8 @@ fn rechecks_missing_secret_with_backoff(
 
 #[test]
 fn unchanged_failing_condition_gets_no_event() {
-    let (mut fields, known) = (secret_reference(), Known::secret(Presence::Missing));
+    let mut fields = secret_reference();
+    let known = Known::secret(Presence::Missing);
     let first = known.plan(&component(&fields)).unwrap();
     fields["spec"]["initTimeout"] = json!("soon");
     let second = known.plan(&written(&fields, &first)).unwrap();
@@ -242,7 +244,8 @@ fn unchanged_failing_condition_gets_no_event() {
 
 #[test]
 fn recovered_condition_gets_new_transition_time_and_no_event() {
-    let (fields, before) = (secret_reference(), "2025-01-01T00:00:00Z");
+    let fields = secret_reference();
+    let before = "2025-01-01T00:00:00Z";
     let missing = Known::secret(Presence::Missing);
     let first = missing.plan_at(&component(&fields), before).unwrap();
     let found = Known::secret(with_key("s"));

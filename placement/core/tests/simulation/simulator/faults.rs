@@ -106,7 +106,8 @@ impl Simulation {
     }
 
     fn take_over(&mut self) {
-        let (settings, ends) = (self.settings, self.now + WARM_UP);
+        let settings = self.settings;
+        let ends = self.now + WARM_UP;
         let table = self.replicas.roster.tables().find_map(|(_, table)| table);
         self.awaited = (table.as_ref().map(|_| self.roster_names()), ends);
         self.namespace = match table {
@@ -134,7 +135,8 @@ impl Simulation {
         for change in update.entries.iter().flatten() {
             roster.apply(change);
         }
-        let (soon, term) = (self.soon(), self.replicas.term);
+        let soon = self.soon();
+        let term = self.replicas.term;
         self.at(soon, SimulatedEvent::Replicated { term, version });
     }
 

@@ -57,7 +57,8 @@ fn config(lifetime: i64, interval: i64) -> CaConfig {
 
 /// Returns the parts of a bundle in the order of [`KEYS`].
 fn texts(parts: &Parts) -> [Zeroizing<Vec<u8>>; 3] {
-    let (anchors, chain) = (parts.anchors.clone(), parts.issuer_chain.clone());
+    let anchors = parts.anchors.clone();
+    let chain = parts.issuer_chain.clone();
     [anchors.into(), chain.into(), parts.issuer_key.clone()]
 }
 
@@ -211,7 +212,8 @@ impl Sidecar {
             dns: &[],
             images: &[],
         };
-        let (ttl, skew) = (GoDuration::from_secs(24 * 3600), SKEW);
+        let ttl = GoDuration::from_secs(24 * 3600);
+        let skew = SKEW;
         let bundle = &cluster.ca.as_ref().unwrap().bundle;
         let issued = bundle.issue(&spec, Validity { ttl, skew }, now, &cluster.random);
         let issued = issued.unwrap();

@@ -191,7 +191,8 @@ fn adopts_and_cross_signs_manually_replaced_ca(#[case] name: Option<&str>, #[cas
 
 #[test]
 fn restores_roots_after_helm_release_with_same_values() {
-    let (mut cluster, new) = (cluster(), supplied("corp"));
+    let mut cluster = cluster();
+    let new = supplied("corp");
     let old = cluster.anchors();
     cluster.step(0);
     cluster.put(&new);
@@ -219,7 +220,8 @@ fn keeps_current_ca_when_old_helm_values_are_reapplied() {
 fn allows_switching_back_to_earlier_user_provided_ca() {
     let mut cluster = cluster();
     cluster.step(0);
-    let (first, second) = (supplied("one"), supplied("two"));
+    let first = supplied("one");
+    let second = supplied("two");
     for (minute, parts) in [(1, &first), (2, &second), (3, &first), (4, &second)] {
         cluster.put(parts);
         assert_eq!(cluster.step(minute), ["RootAdopted"]);
@@ -245,7 +247,8 @@ fn bounds_chain_and_rotation_state() {
 
 #[test]
 fn forget_roots_drops_earlier_roots() {
-    let (mut cluster, new) = (cluster(), supplied("clean"));
+    let mut cluster = cluster();
+    let new = supplied("clean");
     let old = cluster.anchors();
     cluster.step(0);
     cluster.objects().request.forget = true;
@@ -259,7 +262,8 @@ fn forget_roots_drops_earlier_roots() {
 
 #[test]
 fn does_not_modify_user_provided_ca() {
-    let (mut cluster, mut parts) = (cluster(), supplied("corp"));
+    let mut cluster = cluster();
+    let mut parts = supplied("corp");
     parts.anchors.splice(..0, *b"# M\xfcller's\n");
     cluster.put(&parts);
     assert!(cluster.step(0).is_empty());

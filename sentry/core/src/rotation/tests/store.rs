@@ -74,7 +74,8 @@ fn prefers_stored_state_over_active_ca_when_restoring() {
 fn renewal_after_secret_was_emptied_keeps_old_roots_working() {
     for restored_between in [true, false] {
         let mut cluster = cluster();
-        let (old, new) = (cluster.anchors(), cluster.generate(0));
+        let old = cluster.anchors();
+        let new = cluster.generate(0);
         cluster.step(0);
         cluster.observed.store.clear();
         if restored_between {
@@ -89,7 +90,8 @@ fn renewal_after_secret_was_emptied_keeps_old_roots_working() {
 
 #[test]
 fn uses_tls_secret_keys_only_if_both_are_present() {
-    let (mut cluster, mut old) = (cluster(), Vec::new());
+    let mut cluster = cluster();
+    let mut old = Vec::new();
     for minute in 0..2 {
         let parts = cluster.generate(minute);
         old.extend(roots(&parts.anchors));
@@ -131,7 +133,8 @@ fn bundle_stays_readable_by_dapr_sentry() {
     }
     let keys: Vec<_> = cluster.observed.store.keys().collect();
     assert_eq!(keys, ["ca.crt", "issuer.crt", "issuer.key", STATE_KEY]);
-    let (anchors, chain) = (cluster.anchors(), cluster.chain());
+    let anchors = cluster.anchors();
+    let chain = cluster.chain();
     assert_eq!(
         chain.len(),
         9,
@@ -267,7 +270,8 @@ proptest! {
         rotated in any::<bool>(),
     ) {
         let mut cluster = cluster();
-        let (old, new) = (cluster.anchors(), cluster.generate(0));
+        let old = cluster.anchors();
+        let new = cluster.generate(0);
         let old_key = cluster.observed.store["issuer.key"].clone();
         cluster.take(Step::Reconcile(rotated), &new);
         let is_touched = steps.iter().any(|step| matches!(step, Step::Copy(_)));

@@ -61,7 +61,8 @@ proptest! {
 
 #[test]
 fn reports_drift_only_when_all_endpoints_agree() {
-    let (old, new) = (http("old"), http("new"));
+    let old = http("old");
+    let new = http("new");
     let ready = [address(1), address(2)];
     let mut drift = AppConfigDrift::default();
     assert_eq!(drift.drift(&ready), None, "daprd has sent no request");

@@ -101,7 +101,8 @@ fn limits_apply_per_client() {
         connections: 2,
         requests: 1,
     });
-    let (noisy, quiet): (IpAddr, IpAddr) = ([10, 0, 0, 1].into(), [10, 0, 0, 2].into());
+    let noisy = IpAddr::from([10, 0, 0, 1]);
+    let quiet = IpAddr::from([10, 0, 0, 2]);
     assert_eq!(
         (limits.connect(noisy), limits.connect(noisy)),
         (Ok(()), Ok(()))

@@ -42,7 +42,8 @@ fn rejects_calls_when_full() {
 
 #[test]
 fn held_call_times_out() {
-    let (queue, started) = (queue(), now());
+    let queue = queue();
+    let started = now();
     let wait = |once, after| queue.wait(&mut HoldTimer::new(once, started), EMPTY, started + after);
     assert_eq!(wait(false, Duration::ZERO), Ok(started + CALL));
     assert_eq!(wait(false, CALL), Err(HoldError::NoEndpoint));
@@ -52,7 +53,8 @@ fn held_call_times_out() {
 
 #[test]
 fn refused_timeout_starts_at_first_refused_connection() {
-    let (queue, started) = (queue(), now());
+    let queue = queue();
+    let started = now();
     let mut timer = HoldTimer::new(false, started);
     let woken = started + CALL / 2;
     let again = woken + Duration::from_secs(1);
@@ -68,7 +70,8 @@ fn refused_timeout_starts_at_first_refused_connection() {
 
 #[test]
 fn call_to_busy_actor_times_out() {
-    let (queue, started) = (queue(), now());
+    let queue = queue();
+    let started = now();
     let mut timer = HoldTimer::new(false, started);
     let wait = queue.wait(&mut timer, Reason::ActorBusy, started + CALL);
     assert_eq!(wait, Err(HoldError::ActorBusy));

@@ -38,7 +38,8 @@ fn rejected_requests_do_not_use_up_the_rate() {
         concurrent: 1,
     };
     #[expect(clippy::disallowed_methods, reason = "the test needs a starting point")]
-    let (mut budget, start) = (Budget::default(), Instant::now());
+    let mut budget = Budget::default();
+    let start = Instant::now();
     let admitted = (0..10_000).filter(|millis| {
         let is_admitted = budget
             .begin(limits, start + Duration::from_millis(*millis))

@@ -49,7 +49,8 @@ fn equal_endpoints(count: u8) -> Pool {
 
 #[test]
 fn equal_endpoints_are_used_round_robin() {
-    let (mut pool, now) = (equal_endpoints(3), now());
+    let mut pool = equal_endpoints(3);
+    let now = now();
     let mut order = Vec::new();
     for _ in 0..6 {
         let chosen = pool.choose(now).unwrap();
@@ -97,7 +98,8 @@ fn skips_endpoints_that_are_not_ready(#[case] state: State) {
 
 #[test]
 fn calls_in_flight_still_count_after_state_change() {
-    let (mut pool, now) = (equal_endpoints(2), now());
+    let mut pool = equal_endpoints(2);
+    let now = now();
     let busy = pool.choose(now).unwrap();
     assert_eq!(busy, address(1));
     let terminating = Endpoint {
@@ -122,7 +124,8 @@ fn calls_in_flight_still_count_after_state_change() {
 
 #[test]
 fn backs_off_from_endpoint_that_refused_connection() {
-    let (mut pool, now) = (equal_endpoints(2), now());
+    let mut pool = equal_endpoints(2);
+    let now = now();
     pool.refused(address(1), now);
     for _ in 0..3 {
         assert_eq!(pool.choose(now), Ok(address(2)));
@@ -135,7 +138,8 @@ fn backs_off_from_endpoint_that_refused_connection() {
 
 #[test]
 fn refused_connection_does_not_change_owner() {
-    let (mut pool, now) = (equal_endpoints(5), now());
+    let mut pool = equal_endpoints(5);
+    let now = now();
     let owner = pool.owner(42, |_| true, now).unwrap();
     pool.refused(owner, now);
     let until = now + REFUSED_BACKOFF;
@@ -148,7 +152,8 @@ fn refused_connection_does_not_change_owner() {
 
 #[test]
 fn checked_endpoint_is_used_only_when_healthy() {
-    let (mut pool, now) = (Pool::new(Locality::default(), true), now());
+    let mut pool = Pool::new(Locality::default(), true);
+    let now = now();
     pool.update(vec![Endpoint::bare(address(1))]);
     assert_eq!(pool.choose(now), Err(Unavailable::Empty));
     assert!(!pool.app_is_healthy());
@@ -163,7 +168,8 @@ fn checked_endpoint_is_used_only_when_healthy() {
 
 #[test]
 fn new_pod_at_same_address_has_no_backoff() {
-    let (mut pool, now) = (equal_endpoints(2), now());
+    let mut pool = equal_endpoints(2);
+    let now = now();
     pool.refused(address(1), now);
     let another = Endpoint {
         name: "another".into(),
@@ -178,7 +184,8 @@ proptest! {
     /// endpoint, and must never choose an endpoint with more than the average load.
     #[test]
     fn never_chooses_endpoint_above_average_load(count in 1u8..12, ends in prop::collection::vec(any::<Option<u8>>(), 1..200)) {
-        let (mut pool, now) = (equal_endpoints(count), now());
+        let mut pool = equal_endpoints(count);
+        let now = now();
         let mut running: Vec<SocketAddr> = Vec::new();
         for end in ends {
             match end {

@@ -48,7 +48,8 @@ proptest! {
         let mut after = before.clone();
         let lost = after.swap_remove(lost.index(count));
         for key in &keys {
-            let (was, is) = (owner(key, &before), owner(key, &after));
+            let was = owner(key, &before);
+            let is = owner(key, &after);
             prop_assert!(was == is || was == lost);
         }
     }

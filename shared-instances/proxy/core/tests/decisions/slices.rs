@@ -47,10 +47,8 @@ fn addresses(slices: &Slices) -> Vec<String> {
 #[test]
 fn applies_slice_updates() {
     let mut slices = Slices::new(None);
-    let (first, second) = (
-        slice("a", vec![listed("10.0.0.1", "one")]),
-        slice("b", vec![listed("10.0.0.2", "two")]),
-    );
+    let first = slice("a", vec![listed("10.0.0.1", "one")]);
+    let second = slice("b", vec![listed("10.0.0.2", "two")]);
     slices.reset(&[first.clone(), second.clone()]);
     assert_eq!(addresses(&slices), ["10.0.0.1:8080", "10.0.0.2:8080"]);
     slices.apply(&slice("a", vec![listed("10.0.0.3", "three")]));
