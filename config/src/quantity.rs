@@ -165,8 +165,8 @@ impl fmt::Display for Quantity {
 fn reduced(mut number: i128, base: i128, max_steps: usize) -> (i128, usize) {
     let mut place = 0;
     while number != 0 && place < max_steps && number % base == 0 {
-        number = number / base;
-        place = place + 1;
+        number /= base;
+        place += 1;
     }
     (number, place)
 }

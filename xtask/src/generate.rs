@@ -18,7 +18,7 @@ const REMEDY: &str = "run `cargo xtask generate` and commit the result";
 /// Regenerates all generated files.
 pub(crate) fn run(workspace: &Path) -> Result<()> {
     let mut cargo = Command::new("cargo");
-    cargo.current_dir(workspace).env("UPDATE_GENERATED", "1");
+    cargo.current_dir(workspace).env("UPDATE_EXPECT", "1");
     cargo.args(["test", "--locked", "--workspace"]);
     output(cargo.args(["--test", "yaml", "--test", "generated"]))?;
     let copy = workspace.join(COPY);

@@ -1,4 +1,4 @@
-# Generated from values.schema.json and values.yaml by e2e/tests/chart/known_values.rs. Do not edit.
+# Generated from values.schema.json and values.yaml by e2e/tests/integration/chart/known_values.rs. Do not edit.
 # Lists the values that have an effect, each as [type, fallback for null]. Templates cannot read
 # those two files. `trilby check` reads this file as YAML.
 # {{ define "trilby.knownValues" }}

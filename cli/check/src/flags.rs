@@ -78,8 +78,8 @@ fn severity() -> impl TypedValueParser<Value = Severity> {
 }
 
 fn reason() -> impl TypedValueParser<Value = Reason> {
-    let names = PossibleValuesParser::new(Reason::ALL.iter().map(|reason| reason.name()));
-    names.try_map(|name| Reason::named(&name).ok_or("unknown reason"))
+    let names = PossibleValuesParser::new(Reason::FINDINGS.iter().map(|reason| reason.name()));
+    names.try_map(|name| Reason::of_finding(&name).ok_or("unknown reason"))
 }
 
 // === impl Flags ===

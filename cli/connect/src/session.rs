@@ -167,7 +167,7 @@ impl<'a> Session<'a> {
             }
             Some(StatusCode::CONFLICT) if self.duplicates < MAX_DUPLICATES => {
                 self.delay = NEXT_POD_DELAY;
-                self.duplicates = self.duplicates + 1;
+                self.duplicates += 1;
                 return Ok(());
             }
             Some(StatusCode::CONFLICT) => "the load balancer does not lead to every pod of the \

@@ -4,13 +4,15 @@
 //! time. The clock then skips the rest of the day, as on a suspended host. This jump closes
 //! connections and forces certificate renewals.
 //!
-//! Heap usage is measured for the whole process, so an uptime test must be the only test in its
-//! file.
+//! Heap usage is measured for the whole process. Under `cargo test`, which runs tests as threads,
+//! an uptime test therefore runs again in a process of its own.
 
 use std::{
     convert::Infallible,
+    env,
     ffi::OsString,
     io::{self, PipeWriter, Read},
+    process::Command,
     sync::mpsc,
     thread,
     time::Duration,
@@ -30,6 +32,10 @@ use crate::ApiServer;
 
 #[global_allocator]
 static HEAP: PeakAlloc = PeakAlloc;
+
+/// The environment variable through which nextest reports how it runs tests.
+const EXECUTION_MODE: &str = "NEXTEST_EXECUTION_MODE";
+const PROCESS_PER_TEST: &str = "process-per-test";
 
 const DAYS_PER_MONTH: usize = 30;
 const DAYS: usize = 2 * DAYS_PER_MONTH;
@@ -74,6 +80,9 @@ pub async fn sixty_days<F, Fut, E>(
     Fut: Future<Output = Result<(), E>> + Send + 'static,
     E: Into<BoxError>,
 {
+    if !is_only_test_in_process() {
+        return run_in_own_process();
+    }
     let (sender, health) = oneshot::channel();
     let running = supervise(service, |process| {
         let _ = sender.send(process.health().clone());
@@ -95,6 +104,22 @@ pub async fn sixty_days<F, Fut, E>(
         assert_steady("requests", month, |usage| usage.requests);
         assert_steady("wakeups", month, |usage| usage.wakeups);
     }
+}
+
+fn is_only_test_in_process() -> bool {
+    env::var_os(EXECUTION_MODE).is_some_and(|mode| mode == PROCESS_PER_TEST)
+}
+
+/// Runs the calling test in a new process. The test harness names each thread after its test.
+fn run_in_own_process() {
+    let thread = thread::current();
+    let test = thread.name().expect("the test's thread has no name");
+    let mut binary = Command::new(env::current_exe().expect("the test binary has no path"));
+    binary.args(["--exact", test]);
+    let output = binary.env(EXECUTION_MODE, PROCESS_PER_TEST).output();
+    let output = output.expect("failed to start the test binary");
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("ok. 1 passed"), "{report}");
 }
 
 async fn each_day(server: &ApiServer, health: &Health, mut check: impl AsyncFnMut()) -> Vec<Usage> {

@@ -1,8 +1,10 @@
-//! The catalog of problems that Trilby can report, each with a name, severity, meaning and remedy.
+//! The catalog of all reasons that Trilby reports, each with a severity, a meaning and a remedy.
 //!
 //! The name appears as the `reason` of conditions and Events. The name also identifies each problem
 //! (finding) that `trilby check` reports. `docs/reference/findings.md` is generated from this
 //! catalog.
+
+use std::fmt;
 
 use serde::Serialize;
 
@@ -10,6 +12,8 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
+    /// Nothing is wrong. Only conditions and Events have this severity.
+    Info,
     /// The installation works, but could be improved.
     Advice,
     /// The installation works now, but the next restart, upgrade or node failure can disrupt it.
@@ -21,7 +25,7 @@ pub enum Severity {
 // === impl Severity ===
 
 impl Severity {
-    /// All severities, from lowest to highest.
+    /// The severities of findings, from lowest to highest.
     pub const ALL: [Self; 3] = [Self::Advice, Self::Warning, Self::Critical];
 
     /// Returns the severity called `name`, if there is one.
@@ -34,6 +38,7 @@ impl Severity {
     /// Returns the name used in command-line flags and machine-readable output.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::Info => "info",
             Self::Advice => "advice",
             Self::Warning => "warning",
             Self::Critical => "critical",
@@ -42,24 +47,33 @@ impl Severity {
 }
 
 /// Defines [`Reason`] from entries that consist of a name, a severity, a meaning and a remedy.
+/// Entries with the severity `Info` have no remedy.
 macro_rules! reasons {
-    ($($name:ident $severity:ident $meaning:literal, $remedy:literal;)*) => {
-        /// A type of problem, identified by a machine-readable name.
+    (
+        findings { $($finding:ident $severity:ident $($text:literal),+;)* }
+        others { $($other:ident $other_severity:ident $($other_text:literal),+;)* }
+    ) => {
+        impl Reason {
+            /// The reasons of the findings of `trilby check`, grouped by topic.
+            pub const FINDINGS: &[Self] = &[$(Self::$finding),*];
+            /// The reasons that only conditions and Events have, grouped by topic.
+            pub const OTHERS: &[Self] = &[$(Self::$other),*];
+        }
+
+        reasons! {
+            $($finding $severity $($text),+;)*
+            $($other $other_severity $($other_text),+;)*
+        }
+    };
+    ($($name:ident $severity:ident $meaning:literal $(, $remedy:literal)?;)*) => {
+        /// The machine-readable name of a problem, a state or a change.
         #[allow(clippy::doc_markdown, reason = "the meaning is also printed as plain text")]
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
         pub enum Reason {
             $(#[doc = $meaning] $name,)*
         }
 
         impl Reason {
-            /// All reasons, grouped by topic.
-            pub const ALL: &[Self] = &[$(Self::$name),*];
-
-            /// Returns the reason called `name`, if there is one.
-            pub fn named(name: &str) -> Option<Self> {
-                Self::ALL.iter().copied().find(|reason| reason.name() == name)
-            }
-
             /// Returns the name used in conditions, Events and findings.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)* }
@@ -77,9 +91,9 @@ macro_rules! reasons {
             }
 
             /// Returns the default remedy, such as running a command, or setting a Helm value or a
-            /// field.
+            /// field. The remedy is empty if the severity is [`Severity::Info`].
             pub const fn remedy(self) -> &'static str {
-                match self { $(Self::$name => $remedy,)* }
+                match self { $(Self::$name => concat!($($remedy)?),)* }
             }
         }
     };
@@ -88,6 +102,12 @@ macro_rules! reasons {
 // === impl Reason ===
 
 impl Reason {
+    /// Returns the reason called `name`, if it is one of [`Self::FINDINGS`].
+    pub fn of_finding(name: &str) -> Option<Self> {
+        let mut findings = Self::FINDINGS.iter().copied();
+        findings.find(|reason| reason.name() == name)
+    }
+
     /// Returns the URL of this reason's section on the documentation site.
     pub fn documentation_url(self) -> String {
         let site = env!("CARGO_PKG_HOMEPAGE");
@@ -96,7 +116,13 @@ impl Reason {
     }
 }
 
-reasons! {
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+reasons! { findings {
     // Control plane installation and health.
     ClusterUnreachable Critical
         "the Kubernetes API server did not respond, or denied all read requests",
@@ -666,4 +692,14 @@ reasons! {
     UnknownReasonIgnored Warning
         "the `trilby.dev/ignore` annotation contains a name that does not match any finding",
         "fix the name in the annotation. For the valid names, see docs/reference/findings.md";
-}
+} others {
+    // Any object.
+    Resolved Info
+        "a problem that an earlier Event reported is gone";
+
+    // Sidecar rollouts.
+
+    // Shared instances and API keys.
+
+    // The operator, the injector, sentry, placement and the scheduler.
+}}

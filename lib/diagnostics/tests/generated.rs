@@ -1,40 +1,51 @@
 //! Checks that `docs/reference/findings.md` matches the code. Run `cargo xtask generate` to
 //! regenerate the file.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the test reads and writes the docs"
-)]
+use expect_test::expect_file;
+use trilby_diagnostics::{Reason, Severity};
 
-use std::{env, fs};
-
-use trilby_diagnostics::Reason;
-
-const FILE: &str = "../../docs/reference/findings.md";
 const INTRODUCTION: &str = "\
 <!-- Generated from lib/diagnostics/src/reason.rs by `cargo xtask generate`. Do not edit. -->
 <!-- markdownlint-disable line-length -->
 
 # Findings
 
-This page lists every problem that [`trilby check`](../guides/check.md) and the
-[console](../guides/console.md) report. Conditions and Events use the same names for the same
-problems. The severity shown is the default; an individual finding can have another one.
+This page lists every reason that Trilby reports in a finding, a condition or an Event. The severity
+shown is the default; an individual finding can have another one.
 
 | Severity | Meaning |
 |---|---|
 | critical | Calls fail or pods do not start, now or within days. |
 | warning | Apps work now, but a restart, an upgrade or the loss of a node can break them. |
 | advice | Apps work, but the setup can be improved. |
+| info | Nothing is wrong. The reason describes a normal state or change. |
 ";
+const FINDINGS: &str = "
+## Reasons of findings
+
+[`trilby check`](../guides/check.md) and the [console](../guides/console.md) report these problems.
+Conditions and Events use the same names for the same problems.
+";
+const OTHERS: &str = "
+## Reasons of conditions and Events
+
+These reasons appear only in conditions and Events, which `kubectl describe` shows.
+";
+
+fn sections(reasons: &[Reason]) -> String {
+    reasons.iter().copied().map(section).collect()
+}
 
 fn section(reason: Reason) -> String {
     let name = reason.name();
     let severity = reason.severity().name();
     let meaning = markdown(reason.meaning());
+    if reason.severity() == Severity::Info {
+        return format!("\n### {name}\n\n- **Severity:** {severity}\n- **Meaning:** {meaning}\n");
+    }
     let remedy = markdown(reason.remedy());
     format!(
-        "\n## {name}\n\n- **Severity:** {severity}\n- **Problem:** {meaning}\n- **Fix:** {remedy}\n"
+        "\n### {name}\n\n- **Severity:** {severity}\n- **Problem:** {meaning}\n- **Fix:** {remedy}\n"
     )
 }
 
@@ -56,13 +67,10 @@ fn markdown(text: &str) -> String {
 
 #[test]
 fn findings_page_is_up_to_date() {
-    let sections: String = Reason::ALL.iter().copied().map(section).collect();
-    let generated = [INTRODUCTION, &sections].concat();
-    if env::var_os("UPDATE_GENERATED").is_some() {
-        return fs::write(FILE, generated).unwrap();
-    }
-    let committed = fs::read_to_string(FILE).unwrap();
-    assert!(committed == generated, "run `cargo xtask generate`");
+    let findings = sections(Reason::FINDINGS);
+    let others = sections(Reason::OTHERS);
+    let page = [INTRODUCTION, FINDINGS, &findings, OTHERS, &others].concat();
+    expect_file!["../../../docs/reference/findings.md"].assert_eq(&page);
 }
 
 #[test]
@@ -72,5 +80,5 @@ fn each_reason_links_to_its_section() {
         url.ends_with("/reference/findings.html#caexpiring"),
         "{url}"
     );
-    assert!(section(Reason::CaExpiring).starts_with("\n## CaExpiring\n"));
+    assert!(section(Reason::CaExpiring).starts_with("\n### CaExpiring\n"));
 }

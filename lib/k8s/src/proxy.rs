@@ -101,7 +101,7 @@ impl Proxy {
         };
         let from_environment = || {
             let (_, no_proxy) = first_set(["NO_PROXY", "no_proxy"]).unwrap_or_default();
-            if bypass::applies(server.host()?, port(server), &no_proxy) {
+            if bypass::applies(server, &no_proxy) {
                 None
             } else if is_plaintext(server) {
                 first_set(["HTTP_PROXY", "http_proxy"])

@@ -6,6 +6,8 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
+use expect_test::expect_file;
+
 const SOURCES: [&str; 7] = [
     "sentry.proto",
     "operator.proto",
@@ -46,12 +48,12 @@ fn files(folder: &Path) -> BTreeMap<String, String> {
 #[test]
 fn generated_code_is_up_to_date() {
     let fresh = generate();
-    let folder = Path::new("src/gen");
-    if std::env::var_os("UPDATE_GENERATED").is_some() {
-        for (name, text) in &fresh {
-            fs::write(folder.join(name), text).unwrap();
-        }
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/gen");
+    for (name, text) in &fresh {
+        expect_file![folder.join(name)].assert_eq(text);
     }
-    // `assert_eq` would print both versions of all files.
-    assert!(files(folder) == fresh, "run `cargo xtask generate`");
+    assert!(
+        files(&folder).keys().eq(fresh.keys()),
+        "remove unused files"
+    );
 }

@@ -51,8 +51,8 @@ impl Secret {
     }
 
     pub(super) async fn read(&self) -> Result<(Observed, Objects)> {
-        let (secret, config_map): (SecretObject, ConfigMap) =
-            (self.get().await?, self.get().await?);
+        let secret: SecretObject = self.get().await?;
+        let config_map: ConfigMap = self.get().await?;
         let annotation = |name: &str| secret.metadata.annotations.as_ref()?.get(name).cloned();
         let request = RotationRequest {
             rotate: annotation(ROTATE),

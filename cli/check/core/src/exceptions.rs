@@ -25,7 +25,7 @@ impl Exceptions {
         let (names, because) = text.split_once(':').unwrap_or((text, ""));
         let names = names.split([',', ' ']).filter(|name| !name.is_empty());
         Some(Self {
-            names: names.take(Reason::ALL.len()).map(Box::from).collect(),
+            names: names.take(Reason::FINDINGS.len()).map(Box::from).collect(),
             because: printable(because.trim()).into(),
         })
     }

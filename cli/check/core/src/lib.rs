@@ -13,13 +13,12 @@ mod checks;
 mod exceptions;
 mod facts;
 mod finding;
-mod key;
 mod pod_request;
 mod report;
 mod vulnerabilities;
 
 pub use facts::{Container, FactSource, Facts, Pod, Service, Workload};
 pub use finding::{FileLocation, Finding};
-pub use key::ObjectKey;
 pub use pod_request::{PodEndpoint, PodRequest, PodResponse};
 pub use report::{Ignored, Overview, Report, UnreadSource, check};
+pub use trilby_model::ObjectKey;

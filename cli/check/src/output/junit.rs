@@ -16,7 +16,7 @@ pub(super) fn render(reports: &[Report], flags: &Flags) -> Markup {
         testsuites {
             @for report in reports {
                 testsuite name=(report.name) {
-                    @for reason in Reason::ALL { (test(report, *reason, flags)) }
+                    @for reason in Reason::FINDINGS { (test(report, *reason, flags)) }
                     @for gap in report.not_read.iter().filter(|gap| gap.not_checked.is_empty()) {
                         testcase classname="trilby" name=(gap.source) { error message=(gap.cause) {} }
                     }

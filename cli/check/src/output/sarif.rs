@@ -25,7 +25,7 @@ pub(super) fn render(reports: &[Report], shown: Severity) -> Value {
                 "name": "trilby",
                 "version": env!("CARGO_PKG_VERSION"),
                 "informationUri": env!("CARGO_PKG_REPOSITORY"),
-                "rules": Reason::ALL.iter().copied().map(rule).collect::<Vec<_>>(),
+                "rules": Reason::FINDINGS.iter().copied().map(rule).collect::<Vec<_>>(),
             }},
             "invocations": [{
                 "executionSuccessful": !reports.iter().any(Report::is_unreachable),
@@ -40,7 +40,7 @@ const fn level(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "error",
         Severity::Warning => "warning",
-        Severity::Advice => "note",
+        Severity::Advice | Severity::Info => "note",
     }
 }
 

@@ -57,7 +57,7 @@ fn color(severity: Severity) -> Style {
     let color = match severity {
         Severity::Critical => AnsiColor::Red,
         Severity::Warning => AnsiColor::Yellow,
-        Severity::Advice => AnsiColor::Cyan,
+        Severity::Advice | Severity::Info => AnsiColor::Cyan,
     };
     BOLD.fg_color(Some(color.into()))
 }

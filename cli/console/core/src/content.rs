@@ -138,7 +138,7 @@ impl Tone {
         match severity {
             Severity::Critical => Self::Critical,
             Severity::Warning => Self::Warning,
-            Severity::Advice => Self::Muted,
+            Severity::Advice | Severity::Info => Self::Muted,
         }
     }
 

@@ -119,7 +119,7 @@ impl Page {
             ["shared"] => Self::Shared,
             ["keys"] => Self::Keys,
             ["findings"] => Self::Findings,
-            ["findings", reason] => Self::Finding(Reason::named(reason)?),
+            ["findings", reason] => Self::Finding(Reason::of_finding(reason)?),
             ["rollout"] => Self::Rollout,
             ["upgrade"] => Self::Upgrade,
             _ => return None,

@@ -13,7 +13,7 @@ const DIGEST = join(__dirname, "../../../../docs/console.webp.sha256");
 test("the screenshot in the README is up to date", () =>
   onPage({ viewport: { width: 1200, height: 760 }, deviceScaleFactor: 1.5 }, async (page, context) => {
     // The picture needs a longer history than the digest does.
-    await waitForRates(process.env.UPDATE_GENERATED ? 9 : 1);
+    await waitForRates(process.env.UPDATE_EXPECT ? 9 : 1);
     await page.goto(address);
     await page.locator("trilby-chart canvas").first().waitFor();
     const html = await page.locator("body").evaluate((body) => {
@@ -23,12 +23,12 @@ test("the screenshot in the README is up to date", () =>
     });
     const styles = await page.request.get(`${address}assets/console.css`);
     const digest = createHash("sha256").update(html).update(await styles.text()).digest("hex");
-    if (process.env.UPDATE_GENERATED) {
+    if (process.env.UPDATE_EXPECT) {
       const protocol = await context.newCDPSession(page);
       const { data } = await protocol.send("Page.captureScreenshot", { format: "webp", quality: 70 });
       writeFileSync(PICTURE, Buffer.from(data, "base64"));
       writeFileSync(DIGEST, `${digest}\n`);
     }
     assert.equal(readFileSync(DIGEST, "utf8").trim(), digest,
-      "to update the screenshot, run: UPDATE_GENERATED=1 cargo test -p trilby-console --test browser picture");
+      "to update the screenshot, run: UPDATE_EXPECT=1 cargo test -p trilby-console --test browser picture");
   }));

@@ -36,7 +36,7 @@ pub(super) async fn run(stage: &Stage, site: &Site) -> Result<Vec<Figure>> {
         for (launch, process) in launches.iter().zip(&mut processes) {
             if process.alive().is_err() {
                 *process = launch.start()?;
-                restarts = restarts + 1;
+                restarts += 1;
             }
         }
         Ok(signed(site).await? >= before + PODS)

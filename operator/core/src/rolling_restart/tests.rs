@@ -110,7 +110,7 @@ impl Sidecar {
             return false;
         }
         self.known = newest;
-        self.notified = self.notified + 1;
+        self.notified += 1;
         if let Some(restart) = self.restart {
             replicas.close(self.address);
             self.back = Some(now.saturating_add(restart));

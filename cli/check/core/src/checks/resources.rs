@@ -36,7 +36,10 @@ pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
         let faults = faults(facts, resource, neighbors.map_or(&[], Vec::as_slice));
         let written = resource.conditions().iter();
         let named = |condition: &Condition| {
-            Some((Reason::named(&condition.reason)?, condition.message.clone()))
+            Some((
+                Reason::of_finding(&condition.reason)?,
+                condition.message.clone(),
+            ))
         };
         let written = written
             .filter_map(named)

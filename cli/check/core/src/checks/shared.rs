@@ -34,5 +34,5 @@ pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
 fn reason(facts: &Facts, fault: &Condition) -> Option<Reason> {
     let since = fault.last_transition_time.parse().unwrap_or_default();
     let is_starting = facts.time.duration_since(since) < STARTUP_GRACE_PERIOD;
-    Reason::named(&fault.reason).filter(|reason| *reason != InstancesNotReady || !is_starting)
+    Reason::of_finding(&fault.reason).filter(|reason| *reason != InstancesNotReady || !is_starting)
 }

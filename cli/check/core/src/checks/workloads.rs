@@ -239,7 +239,7 @@ fn invocable_pods(facts: &Facts) -> BTreeMap<(&str, &str), Vec<&Pod>> {
 pub(super) fn exceptions(facts: &Facts, findings: &mut Findings) {
     for (key, exceptions) in &facts.exceptions {
         let names = exceptions.names.iter();
-        for name in names.filter(|name| Reason::named(name).is_none()) {
+        for name in names.filter(|name| Reason::of_finding(name).is_none()) {
             let message = format!("{IGNORE}: {name:?} is not a known finding reason");
             findings.add(UnknownReasonIgnored, key, message);
         }

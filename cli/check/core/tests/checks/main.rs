@@ -30,7 +30,7 @@ fn healthy_cluster_has_no_findings() {
     let report = check("c", &facts, &[]);
     assert_eq!(report.findings, []);
     assert_eq!(report.not_read, []);
-    let mut all: BTreeSet<Reason> = Reason::ALL.iter().copied().collect();
+    let mut all: BTreeSet<Reason> = Reason::FINDINGS.iter().copied().collect();
     all.remove(&Reason::ClusterUnreachable);
     assert_eq!(report.checked, all);
 }
@@ -723,7 +723,7 @@ fn every_reason_has_a_case() {
         include_str!("values.rs"),
     ]
     .concat();
-    for reason in Reason::ALL {
+    for reason in Reason::FINDINGS {
         assert!(tests.contains(reason.name()), "{reason:?}");
     }
 }

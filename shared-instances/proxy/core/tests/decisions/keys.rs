@@ -37,8 +37,8 @@ fn rejected_requests_do_not_use_up_the_rate() {
         requests_per_second: 100,
         concurrent: 1,
     };
-    #[expect(clippy::disallowed_methods, reason = "the test needs a starting point")]
     let mut budget = Budget::default();
+    #[expect(clippy::disallowed_methods, reason = "the test needs a starting point")]
     let start = Instant::now();
     let admitted = (0..10_000).filter(|millis| {
         let is_admitted = budget

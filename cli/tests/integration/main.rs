@@ -1,0 +1,6 @@
+//! Integration tests of the `trilby` command.
+
+#![expect(clippy::panic, clippy::unwrap_used, reason = "tests may panic")]
+
+mod check;
+mod planted;

@@ -1,0 +1,82 @@
+//! Tests for the Helm charts: rendered objects, rejected values, and validation by an API server.
+
+mod alerts;
+mod compatibility;
+mod dashboard;
+mod dry_run;
+mod injection;
+mod key_policies;
+mod known_values;
+mod messages;
+mod network_policies;
+mod observability;
+mod original;
+mod renderings;
+mod revisions;
+mod security;
+mod shared;
+mod traps;
+mod values;
+mod webhook_policy;
+
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::Result;
+use serde_json::Value;
+use trilby_cluster::output;
+
+fn workspace() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Runs `helm template` on the control plane chart with these additional arguments.
+fn render(args: &[&str]) -> Result<String> {
+    let mut helm = Command::new(workspace().join(".cache/bin/helm"));
+    helm.args(["template", "dapr"])
+        .arg(workspace().join("charts/dapr"));
+    helm.args(["--namespace", "dapr-system", "--kube-version", "1.36.0"]);
+    output(helm.args(args))
+}
+
+/// Returns the objects that the chart renders for these values, given in `--set` syntax.
+fn objects(values: &[&str]) -> Vec<Value> {
+    let args: Vec<&str> = values.iter().flat_map(|value| ["--set", value]).collect();
+    parsed(&render(&args).unwrap())
+}
+
+fn parsed(rendered: &str) -> Vec<Value> {
+    trilby_config::yaml::documents(rendered).unwrap()
+}
+
+fn of_kind<'a>(objects: &'a [Value], kind: &str) -> Vec<&'a Value> {
+    let of_kind = |object: &&Value| object["kind"] == kind;
+    objects.iter().filter(of_kind).collect()
+}
+
+fn named<'a>(objects: &'a [Value], kind: &str, name: &str) -> &'a Value {
+    let found = of_kind(objects, kind)
+        .into_iter()
+        .find(|object| object["metadata"]["name"] == name);
+    found.unwrap_or(&Value::Null)
+}
+
+/// Returns the value of an environment variable in a Deployment's first container.
+fn variable(objects: &[Value], deployment: &str, name: &str) -> Option<String> {
+    let deployment = named(objects, "Deployment", deployment);
+    let variables = &deployment["spec"]["template"]["spec"]["containers"][0]["env"];
+    let mut variables = variables.as_array()?.iter();
+    let variable = variables.find(|variable| variable["name"] == name)?;
+    Some(variable["value"].as_str()?.to_owned())
+}
+
+/// Returns the Deployments and `StatefulSet`s among the objects.
+fn workloads(objects: &[Value]) -> Vec<&Value> {
+    [
+        of_kind(objects, "Deployment"),
+        of_kind(objects, "StatefulSet"),
+    ]
+    .concat()
+}

@@ -1,0 +1,163 @@
+//! Checks the admission policies that protect API keys, on a real API server.
+
+use std::{fs, time::Duration};
+
+use serde_json::{Value, json};
+use trilby_cluster::{ApiServer, output, until};
+
+use crate::chart::{objects, workspace};
+
+const VALUES: [&str; 7] = [
+    "global.sharedInstances.enabled=true",
+    "dapr_shared.managedMode.enabled=true",
+    r"dapr_shared.managedMode.extraComponentSettings.pubsub\.kafka={channelBufferSize}",
+    "dapr_shared.gateway.name=public",
+    "dapr_shared.gateway.namespace=gateways",
+    "dapr_shared.gateway.sectionName=dapr",
+    r"dapr_shared.gateway.hostname=\{appId\}--\{namespace\}.dapr.test",
+];
+
+/// A route CRD without a schema, and the rights of the user `tenant`.
+const SETUP: &str = "
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: httproutes.gateway.networking.k8s.io
+  annotations: {api-approved.kubernetes.io: unapproved}
+spec:
+  group: gateway.networking.k8s.io
+  scope: Namespaced
+  names: {kind: HTTPRoute, plural: httproutes}
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: tenant, namespace: default}
+rules:
+  - apiGroups: [gateway.networking.k8s.io, dapr.io, trilby.dev]
+    resources: [httproutes, components, apikeys]
+    verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: tenant, namespace: default}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tenant}
+subjects: [{apiGroup: rbac.authorization.k8s.io, kind: User, name: tenant}]
+";
+
+/// Starts an API server with the policies, and checks which objects the tenant may create. Each case
+/// has the text of its error, or `None` if it is admitted. The first case must be refused.
+fn check(cases: &[(Value, Option<&str>)]) {
+    let folder = tempfile::tempdir().unwrap();
+    let api = ApiServer::start_with_authorization(&workspace(), folder.path(), "RBAC").unwrap();
+    let components = fs::read_to_string(workspace().join("charts/dapr/crds/components.yaml"));
+    api.apply("CRD", &components.unwrap()).unwrap();
+    api.apply("setup", SETUP).unwrap();
+    api.await_crds().unwrap();
+    for object in objects(&VALUES) {
+        if object["kind"]
+            .as_str()
+            .unwrap()
+            .starts_with("ValidatingAdmissionPolicy")
+        {
+            api.apply("policy", &object.to_string()).unwrap();
+        }
+    }
+    let file = folder.path().join("object.json");
+    let error = |object: &Value, user: &[&str]| {
+        fs::write(&file, object.to_string()).unwrap();
+        let mut kubectl = api.kubectl();
+        kubectl.args(["create", "--dry-run=server", "--validate=false"]);
+        let created = output(kubectl.args(user).arg("--filename").arg(&file));
+        created.err().map(|error| format!("{error:#}"))
+    };
+    let is_enforced = || {
+        Ok(error(&cases[0].0, &["--as=tenant"]).filter(|error| error.contains("denied request")))
+    };
+    until(
+        "the policy is enforced",
+        Duration::from_mins(1),
+        is_enforced,
+    )
+    .unwrap();
+    for (object, expected) in cases {
+        match (error(object, &["--as=tenant"]), expected) {
+            (Some(error), Some(expected)) => assert!(error.contains(expected), "{object}: {error}"),
+            (error, _) => assert_eq!(error.as_deref(), *expected, "{object}"),
+        }
+        assert_eq!(
+            error(object, &[]),
+            None,
+            "an administrator may create {object}"
+        );
+    }
+}
+
+#[test]
+fn tenant_may_use_only_listed_component_settings() {
+    let component = |kind: &str, setting: &str| {
+        let metadata = json!([{"name": setting, "value": "/dev/zero"}]);
+        json!({
+            "apiVersion": "dapr.io/v1alpha1", "kind": "Component", "metadata": {"name": "own"},
+            "spec": {"type": kind, "version": "v1", "metadata": metadata},
+        })
+    };
+    check(&[
+        (
+            component("pubsub.jetstream", "tls_client_cert"),
+            Some("setting tls_client_cert"),
+        ),
+        (
+            component("pubsub.kafka", "oidcTokenEndpoint"),
+            Some("oidcTokenEndpoint"),
+        ),
+        (
+            component("pubsub.kafka", "schemaRegistryURL"),
+            Some("schemaRegistryURL"),
+        ),
+        (component("state.redis", "useEntraID"), Some("useEntraID")),
+        (component("state.redis", "brokers"), Some("brokers")),
+        (
+            component("bindings.http", "url"),
+            Some("this type of Component"),
+        ),
+        (component("pubsub.kafka", "Brokers"), None),
+        (component("pubsub.kafka", "channelBufferSize"), None),
+        (component("state.redis", "actorStateStore"), None),
+    ]);
+}
+
+#[test]
+fn other_routes_cannot_take_the_host_names_of_keys() {
+    let route = |gateway: &str, section: Option<&str>, hostnames: &[&str]| {
+        let mut parent = json!({"name": gateway, "namespace": "gateways"});
+        if let Some(section) = section {
+            parent["sectionName"] = section.into();
+        }
+        json!({
+            "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
+            "metadata": {"name": "own"}, "spec": {"parentRefs": [parent], "hostnames": hostnames},
+        })
+    };
+    let denied = Some("could receive the requests of Dapr API keys");
+    check(&[
+        (
+            route("public", Some("dapr"), &["orders--shop.dapr.test"]),
+            denied,
+        ),
+        (
+            route("public", None, &["www.test", "orders--shop.dapr.test"]),
+            denied,
+        ),
+        (route("public", None, &["*.dapr.test"]), denied),
+        (route("public", None, &["*.test"]), denied),
+        (route("public", None, &[]), denied),
+        (route("public", None, &["www.dapr.test", "*.example"]), None),
+        (route("public", Some("http"), &[]), None),
+        (route("private", None, &[]), None),
+    ]);
+}

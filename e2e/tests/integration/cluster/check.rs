@@ -1,0 +1,87 @@
+//! Tests that `trilby check` and the console report a resource that real sidecars failed to load.
+
+use std::{collections::BTreeSet, process::Command, time::Duration};
+
+use serde_json::{Value, json};
+use trilby_cluster::{output, until};
+use trilby_e2e::{Apps, Install};
+
+use crate::cluster::stage::{local_cluster, with_apps, workspace};
+
+const TIMEOUT: Duration = Duration::from_mins(2);
+
+#[test]
+fn reports_component_that_sidecars_failed_to_load() {
+    with_apps(|install, apps| {
+        install_console(install);
+        assert_eq!(finding_names(apps), BTreeSet::new());
+        let component = json!({
+            "apiVersion": "dapr.io/v1alpha1", "kind": "Component", "metadata": {"name": "cache"}, "scopes": ["back"],
+            "spec": {"type": "state.redis", "version": "v1", "ignoreErrors": true,
+                "metadata": [{"name": "redisHost", "value": "nowhere:6379"}]},
+        });
+        apps.kube.apply(&component.to_string()).unwrap();
+        let expected = BTreeSet::from(["ResourceNotLoaded of back".to_owned()]);
+        let checked = || Ok((finding_names(apps) == expected).then_some(()));
+        until("trilby check reports the finding", TIMEOUT, checked).unwrap();
+        let namespace = apps.kube.namespace();
+        let gauge = format!(
+            r#"reason="ResourceNotLoaded",severity="critical",namespace="{namespace}"}} 1"#
+        );
+        let counted = || Ok(console_metrics(apps).contains(&gauge).then_some(()));
+        until("the console reports the finding", TIMEOUT, counted).unwrap();
+        let log = apps
+            .kube
+            .run(&["logs", "deployment/dapr-dashboard"])
+            .unwrap();
+        assert!(
+            !log.contains("forbidden"),
+            "the console's role lacks a permission: {log}"
+        );
+        output(&mut apps.kube.helm(&["uninstall", "dapr-dashboard"])).unwrap();
+    });
+}
+
+fn install_console(install: &Install<'_>) {
+    let registry = &install.images.registry;
+    let tag = &install.images.tag;
+    let args = ["install", "dapr-dashboard", "--take-ownership", "--wait"];
+    let mut helm = install.kube.helm(&args);
+    helm.arg(install.workspace.join("charts/dapr-dashboard"));
+    output(helm.arg(format!("--set=image.registry={registry},image.tag={tag}"))).unwrap();
+}
+
+/// Runs `trilby check` on the namespace and returns the findings with a severity above "advice".
+/// Asserts that the command was able to read all the data that it needs.
+pub(crate) fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
+    let mut check = Command::new(workspace().join("target/debug/trilby"));
+    check.args(["check", "-ojson", "--namespace", apps.kube.namespace()]);
+    check.env("KUBECONFIG", local_cluster().kubeconfig());
+    let report: Value = serde_json::from_slice(&check.output().unwrap().stdout).unwrap();
+    assert_eq!(report["reports"][0]["notRead"], json!([]));
+    let findings = report["reports"][0]["findings"].as_array().unwrap().iter();
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    let urgent = findings.filter(|finding| finding["severity"] != "advice");
+    // The tests run daprd 1.18.2, which lacks later security fixes.
+    let (vulnerable, urgent): (Vec<_>, Vec<_>) =
+        urgent.partition(|finding| finding["reason"] == "SidecarVulnerable");
+    assert!(!vulnerable.is_empty());
+    urgent
+        .into_iter()
+        .map(|finding| {
+            format!(
+                "{} of {}",
+                text(&finding["reason"]),
+                text(&finding["object"]["name"])
+            )
+        })
+        .collect()
+}
+
+fn console_metrics(apps: &Apps<'_>) -> String {
+    let pods = apps.kube.pods("app=dapr-dashboard").unwrap();
+    let namespace = apps.kube.namespace();
+    let pod = pods[0]["metadata"]["name"].as_str().unwrap();
+    let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}:9090/proxy/metrics");
+    apps.kube.request(&path, None).unwrap()
+}

@@ -1,0 +1,71 @@
+//! Tests that a Kubernetes Job with a sidecar finishes on its own. The app's exit code must
+//! determine whether the Job succeeds.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use trilby_cluster::until;
+use trilby_e2e::{Apps, steps::pod};
+
+use crate::cluster::stage::with_apps;
+
+const MANIFEST: &str = include_str!("../../../manifests/jobs.yaml");
+
+#[test]
+fn jobs_with_dapr_calls_complete_or_fail_by_their_own_exit_code() {
+    with_apps(|_, apps| {
+        apps.kube
+            .apply(&MANIFEST.replace("${IMAGE}", &apps.image))
+            .unwrap();
+        assert_eq!(wait_for_result(apps, "calls"), "Complete");
+        assert_eq!(app_log(apps, "calls"), pod(apps.kube, "back").unwrap());
+        assert_eq!(wait_for_result(apps, "fails"), "Failed");
+        assert!(app_log(apps, "fails").contains("404"));
+        let cron = until("the CronJob creates a Job", Duration::from_secs(90), || {
+            Ok(job_of_cron_job(apps))
+        });
+        let cron = cron.unwrap();
+        assert_eq!(wait_for_result(apps, &cron), "Complete");
+    });
+}
+
+/// Waits until a Job finishes, and returns `Complete` or `Failed`.
+fn wait_for_result(apps: &Apps<'_>, job: &str) -> String {
+    let args = ["get", "job", job];
+    let outcome = || {
+        let job = apps.kube.json(&args)?;
+        let conditions = job["status"]["conditions"].as_array().cloned();
+        let last = |condition: &Value| {
+            let kind = condition["type"].as_str().unwrap_or_default();
+            let last = ["Complete", "Failed"].contains(&kind) && condition["status"] == "True";
+            last.then(|| kind.to_owned())
+        };
+        Ok(conditions.unwrap_or_default().iter().find_map(last))
+    };
+    until(
+        &format!("Job {job} finishes"),
+        Duration::from_mins(1),
+        outcome,
+    )
+    .unwrap_or_else(|error| panic!("{error:#}\n{}", apps.kube.pod_table()))
+}
+
+/// Returns the log of the Job's app container.
+fn app_log(apps: &Apps<'_>, job: &str) -> String {
+    let job = format!("job/{job}");
+    let args = ["logs", &job, "--container=app"];
+    apps.kube.run(&args).unwrap().trim().to_owned()
+}
+
+fn job_of_cron_job(apps: &Apps<'_>) -> Option<String> {
+    let args = ["get", "jobs"];
+    let jobs = apps.kube.json(&args).unwrap();
+    let mut names = jobs["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|job| job["metadata"]["name"].as_str());
+    names
+        .find(|name| name.starts_with("tick-"))
+        .map(str::to_owned)
+}

@@ -1,0 +1,237 @@
+//! Installs the `dapr` release from either Dapr's or Trilby's chart, with the same values.
+
+use std::{path::PathBuf, time::Duration};
+
+use trilby_cluster::{DaprModule, Group, Progress, Tools, images, output, until};
+use trilby_e2e::{Apps, CONTROL_PLANE, Install, disks, steps::roots};
+
+use crate::cluster::stage::local_cluster;
+
+/// Example chart values of a user's Dapr installation. The user keeps these values after switching
+/// to Trilby.
+const VALUES: [&str; 6] = [
+    "global.logAsJson=true",
+    "global.labels.team=platform",
+    "global.mtls.workloadCertTTL=1h",
+    "dapr_operator.watchInterval=5m",
+    "dapr_operator.apiService.annotations.note=kept",
+    // The apps' namespace enforces the `restricted` Pod Security level.
+    "dapr_sidecar_injector.sidecarDropALLCapabilities=true",
+];
+/// A chart value that stops Dapr's placement from claiming persistent volumes in HA mode. The
+/// volumes are unnecessary, because their data is never read.
+const WITHOUT_VOLUMES: &str = "dapr_placement.cluster.forceInMemoryLog=true";
+const PLACEMENT: [&str; 4] = [
+    "statefulset",
+    "dapr-placement-server",
+    "--namespace",
+    CONTROL_PLANE,
+];
+
+/// The CRDs that Dapr's chart installs.
+const KINDS: [&str; 7] = [
+    "components",
+    "configurations",
+    "subscriptions",
+    "resiliencies",
+    "httpendpoints",
+    "mcpservers",
+    "workflowaccesspolicies",
+];
+
+/// A control plane implementation.
+#[derive(Clone, Copy)]
+pub(crate) enum Implementation {
+    Dapr,
+    Trilby,
+}
+
+pub(crate) struct Releases<'a> {
+    install: &'a Install<'a>,
+    pub(crate) dapr_chart: PathBuf,
+    ha: bool,
+    values: &'static [&'static str],
+}
+
+// === impl Releases ===
+
+impl<'a> Releases<'a> {
+    /// Builds Dapr's control plane binaries and loads their images into the cluster.
+    pub(crate) fn prepare(install: &'a Install<'a>, ha: bool) -> Self {
+        let tools = Tools::ensure(install.workspace, &[Group::Originals], Progress).unwrap();
+        let images = images::originals(&tools).unwrap();
+        local_cluster().load(&images, Progress).unwrap();
+        let dapr_chart = DaprModule::find(install.workspace).unwrap().chart();
+        Self {
+            install,
+            dapr_chart,
+            ha,
+            values: &VALUES,
+        }
+    }
+
+    /// Omits the example values, so that only the images differ from each chart's defaults.
+    pub(crate) fn with_default_values(self) -> Self {
+        Self {
+            values: &[],
+            ..self
+        }
+    }
+
+    /// Deletes the apps, the release and the CRDs.
+    pub(crate) fn remove(&self, apps: &Apps<'_>) {
+        apps.down().unwrap();
+        self.install.down().unwrap();
+        for kind in KINDS {
+            let name = format!("{kind}.dapr.io");
+            let args = ["delete", "crd", &name, "--ignore-not-found"];
+            self.install.kube.run(&args).unwrap();
+        }
+    }
+
+    /// Installs Dapr's chart and the apps, as on a new cluster.
+    pub(crate) fn reinstall_with_dapr(&self, apps: &Apps<'_>) {
+        self.reinstall(Implementation::Dapr, apps);
+        if self.ha {
+            self.keep_the_last_pod_from_leading();
+        }
+        apps.up().unwrap();
+    }
+
+    /// Deletes the apps, and installs a chart as on a new cluster.
+    pub(crate) fn reinstall(&self, implementation: Implementation, apps: &Apps<'_>) {
+        self.remove(apps);
+        self.upgrade(implementation, &[]);
+        // Pods that are created before the webhook has its CA bundle would silently get no sidecar.
+        until(
+            "the webhook has a CA bundle",
+            Duration::from_mins(2),
+            || {
+                let args = [
+                    "get",
+                    "mutatingwebhookconfiguration",
+                    "dapr-sidecar-injector",
+                ];
+                let webhook = self.install.kube.json(&args)?;
+                let bundle = &webhook["webhooks"][0]["clientConfig"]["caBundle"];
+                Ok(bundle.is_string().then_some(()))
+            },
+        )
+        .unwrap();
+    }
+
+    /// Ensures that placement pod 2 is not the leader. A switch to Trilby stops pod 2 before any
+    /// Trilby pod runs. Stopping the leader could make actor calls fail, as it can in any Dapr
+    /// upgrade (see docs/guides/migrate.md).
+    fn keep_the_last_pod_from_leading(&self) {
+        let kube = self.install.kube.control_plane();
+        let leads = |pod| {
+            let log = kube.run(&["logs", &format!("dapr-placement-server-{pod}")]);
+            log.is_ok_and(|log| log.contains("has acquired leadership"))
+        };
+        until(
+            "placement pod 0 or 1 is the leader",
+            Duration::from_mins(2),
+            || {
+                if leads(2) {
+                    kube.run(&["delete", "pod", "dapr-placement-server-2"])?;
+                }
+                Ok((leads(0) || leads(1)).then_some(()))
+            },
+        )
+        .unwrap();
+        self.install.ready().unwrap();
+    }
+
+    /// Switches the control plane as the migration guide describes, and waits until it is ready.
+    pub(crate) fn switch(&self, implementation: Implementation) {
+        match implementation {
+            // Dapr's Service would keep the pod's address in DNS after the pod has terminated.
+            Implementation::Dapr if !self.ha => self.delete_placement("--cascade=foreground"),
+            _ => self.orphan_placement_with_volumes(),
+        }
+        self.upgrade(implementation, &[WITHOUT_VOLUMES]);
+    }
+
+    /// If placement's StatefulSet has volume claim templates, deletes the StatefulSet but keeps its
+    /// pods. Kubernetes does not allow removing these templates from an existing StatefulSet. A new
+    /// StatefulSet later adopts the pods.
+    fn orphan_placement_with_volumes(&self) {
+        let set = self.install.kube.json(&[&["get"], &PLACEMENT[..]].concat());
+        if set.unwrap()["spec"]["volumeClaimTemplates"].is_array() {
+            self.delete_placement("--cascade=orphan");
+        }
+    }
+
+    fn delete_placement(&self, cascade: &str) {
+        let args = [&["delete"], &PLACEMENT[..], &[cascade]].concat();
+        self.install.kube.run(&args).unwrap();
+    }
+
+    /// Upgrades the release to Dapr's or Trilby's chart, and waits until the control plane is
+    /// ready.
+    fn upgrade(&self, implementation: Implementation, values: &[&str]) {
+        let (chart, own) = match implementation {
+            Implementation::Dapr => (self.dapr_chart.clone(), dapr_image_values()),
+            Implementation::Trilby => (
+                self.install.workspace.join("charts/dapr"),
+                self.trilby_image_values(),
+            ),
+        };
+        disks::provision(self.install.kube, self.install.workspace).unwrap();
+        let mut helm = self.install.kube.helm(&["upgrade", "--install", "dapr"]);
+        helm.arg(chart);
+        helm.args(["--namespace", CONTROL_PLANE, "--create-namespace"]);
+        helm.args(["--wait", "--timeout=5m", "--reset-values"]);
+        let daprd = &self.install.images.daprd;
+        let both = [
+            format!("global.ha.enabled={}", self.ha),
+            format!("dapr_sidecar_injector.image.name={daprd}"),
+        ];
+        let values = self.values.iter().chain(values);
+        let values = values.map(ToString::to_string);
+        let values = values.chain(both);
+        for value in values.chain(own) {
+            helm.args(["--set", &value]);
+        }
+        output(&mut helm).unwrap_or_else(|error| panic!("{error:#}"));
+        self.install.ready().unwrap();
+    }
+
+    fn trilby_image_values(&self) -> Vec<String> {
+        let images = self.install.images;
+        vec![
+            format!("global.registry={}", images.registry),
+            format!("global.tag={}", images.tag),
+        ]
+    }
+
+    /// Returns the root certificates that sidecars currently receive, in PEM format.
+    pub(crate) fn roots(&self) -> String {
+        roots(self.install.kube).unwrap()
+    }
+
+    /// Returns the root certificate from the trust bundle. Asserts that the bundle contains exactly
+    /// one root certificate.
+    pub(crate) fn root(&self) -> String {
+        let roots = self.roots();
+        assert_eq!(roots.matches("BEGIN CERTIFICATE").count(), 1, "{roots}");
+        roots.trim().to_owned()
+    }
+}
+
+/// Returns the chart values that select the images of Dapr's control plane.
+pub(crate) fn dapr_image_values() -> Vec<String> {
+    let image = |name| format!("docker.io/local/original-{name}:1.18.2");
+    vec![
+        "global.tag=1.18.2".to_owned(),
+        format!("dapr_operator.image.name={}", image("operator")),
+        format!("dapr_sentry.image.name={}", image("sentry")),
+        format!("dapr_placement.image.name={}", image("placement")),
+        format!("dapr_scheduler.image.name={}", image("scheduler")),
+        format!(
+            "dapr_sidecar_injector.injectorImage.name={}",
+            image("injector")
+        ),
+    ]
+}

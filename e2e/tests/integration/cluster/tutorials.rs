@@ -1,0 +1,76 @@
+//! Runs the Kubernetes tutorials of the documentation site.
+
+use std::{env, process::Command};
+
+use trilby_e2e::{Apps, Install, Tutorial, disks};
+
+use crate::cluster::{
+    live_switch::releases::{Releases, dapr_image_values},
+    stage::{local_cluster, with_exclusive_empty_cluster},
+};
+
+#[test]
+fn first_app() {
+    with_exclusive_empty_cluster(|install, apps| {
+        install.down().unwrap();
+        // The chart's daprd has security fixes that the daprd of the tests lacks.
+        let check = "trilby check --ignore SidecarVulnerable";
+        let tutorial = read("first-app", install, apps);
+        run(&tutorial.replace("trilby check", check).unwrap(), install);
+    });
+}
+
+#[test]
+fn migrate_from_dapr() {
+    with_exclusive_empty_cluster(|install, apps| {
+        let releases = Releases::prepare(install, false);
+        releases.remove(apps);
+        let daprd = &install.images.daprd;
+        let chart = format!(
+            "{} --set {},dapr_sidecar_injector.image.name={daprd}",
+            releases.dapr_chart.display(),
+            dapr_image_values().join(","),
+        );
+        let tutorial = read("migrate-from-dapr", install, apps);
+        run(&tutorial.replace("dapr/dapr", &chart).unwrap(), install);
+    });
+}
+
+#[test]
+fn local_process() {
+    with_exclusive_empty_cluster(|install, apps| {
+        install.down().unwrap();
+        let tutorial = read("local-process", install, apps);
+        let redis = tutorial.replace("docker.io/library/redis", "docker.io/local/redis");
+        run(&redis.unwrap(), install);
+    });
+}
+
+/// Reads a tutorial, and replaces its container images with the images in the local cluster.
+fn read(name: &str, install: &Install<'_>, apps: &Apps<'_>) -> Tutorial {
+    let images = install.images;
+    let chart = format!(
+        "charts/dapr --set global.registry={},global.tag={},dapr_sidecar_injector.image.name={}",
+        images.registry, images.tag, images.daprd
+    );
+    let app = concat!("ghcr.io/trilby-dev/testapp:", env!("CARGO_PKG_VERSION"));
+    let tutorial = Tutorial::read(install.workspace, name).unwrap();
+    let tutorial = tutorial.replace("charts/dapr", &chart).unwrap();
+    tutorial.replace(app, &apps.image).unwrap()
+}
+
+fn run(tutorial: &Tutorial, install: &Install<'_>) {
+    let workspace = install.workspace;
+    disks::provision(install.kube, workspace).unwrap();
+    let tools = [".cache/bin", "target/debug"].map(|folder| workspace.join(folder));
+    let path = env::var_os("PATH").unwrap();
+    let path = env::join_paths(tools.into_iter().chain(env::split_paths(&path))).unwrap();
+    let result = tutorial.run(|bash: &mut Command| {
+        bash.current_dir(workspace).env("PATH", path);
+        bash.env("KUBECONFIG", local_cluster().kubeconfig());
+    });
+    // The tutorials uninstall the control plane, which the tests that wait for the cluster need.
+    let restored = install.up();
+    result.unwrap_or_else(|error| panic!("{error:#}"));
+    restored.unwrap();
+}

@@ -1,0 +1,77 @@
+//! Tests the impact of a Component that fails to load. With canary rollouts, the failure must stop
+//! only one replica of an app, not all replicas.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use trilby_cluster::until;
+use trilby_e2e::Apps;
+
+use crate::cluster::{
+    load::{self, DAPR},
+    rolling_restart::scale,
+    stage::{wait_for_terminations, with_own_control_plane},
+};
+
+const COMPONENT: &str = include_str!("../../../manifests/unreachable.yaml");
+/// Calls per second.
+const RATE: u32 = 20;
+/// How long the test keeps making calls, in seconds. Sidecars list their Components again after one
+/// minute, and the calls must continue past that point.
+const SECONDS: u64 = 75;
+
+#[test]
+fn unloadable_component_crashes_only_one_sidecar() {
+    with_own_control_plane(&["dapr_operator.canary.enabled=true"], |_, apps| {
+        scale(apps, 3);
+        wait_for_terminations(apps);
+        apps.kube.apply(COMPONENT).unwrap();
+        wait_for_ready_sidecars(apps, 2);
+        wait_for_event(apps, "ChangeHeld");
+        wait_for_event(apps, "SidecarCrashing");
+        let url = [format!("{DAPR}/invoke/back/method/hello")];
+        let outcome = load::call(apps, "front", &url, RATE, SECONDS);
+        assert_eq!(outcome["failed"], 0, "{outcome}");
+        assert_eq!(ready(apps), 2);
+        let args = ["delete", "component", "unreachable"];
+        apps.kube.run(&args).unwrap();
+        wait_for_ready_sidecars(apps, 3);
+    });
+}
+
+/// Waits until exactly `expected` sidecars are ready. The timeout is long because the restart
+/// backoff of a crashing container grows to minutes.
+fn wait_for_ready_sidecars(apps: &Apps<'_>, expected: usize) {
+    let has_expected_count = || Ok((ready(apps) == expected).then_some(()));
+    until(
+        &format!("{expected} sidecars are ready"),
+        Duration::from_mins(6),
+        has_expected_count,
+    )
+    .unwrap();
+}
+
+fn wait_for_event(apps: &Apps<'_>, reason: &str) {
+    let kind = "--field-selector=involvedObject.kind=Component";
+    until(
+        &format!("the Component has the Event {reason}"),
+        Duration::from_mins(2),
+        || {
+            let events = apps.kube.run(&["get", "events", kind])?;
+            Ok(events.contains(reason).then_some(()))
+        },
+    )
+    .unwrap();
+}
+
+/// Returns the number of ready sidecars of `back`.
+fn ready(apps: &Apps<'_>) -> usize {
+    let pods = apps.kube.pods("app=back").unwrap();
+    pods.iter().filter(|pod| has_ready_sidecar(pod)).count()
+}
+
+fn has_ready_sidecar(pod: &Value) -> bool {
+    let containers = pod["status"]["containerStatuses"].as_array();
+    let mut containers = containers.into_iter().flatten();
+    containers.any(|container| container["name"] == "daprd" && container["ready"] == true)
+}

@@ -1,0 +1,275 @@
+//! An isolated host for one test, with its own PID namespace, network namespace and empty home
+//! folder.
+
+use std::{
+    env,
+    fs::{self, File},
+    io::{Read, Write},
+    net::{TcpStream, ToSocketAddrs},
+    path::{Path, PathBuf},
+    process::{Child, Command},
+    time::Duration,
+};
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tempfile::TempDir;
+use trilby_cluster::{Group, output, until};
+use trilby_e2e::Tutorial;
+use trilby_e2e::console::Console;
+use trilby_packaging::{base::Base, bundle};
+
+use crate::programs::{program, tool, tools};
+
+/// Timeout for any operation. It is generous so that tests pass on a slow, busy host.
+pub(crate) const DEADLINE: Duration = Duration::from_mins(2);
+/// Connect and read timeout for one request. Without the timeout, a request could hang while the
+/// server is down.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Folder of the `podman` stub, which implements only what `dapr init` needs.
+const ENGINE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/integration/dev");
+/// Environment variable that is set when the test runs inside its isolated host.
+const INSIDE: &str = "TRILBY_INSIDE";
+
+pub(crate) struct Host {
+    home: TempDir,
+    dapr: PathBuf,
+}
+
+/// A background process and its log file.
+pub(crate) struct Running {
+    child: Child,
+    log: PathBuf,
+}
+
+/// Reruns the calling test in new PID and network namespaces, so that all child processes exit when
+/// the test ends.
+///
+/// In the rerun, this function runs `dapr init` with `flags` and returns the isolated host. In the
+/// original process, this function waits until the rerun has passed, and returns `None`.
+pub(crate) fn run_isolated(flags: &[&str]) -> Option<Host> {
+    let host = run_isolated_without_init()?;
+    host.dapr(&[&["init", "--from-dir", "bundle"], flags].concat());
+    Some(host)
+}
+
+/// Works like [`run_isolated`], but does not run `dapr init`.
+pub(crate) fn run_isolated_without_init() -> Option<Host> {
+    if env::var_os(INSIDE).is_some() {
+        output(Command::new("ip").args(["link", "set", "lo", "up"])).unwrap();
+        return Some(Host::with_bundle());
+    }
+    // The test harness names each thread after its test.
+    let thread = std::thread::current();
+    let test = thread.name().unwrap();
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
+    unshare.arg(env::current_exe().unwrap());
+    unshare.args(["--exact", test, "--nocapture"]);
+    // Each test packs a bundle, which takes three times as long at the default compression level.
+    unshare.env("GZIP", "--fast");
+    let status = unshare.env(INSIDE, "").status().unwrap();
+    assert!(status.success(), "{test} failed on its isolated host");
+    None
+}
+
+// === impl Host ===
+
+impl Host {
+    /// Creates a host that has an offline installation bundle. `dapr init` needs the bundle,
+    /// because the host has no network access.
+    fn with_bundle() -> Self {
+        let host = Self {
+            home: tempfile::tempdir().unwrap(),
+            dapr: tool(Group::Cli, "dapr"),
+        };
+        let trilby = program("trilby");
+        let tools = tools(&[Group::Daprd, Group::Etcd]);
+        let base = Base::build(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+        let binaries = tools.binaries(trilby.parent().unwrap());
+        bundle::write(&host.bundle(), &base, &binaries).unwrap();
+        host
+    }
+
+    /// Runs a tutorial's commands with the Dapr CLI on `PATH`. The working directory is the folder
+    /// of the offline installation bundle.
+    pub(crate) fn follow(&self, tutorial: &Tutorial) -> Result<()> {
+        let tools = self.dapr.parent().unwrap();
+        let path = env::var("PATH").unwrap();
+        tutorial.run(|bash| {
+            bash.current_dir(self.bundle()).env("HOME", self.home());
+            bash.env("PATH", format!("{}:{path}", tools.display()));
+        })
+    }
+
+    /// Runs a `dapr` command to completion and returns its output.
+    pub(crate) fn dapr(&self, args: &[&str]) -> String {
+        output(self.command(&self.dapr).args(args)).unwrap()
+    }
+
+    /// Runs a `trilby` command with the same configuration file that [`Self::server`] uses.
+    pub(crate) fn trilby(&self, args: &[&str]) {
+        let mut trilby = self.command(&self.bundle().join("trilby"));
+        output(trilby.args(args).args(["--config", "config.yaml"])).unwrap();
+    }
+
+    /// Starts `trilby dev` and waits until it reports that it is ready.
+    pub(crate) fn dev(&self, flags: &[&str]) -> Running {
+        let trilby = self.bundle().join("trilby");
+        let dev = self.start("dev", self.command(&trilby).arg("dev").args(flags));
+        dev.wait_for_output("ready in");
+        dev
+    }
+
+    /// Starts `trilby console` for the sidecars of this host.
+    pub(crate) fn console(&self) -> Console {
+        let mut trilby = self.command(&self.bundle().join("trilby"));
+        Console::start(trilby.args(["console", "--dev"])).unwrap()
+    }
+
+    /// Runs a second `trilby dev`, which is expected to exit immediately. Returns whether the
+    /// command succeeded, together with its output.
+    pub(crate) fn another_dev(&self, flags: &[&str]) -> (bool, String) {
+        let trilby = self.bundle().join("trilby");
+        let result = self
+            .command(&trilby)
+            .arg("dev")
+            .args(flags)
+            .output()
+            .unwrap();
+        let printed = [result.stdout, result.stderr].concat();
+        let printed = String::from_utf8(printed).unwrap();
+        (result.status.success(), printed)
+    }
+
+    /// Starts `trilby server`, and waits until it is ready.
+    pub(crate) fn server(&self) -> Running {
+        fs::write(self.home.path().join("config.yaml"), "data-dir: data\n").unwrap();
+        let mut trilby = self.command(&self.bundle().join("trilby"));
+        let server = self.start("server", trilby.args(["server", "--config", "config.yaml"]));
+        let ready = until("trilby server is ready", DEADLINE, || {
+            Ok(call("GET", 58080, "/healthz", &Value::Null).ok())
+        });
+        ready.unwrap_or_else(|error| panic!("{error}: {}", server.log()));
+        server
+    }
+
+    /// Runs the shell commands in `setup`, starts the test app with `dapr run`, and waits until the
+    /// output contains `expected`.
+    pub(crate) fn app(&self, setup: &str, expected: &str) -> Running {
+        let line = format!(
+            "{setup}\nexec '{}' run --app-id travel --app-port 3000 --dapr-http-port 3500 \
+             -- bundle/testapp --host-workflows=true",
+            self.dapr.display()
+        );
+        let shell = PathBuf::from("sh");
+        let app = self.start("travel", self.command(&shell).args(["-c", &line]));
+        app.wait_for_output(expected);
+        app
+    }
+
+    /// Enables mTLS in the Dapr configuration that `dapr run` passes to daprd.
+    pub(crate) fn enable_mtls(&self) {
+        let file = self.home.path().join(".dapr/config.yaml");
+        let text = fs::read_to_string(&file).unwrap();
+        let mtls = "spec:\n  mtls:\n    enabled: true";
+        let text = text.replace("spec: {}", "spec:").replace("spec:", mtls);
+        fs::write(&file, text).unwrap();
+    }
+
+    pub(crate) fn home(&self) -> &Path {
+        self.home.path()
+    }
+
+    fn bundle(&self) -> PathBuf {
+        self.home.path().join("bundle")
+    }
+
+    fn command(&self, program: &PathBuf) -> Command {
+        let mut command = Command::new(program);
+        command
+            .current_dir(&self.home)
+            .env("HOME", self.home.path())
+            .env("PATH", format!("{ENGINE}:{}", env::var("PATH").unwrap()));
+        // The host has only a loopback interface, so daprd has no other address to advertise.
+        command.env("DAPR_HOST_IP", "127.0.0.1");
+        command
+    }
+
+    fn start(&self, name: &str, command: &mut Command) -> Running {
+        let log = self.home.path().join(name).with_extension("log");
+        let file = File::create(&log).unwrap();
+        command.stdout(file.try_clone().unwrap()).stderr(file);
+        let child = command.spawn().unwrap();
+        Running { child, log }
+    }
+}
+
+// === impl Running ===
+
+impl Running {
+    /// Waits until the process has written `text`, and returns its output so far.
+    pub(crate) fn wait_for_output(&self, text: &str) -> String {
+        self.wait_for_any_output(&[text])
+    }
+
+    /// Waits until the process has written one of these texts, and returns its output so far.
+    pub(crate) fn wait_for_any_output(&self, texts: &[&str]) -> String {
+        let result = until(&texts.join(" or "), DEADLINE, || {
+            let log = self.log();
+            Ok(texts.iter().any(|text| log.contains(text)).then_some(log))
+        });
+        result.unwrap_or_else(|error| panic!("{error}: {}", self.log()))
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap()
+    }
+
+    /// Kills the process with SIGKILL, as the OOM killer would.
+    pub(crate) fn kill(mut self) {
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
+    }
+
+    /// Stops the process gracefully with SIGTERM.
+    pub(crate) fn stop(mut self) {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+        self.child.wait().unwrap();
+    }
+}
+
+/// Sends an HTTP request to a port on localhost. Returns the raw response, or an error if the
+/// status is not 2xx.
+pub(crate) fn call(method: &str, port: u16, path: &str, body: &Value) -> Result<String> {
+    call_at("localhost", method, port, path, body)
+}
+
+/// Sends an HTTP request to a port on `host`. Returns the raw response, or an error if the status
+/// is not 2xx.
+pub(crate) fn call_at(
+    host: &str,
+    method: &str,
+    port: u16,
+    path: &str,
+    body: &Value,
+) -> Result<String> {
+    let address = (host, port).to_socket_addrs()?.next();
+    let mut stream = TcpStream::connect_timeout(
+        &address.context("failed to resolve the host")?,
+        RESPONSE_TIMEOUT,
+    )?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+    let body = body.to_string();
+    let mut response = String::new();
+    let length = body.len();
+    write!(
+        stream,
+        "{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+         Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
+    )?;
+    stream.read_to_string(&mut response)?;
+    ensure!(response.starts_with("HTTP/1.1 2"), "{path}: {response}");
+    Ok(response)
+}

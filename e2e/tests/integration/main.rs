@@ -1,0 +1,15 @@
+//! Integration tests of Trilby's binaries, charts and packages.
+
+#![expect(
+    clippy::expect_used,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "tests may panic"
+)]
+
+mod chart;
+mod cluster;
+mod dev;
+mod process;
+mod programs;
+mod replicas;

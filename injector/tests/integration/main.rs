@@ -1,0 +1,11 @@
+//! Integration tests of the injector.
+
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
+
+mod common;
+mod events;
+mod namespaces;
+mod preview;
+mod upkeep;
+mod uptime;
+mod webhook;

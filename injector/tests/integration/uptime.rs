@@ -1,0 +1,61 @@
+//! Runs the injector for sixty simulated days.
+
+use std::time::Duration;
+
+use serde_json::json;
+use trilby_faults::{
+    Sentry,
+    uptime::{assert_certified, command_line, free_port, sixty_days},
+};
+use trilby_injector::{Flags, Settings, start_with};
+use trilby_runtime::Service;
+
+const SENTRY: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
+const INJECTOR: &str = "spiffe://td/ns/dapr-system/dapr-injector";
+const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations";
+const DAY: Duration = Duration::from_hours(24);
+
+fn settings(sentry: &Sentry) -> Settings {
+    let env = |name: &str| match name {
+        "NAMESPACE" => Some("dapr-system".to_owned()),
+        "SIDECAR_IMAGE" => Some("daprd:test".to_owned()),
+        "DAPR_CONTROL_PLANE_TRUST_DOMAIN" => Some("td".to_owned()),
+        "DAPR_SENTRY_ADDRESS" => Some(sentry.address.to_string()),
+        _ => None,
+    };
+    Settings::read(&env, "", true).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn resource_usage_is_stable_for_sixty_days() {
+    trilby_identity::install_crypto_provider();
+    let (sentry, server) = Sentry::in_cluster(SENTRY, DAY).await;
+    let webhook = json!({"name": "sidecar-injector.dapr.io", "clientConfig": {}});
+    server.put(
+        WEBHOOKS,
+        json!({"metadata": {"name": "dapr-sidecar-injector"}, "webhooks": [webhook]}),
+    );
+    let port = free_port();
+    let anchors = sentry.anchors();
+    let mut names = 0..;
+    let port_flag = format!("--port={port}");
+    let flags = command_line(&[&port_flag, "--listen-address=127.0.0.1"]);
+    let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
+    let service = Service {
+        name: "injector",
+        flags: flags.process.clone(),
+        routes: axum::Router::new(),
+    };
+    let settings = settings(&sentry);
+    let client = server.client();
+    let start = |process| start_with(settings, client, flags, process);
+    sixty_days(&server, service, start, async || {
+        let name = format!("shop-{}", names.next().unwrap());
+        server.replace(
+            "/api/v1/namespaces",
+            vec![json!({"metadata": {"name": name}})],
+        );
+        assert_certified(port, INJECTOR, &anchors).await;
+    })
+    .await;
+}

@@ -1,0 +1,121 @@
+//! Tests mTLS handshakes over real sockets: authentication, peer identity and certificate rotation.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use rustls::{ClientConfig, pki_types::ServerName};
+use tokio::{io::AsyncReadExt, net::TcpStream};
+use tokio_rustls::{TlsConnector, client::TlsStream};
+use tonic::transport::server::Connected;
+use trilby_faults::Authority;
+use trilby_identity::{
+    Identity, Listener, TrustAnchors,
+    tls::{self, Clients},
+};
+use trilby_identity_core::SpiffeId;
+
+const SERVER: &str = "spiffe://td/ns/dapr-system/dapr-operator";
+const APP: &str = "spiffe://td/ns/shop/checkout";
+
+fn holder(authority: &Authority, id: &str) -> Identity {
+    let identity = Identity::empty();
+    identity.set(authority.svid(id));
+    identity
+}
+
+async fn listen(identity: &Identity, anchors: &TrustAnchors) -> Listener {
+    trilby_identity::install_crypto_provider();
+    let config = tls::server(identity, Clients::Mtls(anchors), &[b"h2"]).unwrap();
+    Listener::bind(&["127.0.0.1:0".parse().unwrap()], Some(config))
+        .await
+        .unwrap()
+}
+
+fn client(identity: &Identity, anchors: &TrustAnchors, expected: &str) -> Arc<ClientConfig> {
+    tls::client(Some(identity), anchors, SpiffeId::new(expected).unwrap()).unwrap()
+}
+
+async fn dial(
+    config: Arc<ClientConfig>,
+    address: SocketAddr,
+) -> std::io::Result<TlsStream<TcpStream>> {
+    let stream = TcpStream::connect(address).await?;
+    let name = ServerName::try_from("any").unwrap();
+    let mut stream = TlsConnector::from(config).connect(name, stream).await?;
+    // With TLS 1.3, a client only learns that it was rejected when it reads.
+    let read = tokio::time::timeout(Duration::from_millis(300), stream.read_u8()).await;
+    match read {
+        Ok(Err(error)) if error.kind() != std::io::ErrorKind::UnexpectedEof => Err(error),
+        _ => Ok(stream),
+    }
+}
+
+#[tokio::test]
+async fn identifies_trusted_client_by_spiffe_id() {
+    let authority = Authority::new();
+    let anchors = authority.anchors();
+    let mut listener = listen(&holder(&authority, SERVER), &anchors).await;
+    let address = listener.address().unwrap();
+    let config = client(&holder(&authority, APP), &anchors, SERVER);
+    let (connection, stream) = tokio::join!(listener.next(), dial(config, address));
+    assert!(stream.is_ok());
+    let peer = connection.connect_info();
+    assert_eq!(peer.spiffe_id().unwrap().to_string(), APP);
+}
+
+#[tokio::test]
+async fn rejects_client_from_untrusted_ca() {
+    let authority = Authority::new();
+    let untrusted = Authority::new();
+    let anchors = authority.anchors();
+    let mut listener = listen(&holder(&authority, SERVER), &anchors).await;
+    let address = listener.address().unwrap();
+    let config = client(&holder(&untrusted, APP), &anchors, SERVER);
+    tokio::select! {
+        _ = listener.next() => panic!("an untrusted client was accepted"),
+        result = dial(config, address) => assert!(result.is_err()),
+    }
+}
+
+#[tokio::test]
+async fn rejects_server_with_unexpected_spiffe_id() {
+    let authority = Authority::new();
+    let anchors = authority.anchors();
+    let mut listener = listen(&holder(&authority, SERVER), &anchors).await;
+    let address = listener.address().unwrap();
+    let config = client(&holder(&authority, APP), &anchors, APP);
+    tokio::select! {
+        _ = listener.next() => panic!("the client did not abort the handshake"),
+        result = dial(config, address) => assert!(result.is_err()),
+    }
+}
+
+#[tokio::test]
+async fn a_rotated_certificate_is_served_at_the_next_handshake() {
+    let old = Authority::new();
+    let new = Authority::new();
+    let identity = holder(&old, SERVER);
+    let mut listener = listen(&identity, &old.anchors()).await;
+    let address = listener.address().unwrap();
+    identity.set(new.svid(SERVER));
+    let config = client(&holder(&old, APP), &new.anchors(), SERVER);
+    let (_, stream) = tokio::join!(listener.next(), dial(config, address));
+    assert!(stream.is_ok());
+}
+
+#[tokio::test]
+async fn silent_clients_do_not_block_handshakes() {
+    let authority = Authority::new();
+    let anchors = authority.anchors();
+    let mut listener = listen(&holder(&authority, SERVER), &anchors).await;
+    let address = listener.address().unwrap();
+    let mut silent = Vec::new();
+    for _ in 0..1_100 {
+        silent.push(TcpStream::connect(address).await.unwrap());
+    }
+    let config = client(&holder(&authority, APP), &anchors, SERVER);
+    let both = async { tokio::join!(listener.next(), dial(config, address)) };
+    let (_, stream) = tokio::time::timeout(Duration::from_secs(5), both)
+        .await
+        .unwrap();
+    assert!(stream.is_ok());
+}

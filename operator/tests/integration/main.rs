@@ -1,0 +1,6 @@
+//! Integration tests of the operator.
+
+#![expect(clippy::unwrap_used, reason = "tests may panic")]
+
+mod api;
+mod uptime;

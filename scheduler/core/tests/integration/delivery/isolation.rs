@@ -1,0 +1,102 @@
+//! Tests for an app or actor type that acknowledges its jobs late or never, or that fails them.
+
+use jiff::SignedDuration;
+use rstest::rstest;
+use trilby_scheduler_core::{
+    Event, JobMetadata, Outcome, Spec, engine::JobState, streams::GateMetric,
+};
+
+use crate::delivery::fixture::{Fixture, job, limited, reminder, subscription};
+
+fn names(replica: &mut Fixture) -> Vec<String> {
+    replica.names().into_iter().map(|(_, name)| name).collect()
+}
+
+#[test]
+fn an_unacknowledged_job_does_not_keep_its_payload_after_it_changes() {
+    let mut replica = Fixture::new();
+    replica.open(subscription("app", &[]));
+    replica.put("overwritten", job("app"));
+    replica.put("overwritten", job("app"));
+    let name = replica.put("deleted", job("app")).name;
+    replica.handle(Event::Deleted { name });
+    let sent = replica.sent.iter();
+    let payloads = sent.map(|(_, _, trigger)| trigger.delivery().is_some());
+    assert_eq!(payloads.collect::<Vec<_>>(), [false, true, false]);
+}
+
+#[test]
+fn obsolete_deliveries_that_are_never_acknowledged_are_forgotten() {
+    let mut replica = Fixture::new();
+    replica.open(subscription("app", &[]));
+    replica.put("running", job("app"));
+    for _ in 0..3_001 {
+        replica.put("overwritten", job("app"));
+    }
+    replica.sent.clear();
+    replica.sweep();
+    assert_eq!(replica.outcomes.len(), 2_000);
+    assert_eq!(names(&mut replica), [""; 0], "no job is delivered again");
+}
+
+#[test]
+fn a_deleted_reminder_that_still_runs_counts_toward_its_concurrency_limit() {
+    let mut replica = Fixture::new();
+    let stream = replica.open(limited(&[(None, 1)]));
+    let name = replica.put("deleted", reminder("type", None)).name;
+    replica.put("waiting", reminder("type", None));
+    replica.handle(Event::Deleted { name });
+    replica.sweep();
+    assert_eq!(names(&mut replica), ["deleted"]);
+    replica.acknowledge(stream, 1, Outcome::Success);
+    assert_eq!(names(&mut replica), ["waiting"]);
+}
+
+#[test]
+fn overwrites_behind_a_closed_gate_fail_no_reminder() {
+    let mut replica = Fixture::new();
+    let stream = replica.open(limited(&[(None, 1)]));
+    replica.put("slow", reminder("type", None));
+    for _ in 0..1_000 {
+        replica.put("overwritten", reminder("type", None));
+    }
+    replica.sweep();
+    assert_eq!(
+        replica.gates.last(),
+        Some(&GateMetric::Waiting("type".into(), 1))
+    );
+    assert_eq!(names(&mut replica), ["slow"]);
+    replica.acknowledge(stream, 1, Outcome::Success);
+    assert_eq!(names(&mut replica), ["overwritten"]);
+    assert_eq!(replica.outcomes.len(), 1);
+}
+
+#[rstest]
+#[case::activity("dapr.internal.ns.app.activity", JobState::Scheduled)]
+#[case::reminder("cart", JobState::Overdue)]
+fn a_long_activity_is_not_overdue(#[case] actor_type: &str, #[case] expected: JobState) {
+    let mut replica = Fixture::new();
+    replica.open(subscription("app", &[actor_type]));
+    replica.put("running", reminder(actor_type, None));
+    replica.wait(120);
+    let (jobs, _) = replica.scheduler.earliest(("ns", ""), 1, replica.now);
+    assert_eq!(jobs[0].state, expected);
+}
+
+#[rstest]
+#[case::reminder(reminder("type", None), 4 + 24)]
+#[case::job(job("app"), 4)]
+fn only_reminders_are_retried_while_their_host_may_be_held(
+    #[case] failing: (JobMetadata, Spec),
+    #[case] expected_attempts: usize,
+) {
+    let mut replica = Fixture::with_reminder_retry_time(SignedDuration::from_mins(2));
+    replica.open(subscription("app", &["type"]));
+    replica.put("failing", failing);
+    while let Some((stream, id, _)) = replica.sent.pop() {
+        replica.acknowledge(stream, id, Outcome::Failed);
+        replica.write();
+        replica.wait(5);
+    }
+    assert_eq!(replica.outcomes.len(), expected_attempts);
+}
