@@ -12,7 +12,7 @@ updates:
     groups:
       modules: {patterns: ["*"]}
   - package-ecosystem: github-actions
-    directory: /
+    directories: [/, /.github/actions/setup]
     schedule: {interval: weekly}
     groups:
       actions: {patterns: ["*"]}

@@ -16,8 +16,49 @@ defaults:
 jobs:
   test:
     uses: ./.github/workflows/test.yml
-    with:
-      release: true
+
+  # This job uses no caches, because other workflows can write to them.
+  packages:
+    name: packages (${{ matrix.arch }})
+    strategy:
+      matrix:
+        include:
+          - {arch: amd64, runner: ubuntu-24.04}
+          - {arch: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    # Debian 12 has the oldest glibc that a release supports. The local cluster needs root, the
+    # host's cgroups and the host's kernel modules.
+    container:
+      image: rust:1.95-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1
+      options: --privileged --cgroupns=host --init
+      volumes:
+        - /lib/modules:/lib/modules:ro
+    env:
+      ARCH: ${{ matrix.arch }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - name: Build the images and Debian packages
+        run: |
+          cargo xtask packages --release dist
+          cargo xtask images
+          mv .cache/images.tar "dist/images-$ARCH.tar"
+          sha256sum .cache/bin/scheduler/etcd >"$RUNNER_TEMP/binaries"
+          find target/release -maxdepth 1 -type f -executable -exec sha256sum {} + \
+            >>"$RUNNER_TEMP/binaries"
+      # Uploading first keeps the tests and their tools from modifying the artifacts.
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: tested-${{ matrix.arch }}
+          path: dist
+          if-no-files-found: error
+      # `cargo xtask test` uses the dev profile. This suite runs the binaries that ship.
+      - run: cargo xtask conformance
+      - name: Verify that the suite used the packaged binaries
+        run: sha256sum --check "$RUNNER_TEMP/binaries"
 
   cli:
     name: cli (${{ matrix.platform }})
@@ -84,7 +125,7 @@ jobs:
           docker manifest inspect "$image"
 
   publish:
-    needs: [test, cli, sbom, sidecar-image]
+    needs: [test, packages, cli, sbom, sidecar-image]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

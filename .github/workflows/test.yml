@@ -1,4 +1,4 @@
-# Runs all tests. The release workflow calls this workflow, and publishes the files that it tested.
+# Runs the checks of `cargo xtask test` as parallel jobs. The release workflow also calls this one.
 name: test
 
 on:
@@ -6,11 +6,6 @@ on:
   push:
     branches: [main]
   workflow_call:
-    inputs:
-      release:
-        description: Build and upload the images and Debian packages before the tests
-        type: boolean
-        required: true
 
 permissions:
   contents: read
@@ -21,15 +16,19 @@ concurrency:
 
 jobs:
   test:
-    name: test (${{ matrix.arch }})
+    name: ${{ matrix.job.name }} (${{ matrix.runner }})
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - {arch: amd64, runner: ubuntu-24.04}
-          - {arch: arm64, runner: ubuntu-24.04-arm}
+        # Pull requests run only on amd64.
+        runner: ${{ fromJSON(github.event_name == 'pull_request' && '["ubuntu-24.04"]' || '["ubuntu-24.04", "ubuntu-24.04-arm"]') }}
+        job:
+          - {name: lints, checks: "format,dependency,docs,workflows,licenses,lints"}
+          - {name: unit, checks: "build programs,unit,chart"}
+          - {name: cluster, checks: "build programs,cluster"}
+          - {name: dapr, checks: "parity,build Dapr,Dapr"}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 180
+    timeout-minutes: 90
     # Debian 12 has the oldest glibc that a release supports. The local cluster needs root, the
     # host's cgroups and the host's kernel modules.
     container:
@@ -37,40 +36,33 @@ jobs:
       options: --privileged --cgroupns=host --init
       volumes:
         - /lib/modules:/lib/modules:ro
-    env:
-      ARCH: ${{ matrix.arch }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+      - uses: ./.github/actions/setup
         with:
-          go-version: "1.26"
-          check-latest: true
-          cache: false
-      - name: Prepare the container
-        run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          apt-get update
-          apt-get install --yes --no-install-recommends cmake iproute2 iptables kmod systemd
-      # This step runs first, so that the tests use the same binaries, including the official daprd.
-      - name: Build the images and Debian packages
-        if: inputs.release
-        run: |
-          cargo xtask packages --release dist
-          cargo xtask images
-          mv .cache/images.tar "dist/images-$ARCH.tar"
-          sha256sum .cache/bin/daprd .cache/bin/scheduler/etcd >"$RUNNER_TEMP/binaries"
-          find target/release -maxdepth 1 -type f -executable -exec sha256sum {} + \
-            >>"$RUNNER_TEMP/binaries"
-      # Uploading first keeps the tests and their tools from modifying the artifacts.
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        if: inputs.release
+          cache-key: ${{ matrix.job.name }}
+      - run: cargo xtask test --only "$CHECKS"
+        env:
+          CHECKS: ${{ matrix.job.checks }}
+
+  # The runner's image includes Docker, kind, Helm, kubectl, Go and rustup.
+  readme:
+    name: README on kind
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          name: tested-${{ matrix.arch }}
-          path: dist
-          if-no-files-found: error
-      - run: cargo xtask test
-      - name: Verify that the tests used the packaged binaries
-        if: inputs.release
-        run: sha256sum --check "$RUNNER_TEMP/binaries"
+          persist-credentials: false
+      - uses: Swatinem/rust-cache@779680da715d629ac1d338a641029a2f4372abb5 # v2.8.2
+        with:
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+      - name: Run the README's installation commands
+        run: .github/scripts/run-shell-blocks.sh README.md Install Status
+      - name: Run the rest of the first tutorial
+        run: |
+          export PATH="$PWD/target/release:$PATH"
+          .github/scripts/run-shell-blocks.sh docs/tutorials/first-app.md \
+            "Create a state store" "What's next"

@@ -1,0 +1,32 @@
+name: Set up the test container
+description: Installs Go, system packages and micromamba, and restores the caches.
+
+inputs:
+  cache-key:
+    description: Name of the job's Cargo cache. Without a name, the job uses no caches.
+    default: ""
+
+runs:
+  using: composite
+  steps:
+    - name: Install system packages
+      shell: bash
+      run: |
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        apt-get update
+        apt-get install --yes --no-install-recommends cmake iproute2 iptables kmod systemd zstd
+    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+      with:
+        go-version: "1.26"
+        check-latest: true
+        cache: ${{ inputs.cache-key != '' }}
+        cache-dependency-path: e2e/tools/*/go.sum
+    # With micromamba on the PATH, `cargo xtask` installs prebuilt tools instead of compiling them.
+    - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+      with:
+        init-shell: none
+    - uses: Swatinem/rust-cache@779680da715d629ac1d338a641029a2f4372abb5 # v2.8.2
+      if: inputs.cache-key != ''
+      with:
+        key: ${{ inputs.cache-key }}
+        save-if: ${{ github.ref == 'refs/heads/main' }}
