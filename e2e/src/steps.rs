@@ -23,9 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// text that describes what it observed.
 pub type Step = (&'static str, fn(&Apps<'_>) -> Result<String>);
 
-/// All steps, in the order in which the demo runs them. Each title must fit into 38 characters in
+/// The quick steps, in the order in which the demo runs them. Each title must fit into 38 characters in
 /// the demo's table.
-pub const STEPS: [Step; 16] = [
+pub const STEPS: [Step; 14] = [
     ("annotated pods get a sidecar", sidecars),
     ("other pods are not modified", plain_pod_is_unmodified),
     ("an invalid annotation is reported", wrong_annotation),
@@ -37,11 +37,15 @@ pub const STEPS: [Step; 16] = [
     ("a message is published and received", publish_subscribe),
     ("an actor counts to 100", actor),
     ("a job and a reminder are delivered", jobs),
-    ("a workflow survives pod deletion", workflow),
     ("a new Component is hot-reloaded", hot_reload),
     ("each app gets a Service", service),
-    ("cold start time and memory per mode", modes),
     ("deleting an app deletes its Service", service_deletion),
+];
+
+/// The steps that `cargo xtask demo --all` adds after [`STEPS`].
+pub const SLOW_STEPS: [Step; 2] = [
+    ("a workflow survives pod deletion", workflow),
+    ("cold start time and memory per mode", modes),
 ];
 
 /// Returns the name of a ready pod of an app. If there are several, returns the last one listed.

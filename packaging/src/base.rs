@@ -10,7 +10,7 @@ mod update;
 pub use update::update;
 
 use crate::command::{output, output_bytes};
-use crate::image::{Image, Layer, Node, PROGRAMS, Tree};
+use crate::image::{Image, Layer, Node, Tree};
 use crate::{architecture, download, glibc};
 use anyhow::{Context, Result, bail};
 use lock::Lock;
@@ -74,7 +74,7 @@ impl Base {
         })
     }
 
-    /// Returns an image for each of the [`PROGRAMS`], whose binaries must be in `folder`. Image
+    /// Returns an image for each of the `programs`, whose binaries must be in `folder`. Image
     /// names have the form `REGISTRY/operator:TAG`. The scheduler image also contains the `etcd`
     /// binary.
     ///
@@ -82,6 +82,7 @@ impl Base {
     /// Fails if a binary has not been built, or requires a newer glibc than this base has.
     pub fn program_images(
         &self,
+        programs: &[&str],
         folder: &Path,
         etcd: &Path,
         registry: &str,
@@ -94,7 +95,7 @@ impl Base {
             }
             self.image(&format!("{registry}/{name}:{tag}"), &binaries)
         };
-        PROGRAMS.iter().map(image).collect()
+        programs.iter().map(image).collect()
     }
 
     /// Builds an image on this base, as described for [`Image::new`].

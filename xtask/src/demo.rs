@@ -1,20 +1,28 @@
 //! `cargo xtask demo`: installs Trilby with sample apps and demonstrates its features.
 
-use std::{path::Path, thread, time::Instant};
+use std::{path::Path, time::Instant};
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, ensure};
 use clap::{Args, builder::NonEmptyStringValueParser};
 use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, images};
-use trilby_e2e::{Apps, Images, Install, Kube, hosted, rollout, steps::STEPS};
+use trilby_e2e::{
+    Apps, Images, Install, Kube, hosted, rollout,
+    steps::{SLOW_STEPS, STEPS},
+};
+use trilby_packaging::image::PROGRAMS;
 
 use crate::{
-    build::{self, Profile},
-    images::{REGISTRY, base, registry, tag},
+    build::Profile,
+    images::{REGISTRY, registry, tag},
+    local,
 };
 
 /// Arguments of `cargo xtask demo`.
 #[derive(Debug, Args)]
 pub(crate) struct Demo {
+    /// Also build the CLI and the optional services, and run the slow steps
+    #[arg(long, conflicts_with = "down")]
+    all: bool,
     /// Use this kubeconfig context instead of the local cluster. The cluster must not have Dapr
     /// installed and must be able to pull images
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
@@ -30,8 +38,15 @@ pub(crate) struct Demo {
     down: bool,
 }
 
-/// Registry prefix of images that are loaded into the nodes instead of pulled.
-const LOCAL: &str = "docker.io/local";
+/// The programs that the demo needs without `--all`.
+const CORE_PROGRAMS: [&str; 6] = [
+    "operator",
+    "injector",
+    "sentry",
+    "placement",
+    "scheduler",
+    "testapp",
+];
 /// Sidecar image for clusters that pull their images.
 const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.11";
 
@@ -40,7 +55,7 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
     let _lock = demo.context.is_none().then(Lock::command).transpose()?;
     match (&demo.context, demo.down) {
         (None, true) => Cluster::new(workspace)?.down(Progress),
-        (None, false) => local(workspace),
+        (None, false) => on_local_cluster(workspace, demo.all),
         (Some(context), down) => {
             let registry = demo.registry.clone();
             let tag = demo.tag.clone();
@@ -53,6 +68,7 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
                 kube: Kube::context(context),
                 workspace,
                 images,
+                all: demo.all,
             };
             environment.install().ensure_owned_by_demo()?;
             // Also clean up before a new run, because an upgraded release would be treated as the
@@ -68,72 +84,29 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
     }
 }
 
-/// Starts the local cluster with 1 or 2 nodes and loads the images of this checkout into it.
-pub(crate) fn prepare(workspace: &Path, profile: Profile, nodes: u8) -> Result<(Cluster, Images)> {
-    let cluster = Cluster::new(workspace)?;
-    cluster.check()?;
-    let base = base(workspace)?;
-    let groups = [Group::Kubernetes, Group::Daprd, Group::Etcd];
-    let tools = concurrently(
-        || {
-            let tools = Tools::ensure(workspace, &groups, Progress)?;
-            cluster.up(nodes, Progress)?;
-            Ok(tools)
-        },
-        || build::services(workspace, profile, Progress),
-    )?;
-    let tag = build::tag(workspace, profile)?;
-    let etcd = tools.path("scheduler/etcd");
-    let mut needed = base.program_images(&profile.folder(workspace), &etcd, LOCAL, &tag)?;
-    let daprd = images::daprd(&tools)?;
-    let name = daprd.name.clone();
-    needed.extend([daprd, images::redis()?]);
-    cluster.load(&needed, Progress)?;
-    Ok((
-        cluster,
-        Images {
-            registry: LOCAL.to_owned(),
-            tag,
-            daprd: name,
-        },
-    ))
-}
-
-/// Runs two tasks concurrently. One task can then use the CPU while the other waits for the
-/// network.
-pub(crate) fn concurrently<T>(
-    one: impl FnOnce() -> Result<T>,
-    other: impl FnOnce() -> Result<()> + Send,
-) -> Result<T> {
-    thread::scope(|scope| {
-        let other = scope.spawn(other);
-        let done = one();
-        let other = other
-            .join()
-            .map_err(|_| anyhow!("a setup thread panicked"))?;
-        other.and(done)
-    })
-}
-
-fn local(workspace: &Path) -> Result<()> {
-    let profile = Profile::Dev;
-    let (cluster, images) = prepare(workspace, profile, 1)?;
-    let daprd = Tools::ensure(workspace, &[Group::Daprd], Progress)?;
-    cluster.load(&[images::next_daprd(&daprd)?], Progress)?;
+fn on_local_cluster(workspace: &Path, all: bool) -> Result<()> {
+    let programs: &[&str] = if all { &PROGRAMS } else { &CORE_PROGRAMS };
+    let (cluster, images) = local::prepare(workspace, Profile::Dev, programs, 1)?;
+    if all {
+        let daprd = Tools::ensure(workspace, &[Group::Daprd], Progress)?;
+        cluster.load(&[images::next_daprd(&daprd)?], Progress)?;
+    }
     let environment = Environment {
         kube: Kube::local(&cluster),
         workspace,
         images,
+        all,
     };
     environment.install().remove_pending()?;
-    let tools = workspace.join(".cache/bin");
-    let programs = profile.folder(workspace);
-    let tools = tools.display();
-    let programs = programs.display();
     let kubeconfig = cluster.kubeconfig();
+    let tools = workspace.join(".cache/bin");
+    let programs = Profile::Dev.folder(workspace);
+    let cli = if all { NEXT_WITH_CLI } else { NEXT_WITHOUT_CLI };
     environment.show(&format!(
-        "  export KUBECONFIG={}\n  export PATH=$PATH:{tools}:{programs}\n{NEXT}",
-        kubeconfig.display()
+        "  export KUBECONFIG={}\n  export PATH=$PATH:{}:{}\n{cli}{NEXT}",
+        kubeconfig.display(),
+        tools.display(),
+        programs.display()
     ))
 }
 
@@ -141,6 +114,8 @@ struct Environment<'a> {
     kube: Kube,
     workspace: &'a Path,
     images: Images,
+    /// Whether the optional services are installed and the slow steps run.
+    all: bool,
 }
 
 // === impl Environment ===
@@ -148,42 +123,52 @@ struct Environment<'a> {
 impl Environment<'_> {
     fn show(&self, next: &str) -> Result<()> {
         let start = Instant::now();
-        Progress.step("install the chart", || self.install().up())?;
-        let apps = self.apps();
-        Progress.step("start the sample apps", || apps.up())?;
-        let mut results = run_steps(&apps);
-        // The demo builds the CLI only for the local cluster. On other clusters, an upgraded release would count as the user's own.
-        if self.kube.is_local() {
-            let title = "a local process receives a call";
-            let programs = Profile::Dev.folder(self.workspace);
-            results.push((
-                title,
-                Progress.step(title, || hosted::demonstrate(&programs, &apps)),
-            ));
-            let title = "sidecars move to a new image";
-            let step = || rollout::demonstrate(&self.install(), &apps, images::NEXT_DAPRD);
-            results.push((title, Progress.step(title, step)));
-        }
+        let optional = format!("global.sharedInstances.enabled={}", self.all);
+        Progress.step("install the chart", || self.install().up_with(&[&optional]))?;
+        Progress.step("start the sample apps", || self.apps().up())?;
+        println!("\nResults\n");
+        let failed = self.run_steps();
         println!(
-            "\nPods\n\n{}\n{}",
+            "\nPods after {} s\n\n{}\n{}",
+            start.elapsed().as_secs(),
             self.kube.control_plane().pod_table(),
             self.kube.pod_table()
         );
-        println!("Results ({:.0} s)\n", start.elapsed().as_secs_f32());
-        for (name, result) in &results {
-            let (mark, text) = match result {
-                Ok(text) => ("ok", text.clone()),
-                Err(error) => ("FAILED", format!("{error:#}")),
-            };
-            println!("  {mark:<6}  {name:<38}  {text}");
-        }
-        println!("\nNext steps\n\n{next}");
-        if results.iter().any(|(_, result)| result.is_err()) {
-            bail!(
-                "some demo steps failed; see the logs of the sidecars and control plane services"
-            );
-        }
+        println!("Next steps\n\n{next}");
+        ensure!(
+            failed == 0,
+            "some demo steps failed; see the logs of the sidecars and control plane services"
+        );
         Ok(())
+    }
+
+    /// Prints the result of each step as soon as it is known. Returns the number of failed steps.
+    fn run_steps(&self) -> usize {
+        let apps = self.apps();
+        let mut failed = 0;
+        let mut report = |title: &str, result: Result<String>| match result {
+            Ok(evidence) => println!("  ok      {title:<38}  {evidence}"),
+            Err(error) => {
+                failed += 1;
+                println!("  FAILED  {title:<38}  {error:#}");
+            }
+        };
+        let slow = SLOW_STEPS.into_iter().filter(|_| self.all);
+        for (title, step) in STEPS.into_iter().chain(slow) {
+            report(title, step(&apps));
+        }
+        // The demo builds the CLI only for the local cluster. On other clusters, an upgraded
+        // release would also count as the user's own.
+        if self.all && self.kube.is_local() {
+            let programs = Profile::Dev.folder(self.workspace);
+            report(
+                "a local process receives a call",
+                hosted::demonstrate(&programs, &apps),
+            );
+            let moved = rollout::demonstrate(&self.install(), &apps, images::NEXT_DAPRD);
+            report("sidecars move to a new image", moved);
+        }
+        failed
     }
 
     fn clean(&self) -> Result<()> {
@@ -208,21 +193,17 @@ impl Environment<'_> {
     }
 }
 
-fn run_steps(apps: &Apps<'_>) -> Vec<(&'static str, Result<String>)> {
-    let show = |(name, step): &(&'static str, fn(&Apps<'_>) -> Result<String>)| {
-        (*name, Progress.step(name, || step(apps)))
-    };
-    STEPS.iter().map(show).collect()
-}
-
-const NEXT: &str = "
+const NEXT_WITHOUT_CLI: &str = "
+  cargo xtask demo --all                               add the CLI, its console and the optional features";
+const NEXT_WITH_CLI: &str = "
   trilby console                                       start the web console and print its URL
   trilby check --all                                   list problems and recommendations
   trilby rollout status                                show the result of the sidecar rollout
-  trilby listen laptop -n trilby-demo                  print the calls to the app `laptop`
+  trilby listen laptop -n trilby-demo                  print the calls to the app `laptop`";
+const NEXT: &str = "
   kubectl get pods -A                                  list all pods
   kubectl -n dapr-system logs deploy/dapr-operator     show the operator's logs
-  kubectl apply -f config/samples                      create sample resources to try `trilby check` on
+  kubectl apply -f config/samples                      create sample resources, then see `kubectl describe`
   kubectl -n trilby-demo logs deploy/back -c daprd     show a sidecar's logs
   cargo xtask demo                                     run the demo again, reusing the build
   cargo xtask demo --down                              remove everything

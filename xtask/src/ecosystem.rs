@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 use trilby_cluster::{Group, Progress, Tools, prometheus};
 
-use crate::{cluster::while_running, helpers::run_command, test::cluster_nextest};
+use crate::{cluster::while_running, helpers::run_command, local};
 
 /// Arguments of `cargo xtask ecosystem`.
 #[derive(Debug, Args)]
@@ -65,7 +65,7 @@ pub(crate) fn run(workspace: &Path, args: &Ecosystem) -> Result<()> {
         prometheus::ensure(Progress)?;
     }
     while_running(workspace, args.keep_cluster, || {
-        let mut nextest = cluster_nextest(workspace, "ecosystem", 1)?;
+        let mut nextest = local::nextest(workspace, "ecosystem", 1)?;
         nextest.args(
             modules
                 .iter()

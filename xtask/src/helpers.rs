@@ -5,9 +5,10 @@ use std::{
     env, fs,
     path::{Path, PathBuf},
     process::Command,
+    thread,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use trilby_cluster::{Progress, debian, from_conda_forge, output};
 
 /// A tool at a pinned version.
@@ -169,4 +170,18 @@ pub(crate) fn run_command(command: &mut Command, remedy: &'static str) -> Result
     } else {
         bail!("{program} failed ({status}): {remedy}")
     }
+}
+
+/// Runs two tasks concurrently. One task can then use the CPU while the other waits for the
+/// network.
+pub(crate) fn concurrently<T>(
+    one: impl FnOnce() -> Result<T>,
+    other: impl FnOnce() -> Result<()> + Send,
+) -> Result<T> {
+    thread::scope(|scope| {
+        let other = scope.spawn(other);
+        let done = one();
+        let other = other.join().map_err(|_| anyhow!("a thread panicked"))?;
+        other.and(done)
+    })
 }

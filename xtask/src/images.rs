@@ -8,7 +8,7 @@ use trilby_cluster::{Group, Progress, Tools, output};
 use trilby_packaging::{
     base::{self, Base},
     debian,
-    image::{self, Image},
+    image::{self, Image, PROGRAMS},
 };
 
 use crate::build::{self, Profile};
@@ -67,6 +67,7 @@ pub(crate) fn run(workspace: &Path, args: &Images) -> Result<()> {
     build::services(workspace, Profile::Release, Progress)?;
     let tools = Tools::ensure(workspace, &[Group::Etcd], Progress)?;
     let images = base.program_images(
+        &PROGRAMS,
         &Profile::Release.folder(workspace),
         &tools.path("scheduler/etcd"),
         &args.registry,

@@ -14,6 +14,7 @@ mod generate;
 mod graph;
 mod helpers;
 mod images;
+mod local;
 mod packages;
 mod parity;
 mod quick;
@@ -68,9 +69,9 @@ enum Command {
     Fuzz(fuzz::Fuzz),
     /// Build the documentation site into target/docs
     Docs(docs::Docs),
-    /// Regenerate the CRDs, the protobuf code and the list of findings
+    /// Regenerate the CRDs, the protobuf code, the reference pages and the rendered chart
     Generate,
-    /// Check the dependency rules between crates
+    /// Check the dependency rules between crates and between modules
     Graph,
     /// Set the version of the next release in the workspace, chart and docs
     Release(release::Release),

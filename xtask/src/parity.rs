@@ -11,7 +11,7 @@ use crate::{
     build::{self, Profile},
     cluster::while_running,
     helpers::run_command,
-    test::cluster_nextest,
+    local,
 };
 
 const REMEDY: &str = "see the rows marked WORSE";
@@ -36,7 +36,7 @@ pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
     if args.scenarios.is_empty() {
         Tools::ensure(workspace, &[Group::Originals], Progress)?;
         while_running(workspace, false, || {
-            run_command(&mut cluster_nextest(workspace, "parity", 1)?, REMEDY)
+            run_command(&mut local::nextest(workspace, "parity", 1)?, REMEDY)
         })?;
     }
     result

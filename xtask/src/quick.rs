@@ -6,33 +6,30 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 use trilby_cluster::output;
 
-/// Package that `--quick` skips, because its tests need a cluster or release binaries.
-const WITH_CLUSTER: &str = "trilby-e2e";
+use crate::helpers;
 
 /// Returns a command that tests every package that has uncommitted changes. If there are no
 /// uncommitted changes, the command tests the packages changed by the last commit.
+///
+/// The command selects tests with a filter. With `--package`, Cargo would choose other features,
+/// and compile the dependencies again.
 pub(crate) fn tests(workspace: &Path) -> Result<Option<Command>> {
     let metadata = ["metadata", "--no-deps", "--format-version=1", "--locked"];
     let metadata = output(Command::new("cargo").current_dir(workspace).args(metadata))?;
-    let files = changed(workspace)?;
     let metadata = serde_json::from_str(&metadata)?;
-    let packages = packages(&metadata, workspace, &files);
+    let packages = packages(&metadata, workspace, &changed(workspace)?);
     println!("changed crates: {packages:?}");
-    let skipped = dependents(&metadata, &packages);
-    if !skipped.is_empty() {
-        println!(
-            "dependent crates not tested: {skipped:?}; run `cargo xtask test --only unit` to test \
-             all crates"
-        );
+    if packages.is_empty() {
+        return Ok(None);
     }
-    let packages: Vec<_> = packages
-        .into_iter()
-        .filter(|name| name != WITH_CLUSTER)
-        .collect();
-    let mut cargo = Command::new("cargo");
-    cargo.current_dir(workspace).args(["test", "--locked"]);
-    cargo.args(packages.iter().flat_map(|name| ["--package", name]));
-    Ok((!packages.is_empty()).then_some(cargo))
+    let mut nextest = helpers::nextest(workspace, "default")?;
+    nextest.arg("--no-tests=pass");
+    nextest.args(
+        packages
+            .iter()
+            .map(|name| format!("--filterset=package(={name})")),
+    );
+    Ok(Some(nextest))
 }
 
 fn changed(workspace: &Path) -> Result<Vec<String>> {
@@ -68,28 +65,6 @@ fn packages(metadata: &Value, workspace: &Path, files: &[String]) -> BTreeSet<St
     files.iter().filter_map(package).collect()
 }
 
-/// Returns the unchanged packages that directly depend on a changed package. `--quick` does not
-/// test these dependents, because building their tests takes minutes.
-fn dependents<'m>(metadata: &'m Value, changed: &BTreeSet<String>) -> BTreeSet<&'m str> {
-    let is_changed = |package: &Value| {
-        package["name"]
-            .as_str()
-            .is_some_and(|name| changed.contains(name))
-    };
-    let depends_on_changed = |package: &Value| {
-        package["dependencies"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .any(is_changed)
-    };
-    let packages = metadata["packages"].as_array().into_iter().flatten();
-    let others = packages.filter(|package| !is_changed(package) && depends_on_changed(package));
-    others
-        .filter_map(|package| package["name"].as_str())
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -114,19 +89,5 @@ mod tests {
             found,
             ["operator", "operator-core"].map(str::to_owned).into()
         );
-    }
-
-    #[test]
-    fn finds_unchanged_dependents_of_changed_packages() {
-        let package = |name, used| json!({"name": name, "dependencies": [{"name": used}]});
-        let packages = [
-            package("a", "serde"),
-            package("b", "a"),
-            package("c", "a"),
-            package("d", "serde"),
-        ];
-        let metadata = json!({"packages": packages});
-        let changed = ["a", "b"].map(str::to_owned).into();
-        assert_eq!(dependents(&metadata, &changed), ["c"].into());
     }
 }

@@ -7,8 +7,9 @@ use anyhow::Result;
 use clap::Args;
 use trilby_cluster::Lock;
 use trilby_e2e::{Apps, Install, Kube, soak};
+use trilby_packaging::image::PROGRAMS;
 
-use crate::{build::Profile, demo};
+use crate::{build::Profile, local};
 
 /// Arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
@@ -22,7 +23,7 @@ pub(crate) struct Soak {
 pub(crate) fn run(workspace: &Path, soak: &Soak) -> Result<()> {
     let time = Duration::try_from_secs_f64(soak.hours * 3600.0)?;
     let _lock = Lock::command()?;
-    let (cluster, images) = demo::prepare(workspace, Profile::Release, 1)?;
+    let (cluster, images) = local::prepare(workspace, Profile::Release, &PROGRAMS, 1)?;
     let kube = Kube::local(&cluster);
     let install = Install {
         kube: &kube,

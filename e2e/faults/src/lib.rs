@@ -30,8 +30,8 @@
     reason = "tests fail by panicking, and their tasks need no supervision"
 )]
 
-mod connector;
 mod network;
+mod relay;
 mod resource;
 mod selector;
 #[cfg(feature = "uptime")]
@@ -42,8 +42,9 @@ mod store;
 pub mod uptime;
 mod watch;
 
-pub use connector::{Connector, Relay};
 pub use network::{Condition, Network};
+pub use relay::Relay;
 #[cfg(feature = "uptime")]
 pub use sentry::{Authority, Sentry};
+pub use server::connector::{Connector, MemoryStream};
 pub use server::{ApiServer, Reaction, Request};

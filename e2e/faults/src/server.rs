@@ -1,5 +1,7 @@
 //! The fake API server: request handling, responses and injected faults.
 
+pub(crate) mod connector;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt, io,

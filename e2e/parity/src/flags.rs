@@ -1,10 +1,8 @@
 //! Command-line flags.
 
-use std::path::PathBuf;
-
 use clap::{Parser, ValueEnum};
 
-use crate::scenarios::Scenario;
+use crate::{paths::Paths, scenarios::Scenario};
 
 /// Run the same scenarios on Dapr's and Trilby's control plane, and compare the outcomes
 #[derive(Debug, Parser)]
@@ -15,25 +13,8 @@ pub(crate) struct Flags {
     /// Run a short selection of scenarios, and do not compare durations
     #[arg(long, conflicts_with = "scenarios")]
     pub(crate) quick: bool,
-    /// Directory of Trilby's sentry, scheduler and placement
-    #[arg(long, value_name = "DIR", default_value = "target/release")]
-    pub(crate) trilby: PathBuf,
-    /// Directory of Dapr's sentry, scheduler and placement
-    #[arg(long, value_name = "DIR", default_value = ".cache/bin/original")]
-    pub(crate) dapr: PathBuf,
-    /// Directory of the daprd and scheduler/etcd binaries
-    #[arg(long, value_name = "DIR", default_value = ".cache/bin")]
-    pub(crate) tools: PathBuf,
-    /// Python interpreter that has the packages of e2e/parity/app/requirements.txt
-    #[arg(
-        long,
-        value_name = "FILE",
-        default_value = ".cache/venvs/parity/bin/python"
-    )]
-    pub(crate) python: PathBuf,
-    /// Directory for the logs
-    #[arg(long, value_name = "DIR", default_value = "target/parity")]
-    pub(crate) output: PathBuf,
+    #[command(flatten)]
+    pub(crate) paths: Paths,
 }
 
 impl Flags {

@@ -9,8 +9,10 @@
 
 mod flags;
 mod outcome;
+mod paths;
 mod run;
 mod scenarios;
+mod setup;
 
 use std::process::ExitCode;
 
@@ -21,8 +23,9 @@ use trilby_testbed::sandboxed;
 use crate::{
     flags::Flags,
     outcome::Outcome,
-    run::{ControlPlane, Run},
+    run::Run,
     scenarios::Scenario,
+    setup::{ControlPlane, setup},
 };
 
 #[tokio::main(flavor = "current_thread")]
@@ -49,11 +52,12 @@ async fn compare_all(flags: &Flags) -> Result<bool> {
 
 async fn play(flags: &Flags, scenario: Scenario, control_plane: ControlPlane) -> Result<Outcome> {
     let outcome = async {
-        let mut run = Run::start(flags, scenario, control_plane).await?;
+        let setup = setup(&flags.paths, scenario, control_plane);
+        let mut run = Run::start(&flags.paths, setup).await?;
         scenario.play(&mut run).await
     };
     outcome.await.with_context(|| {
-        let logs = flags.output.display();
+        let logs = flags.paths.output.display();
         format!("failed to run {scenario} on {control_plane:?}; the logs are in {logs}")
     })
 }

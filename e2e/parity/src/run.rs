@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use trilby_testbed::{DEADLINE, Http, Member, Node, Setup, Testbed, eventually, port};
 
-use crate::{flags::Flags, outcome::Outcome, scenarios::Scenario};
+use crate::{outcome::Outcome, paths::Paths};
 
 const APP_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/app");
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -20,13 +20,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_mins(1);
 /// Time after the last completion in which a repeated execution can still arrive.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
-
-/// The control plane under test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ControlPlane {
-    Dapr,
-    Trilby,
-}
 
 /// A running control plane with the replica counts of the Helm chart, a Redis as the actor state
 /// store, and the apps.
@@ -45,16 +38,12 @@ pub(crate) struct Run {
 
 impl Run {
     /// Starts the control plane and the first app, and waits until a workflow has completed.
-    pub(crate) async fn start(
-        flags: &Flags,
-        scenario: Scenario,
-        control_plane: ControlPlane,
-    ) -> Result<Self> {
+    pub(crate) async fn start(paths: &Paths, setup: Setup) -> Result<Self> {
         let mut run = Self {
             helpers: Vec::new(),
-            testbed: Testbed::create(setup(flags, scenario, control_plane))?,
-            dapr: flags.dapr.clone(),
-            python: path::absolute(&flags.python)?,
+            testbed: Testbed::create(setup)?,
+            dapr: paths.dapr.clone(),
+            python: path::absolute(&paths.python)?,
             http: Http::with_timeout(2 * DEADLINE),
             since: Instant::now(),
         };
@@ -169,31 +158,4 @@ impl Run {
 
 fn app_url(sidecar: Node, path: &str) -> String {
     format!("http://127.0.0.1:{}/{path}", sidecar.app_port())
-}
-
-fn setup(flags: &Flags, scenario: Scenario, control_plane: ControlPlane) -> Setup {
-    let redis = Node::Sentry.gateway();
-    let setup = Setup {
-        programs: flags.dapr.clone(),
-        tools: flags.tools.clone(),
-        output: flags.output.join(format!("{scenario}/{control_plane:?}")),
-        placements: vec![Node::Placement(0)],
-        state_store: format!(
-            "apiVersion: dapr.io/v1alpha1
-kind: Component
-metadata: {{name: statestore}}
-spec:
-  type: state.redis
-  version: v1
-  metadata: [{{name: actorStateStore, value: 'true'}}, {{name: redisHost, value: '{redis}:6379'}}]"
-        ),
-        ..Setup::default()
-    };
-    match control_plane {
-        ControlPlane::Dapr => setup,
-        ControlPlane::Trilby => scenario.opt_in(Setup {
-            programs: flags.trilby.clone(),
-            ..setup
-        }),
-    }
 }

@@ -8,17 +8,17 @@
     reason = "any error fails the test, so callers do not distinguish errors"
 )]
 
-mod command_lines;
 mod http;
 mod member;
+mod names;
 pub mod network;
 mod node;
 mod sandbox;
 mod testbed;
 
-pub use command_lines::{CONTROL_PLANE_NAMESPACE, JOB_PREFIX, TRUST_DOMAIN};
 pub use http::Http;
 pub use member::{Member, signal};
+pub use names::{CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN};
 pub use node::{Node, port};
 pub use sandbox::sandboxed;
-pub use testbed::{DEADLINE, Setup, Testbed, eventually};
+pub use testbed::{DEADLINE, Setup, Testbed, command_lines::JOB_PREFIX, eventually};

@@ -9,7 +9,7 @@ use std::{fs, process::Command};
 use anyhow::{Context, Result};
 use trilby_cluster::output;
 
-use crate::{command_lines::dns_name, node::Node};
+use crate::{names::dns_name, node::Node};
 
 /// Configures the current network namespace as a router.
 pub(crate) fn create_router() -> Result<()> {

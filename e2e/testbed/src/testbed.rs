@@ -1,5 +1,7 @@
 //! The processes under test, each in its own network namespace.
 
+pub(crate) mod command_lines;
+
 use std::{
     collections::BTreeMap,
     fs,
@@ -12,7 +14,7 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 use trilby_cluster::usage;
 
-use crate::{command_lines, http::Http, member::Member, network, node::Node};
+use crate::{http::Http, member::Member, network, node::Node};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for a startup or a recovery. The timeout is longer than any retry backoff in daprd or

@@ -10,9 +10,10 @@ use anyhow::{Context, Result};
 use trilby_cluster::{DaprModule, Progress, debian, images, output};
 use trilby_e2e::{Apps, Install, Kube};
 use trilby_packaging::image::Image;
+use trilby_packaging::image::PROGRAMS;
 
 use super::registry;
-use crate::{build::Profile, demo};
+use crate::{build::Profile, local};
 
 /// The namespaces that the suites use. The names appear in Dapr's files and tests.
 const NAMESPACES: [&str; 3] = ["dapr-tests", "dapr-tests-2", "aa"];
@@ -77,7 +78,7 @@ impl Environment {
         apps: impl Iterator<Item = (&'a str, PathBuf)>,
     ) -> Result<Self> {
         debian::ensure(&[("/usr/lib/postgresql", "postgresql")], Progress)?;
-        let (cluster, images) = demo::prepare(workspace, Profile::Dev, 1)?;
+        let (cluster, images) = local::prepare(workspace, Profile::Dev, &PROGRAMS, 1)?;
         let kube = Kube::local(&cluster).in_namespace(NAMESPACES[0]);
         let install = Install {
             kube: &kube,

@@ -4,15 +4,12 @@ use std::{fs, process::Command};
 
 use anyhow::{Context, Result};
 
+use super::Testbed;
 use crate::{
-    Testbed,
+    names::{CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN, dns_name, id},
     node::{Node, port},
 };
 
-/// The namespace of the control plane.
-pub const CONTROL_PLANE_NAMESPACE: &str = "dapr-system";
-/// The trust domain of the control plane.
-pub const TRUST_DOMAIN: &str = "cluster.local";
 /// The prefix that etcd keys add to the names of the sidecars' jobs.
 pub const JOB_PREFIX: &str = "app||shop||checkout||";
 
@@ -123,20 +120,6 @@ fn sidecar(node: Node, testbed: &Testbed) -> Vec<String> {
         flags.push(format!("--placement-host-address={placements}"));
     }
     flags
-}
-
-/// Returns the ID of a replica. Dapr's scheduler derives its DNS name from its ID.
-fn id(node: Node) -> String {
-    match node {
-        Node::Scheduler(index) => format!("dapr-scheduler-server-{index}"),
-        _ => node.to_string(),
-    }
-}
-
-/// Returns the DNS name that the pod of a scheduler would have.
-pub(crate) fn dns_name(scheduler: Node) -> String {
-    let id = id(scheduler);
-    format!("{id}.dapr-scheduler-server.{CONTROL_PLANE_NAMESPACE}.svc.{TRUST_DOMAIN}")
 }
 
 fn list(nodes: &[Node], entry: impl Fn(Node) -> String) -> String {

@@ -1,0 +1,145 @@
+//! The checks of `cargo xtask test`. Each one installs what it needs, so it can also run alone.
+
+use std::{path::Path, process::Command};
+
+use anyhow::Result;
+use trilby_cluster::{Group, Progress, Tools, browser, prometheus};
+
+use crate::{
+    build::{self, Profile},
+    conformance, docs, graph,
+    helpers::{self, concurrently, run_command},
+    local, parity, quick,
+};
+
+/// One row of the summary.
+#[derive(Clone, Copy)]
+pub(super) struct Check {
+    pub(super) name: &'static str,
+    /// Runs the check in a workspace.
+    pub(super) run: fn(&Path) -> Result<()>,
+}
+
+pub(super) const FORMAT: Check = check("format", format);
+pub(super) const GRAPH: Check = check("dependency graph", graph::check);
+pub(super) const DOCS: Check = check("docs: spelling, Markdown and links", docs::check);
+pub(super) const WORKFLOWS: Check = check("workflows", workflows);
+pub(super) const LICENSES: Check = check("licenses, bans and sources", deny);
+pub(super) const LINTS: Check = check("lints", lints);
+pub(super) const CHANGED_CRATES: Check = check("tests of changed crates", changed);
+pub(super) const BUILD: Check = check("build programs and tests", build_all);
+pub(super) const UNIT: Check = check("unit, property and process tests", tests);
+pub(super) const API_SERVER: Check = check("chart, API server and browser tests", api_server_tests);
+pub(super) const PARITY: Check = check("parity with Dapr", parity::quick);
+pub(super) const CLUSTER: Check = check("cluster tests", |workspace| {
+    cluster_tests(workspace, "cluster", 1)
+});
+pub(super) const BUILD_DAPR_SUITES: Check = check("build Dapr's short suites", |workspace| {
+    Tools::ensure(workspace, &[Group::ShortE2eSuites], Progress).map(drop)
+});
+pub(super) const DAPR_SUITES: Check = check(
+    "Dapr's short suites on the cluster",
+    conformance::e2e::short,
+);
+pub(super) const LONG: Check = check("long cluster tests", |workspace| {
+    cluster_tests(workspace, "long", 1)
+});
+pub(super) const TWO_NODES: Check = check("two-node cluster tests", |workspace| {
+    cluster_tests(workspace, "two-nodes", 2)
+});
+
+/// External binaries for the process tests. These tests run the binaries alongside Trilby's
+/// services.
+const PROCESS_TOOLS: [Group; 4] = [Group::Daprd, Group::DaprServices, Group::Etcd, Group::Cli];
+
+const fn check(name: &'static str, run: fn(&Path) -> Result<()>) -> Check {
+    Check { name, run }
+}
+
+fn cargo(workspace: &Path, args: &[&str]) -> Command {
+    let mut cargo = Command::new("cargo");
+    cargo.current_dir(workspace).args(args);
+    cargo
+}
+
+fn format(workspace: &Path) -> Result<()> {
+    run_command(
+        &mut cargo(workspace, &["fmt", "--all", "--check"]),
+        "run `cargo fmt --all`",
+    )
+}
+
+fn lints(workspace: &Path) -> Result<()> {
+    let mut clippy = cargo(workspace, &["clippy", "--quiet", "--locked"]);
+    // Cargo locks its target directory, so sharing it would block the tests.
+    clippy.args(["--target-dir=target/clippy", "--workspace", "--all-targets"]);
+    run_command(
+        clippy.args(["--", "--deny", "warnings"]),
+        "fix the Clippy findings above",
+    )
+}
+
+fn workflows(workspace: &Path) -> Result<()> {
+    let mut actionlint = helpers::ACTIONLINT.command(workspace)?;
+    run_command(&mut actionlint, "fix the workflows in .github")
+}
+
+fn deny(workspace: &Path) -> Result<()> {
+    let mut deny = helpers::DENY.command(workspace)?;
+    deny.args(["--offline", "check", "bans", "licenses", "sources"]);
+    run_command(&mut deny, "see deny.toml for what is allowed and why")
+}
+
+fn changed(workspace: &Path) -> Result<()> {
+    let tests = quick::tests(workspace)?;
+    tests.map_or(Ok(()), |mut tests| {
+        run_command(&mut tests, "see the failed tests above")
+    })
+}
+
+/// Builds everything before any test runs, so that no test waits for a compiler. The
+/// Go and Rust builds run concurrently.
+fn build_all(workspace: &Path) -> Result<()> {
+    let others = || {
+        Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
+        api_server_tools(workspace)
+    };
+    concurrently(others, || {
+        build::services(workspace, Profile::Dev, Progress)?;
+        let mut nextest = helpers::nextest(workspace, "default")?;
+        run_command(nextest.arg("--no-run"), "fix the compiler errors above")
+    })
+}
+
+/// Runs the unit, property and process tests. The binaries are built first, because building them
+/// inside a process test would make that test time out.
+fn tests(workspace: &Path) -> Result<()> {
+    build::services(workspace, Profile::Dev, Progress)?;
+    Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
+    nextest(workspace, "default")
+}
+
+fn api_server_tools(workspace: &Path) -> Result<()> {
+    Tools::ensure(workspace, &[Group::Kubernetes], Progress)?;
+    prometheus::ensure(Progress)?;
+    browser::ensure(workspace, Progress)
+}
+
+fn api_server_tests(workspace: &Path) -> Result<()> {
+    api_server_tools(workspace)?;
+    nextest(workspace, "api-server")
+}
+
+fn cluster_tests(workspace: &Path, profile: &str, nodes: u8) -> Result<()> {
+    run_command(
+        &mut local::nextest(workspace, profile, nodes)?,
+        "run `cargo xtask test --keep-cluster` to keep the cluster for debugging",
+    )
+}
+
+fn nextest(workspace: &Path, profile: &str) -> Result<()> {
+    run_command(
+        &mut helpers::nextest(workspace, profile)?,
+        "see the failed tests above",
+    )
+}
