@@ -1,4 +1,4 @@
-//! Tests that the committed CRD YAML matches the Rust types. `cargo xtask generate` updates it.
+//! Tests that the CRDs in the chart match the Rust types. `cargo xtask generate` updates them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use expect_test::expect_file;
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("yaml")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts/dapr/crds")
 }
 
 fn expected() -> Vec<(PathBuf, String)> {

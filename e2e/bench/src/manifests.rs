@@ -49,9 +49,9 @@ pub(crate) fn validation_webhook() -> String {
     .to_string()
 }
 
-/// Returns the CRDs in `crds/yaml` as one manifest.
+/// Returns the CRDs in `charts/dapr/crds` as one manifest.
 pub(crate) fn crds(workspace: &Path) -> Result<String> {
-    let folder = workspace.join("crds/yaml");
+    let folder = workspace.join("charts/dapr/crds");
     let mut manifest = String::new();
     for entry in
         fs::read_dir(&folder).with_context(|| format!("failed to read {}", folder.display()))?
