@@ -1,22 +1,18 @@
 //! Applies the Kubernetes objects of a shared instance and reports the result in its status.
 
-use std::time::Duration;
-
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use trilby_k8s::is_missing;
 use trilby_runtime::chain;
 use trilby_shared_instances_core::{
-    Certificate, DesiredObject, ENTROPY_BYTES, FIELD_MANAGER, ObjectKey, ObservedObject, Outcome,
-    Plan, RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
+    Certificate, DesiredObject, FIELD_MANAGER, LocalObjectKey, ObservedObject, Outcome, Plan,
+    RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
 };
 use trilby_sidecar::InjectionInputs;
 
-use crate::reconcile::{ReconcileError, ReconcileJob, Reconciler, failed};
-
-/// Time to wait before checking again whether an object's name is still taken.
-pub(crate) const BLOCKED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+use crate::error::{ReconcileError, failed};
+use crate::reconciler::{BLOCKED_RETRY_INTERVAL, ReconcileJob, Reconciler, entropy};
 
 // === impl Reconciler ===
 
@@ -137,10 +133,10 @@ impl Reconciler<'_> {
     ) -> Result<(), ReconcileError> {
         for step in steps {
             match step {
-                Step::Blocked(key) => outcome.blocked.push(label(key)),
+                Step::Blocked(key) => outcome.blocked.push(key.to_string()),
                 Step::Apply { desired, is_owned } if !is_owned => {
                     if !self.is_free(plan, &desired.key).await? {
-                        outcome.blocked.push(label(&desired.key));
+                        outcome.blocked.push(desired.key.to_string());
                     }
                 }
                 Step::Apply { .. } | Step::Delete { .. } => {}
@@ -159,9 +155,9 @@ impl Reconciler<'_> {
 
     /// Returns true if no object with this name exists, or if the existing object belongs to the
     /// shared instance.
-    async fn is_free(&self, plan: &Plan, key: &ObjectKey) -> Result<bool, ReconcileError> {
+    async fn is_free(&self, plan: &Plan, key: &LocalObjectKey) -> Result<bool, ReconcileError> {
         let existing = self.objects(key).get_opt(&key.name).await;
-        let existing = existing.map_err(|error| failed(format!("read {}", label(key)), error))?;
+        let existing = existing.map_err(|error| failed(format!("read {key}"), error))?;
         let observed = existing.and_then(|object| ObservedObject::of(&object.metadata));
         Ok(observed.is_none_or(|observed| observed.owner.as_deref() == Some(plan.uid())))
     }
@@ -172,9 +168,8 @@ impl Reconciler<'_> {
         let applied = api
             .patch(&desired.key.name, &params, &Patch::Apply(&desired.body))
             .await;
-        let applied =
-            applied.map_err(|error| failed(format!("apply {}", label(&desired.key)), error))?;
-        tracing::debug!(app = %self.app, object = label(&desired.key), "applied an object");
+        let applied = applied.map_err(|error| failed(format!("apply {}", desired.key), error))?;
+        tracing::debug!(object = %desired.key, "applied an object");
         if let Some(result) = ObservedObject::of(&applied.metadata) {
             self.applied.insert(desired, result);
         }
@@ -183,7 +178,7 @@ impl Reconciler<'_> {
 
     pub(crate) async fn delete_object(
         &self,
-        key: &ObjectKey,
+        key: &LocalObjectKey,
         uid: &str,
     ) -> Result<(), ReconcileError> {
         let params = DeleteParams {
@@ -196,7 +191,7 @@ impl Reconciler<'_> {
         match self.objects(key).delete(&key.name, &params).await {
             Ok(_) => Ok(()),
             Err(error) if is_missing(&error) => Ok(()),
-            Err(error) => Err(failed(format!("delete {}", label(key)), error)),
+            Err(error) => Err(failed(format!("delete {key}"), error)),
         }
     }
 
@@ -233,25 +228,12 @@ impl Reconciler<'_> {
                 .patch(&name, &params, &Patch::Apply(&desired.body))
                 .await;
             applied.map_err(|error| failed(format!("apply Secret {name}"), error))?;
-            tracing::info!(app = %self.app, "updated the tokens of a shared instance");
+            tracing::info!("updated the tokens of a shared instance");
         }
         let remaining = tokens.due(plan.rotate_after()).duration_since(now);
         self.requeue(remaining.try_into().unwrap_or_default());
         Ok(Some(tokens))
     }
-}
-
-fn label(key: &ObjectKey) -> String {
-    format!("{} {}", key.kind.resource_type().kind, key.name)
-}
-
-/// Returns the random bytes for `N` tokens.
-pub(crate) fn entropy<const N: usize>() -> Result<[[u8; ENTROPY_BYTES]; N], ReconcileError> {
-    let mut entropy = [[0; ENTROPY_BYTES]; N];
-    for bytes in &mut entropy {
-        aws_lc_rs::rand::fill(bytes).map_err(|_| ReconcileError::Random)?;
-    }
-    Ok(entropy)
 }
 
 #[cfg(test)]

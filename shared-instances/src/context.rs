@@ -160,7 +160,6 @@ impl Context {
                 let error = chain(&error);
                 tracing::warn!(
                     error,
-                    namespace,
                     account,
                     "failed to check whether service account may read Secrets; assuming it may not"
                 );

@@ -10,12 +10,15 @@ use futures::future::OptionFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use kube::api::DynamicObject;
 use kube::runtime::watcher::{self, Event};
+use tracing::{Instrument, Span};
 use trilby_k8s::{ConfigMapData, WorkQueue};
-use trilby_runtime::chain;
-use trilby_shared_instances_core::{AppKey, Apps, Registry, WatchedKind};
+use trilby_model::NamespacedName;
+use trilby_runtime::{chain, reconcile_span};
+use trilby_shared_instances_core::{Apps, Registry, WatchedKind, decide};
 
 use crate::context::Context;
-use crate::reconcile::{ReconcileJob, Reconciled, State, reconcile};
+use crate::reconcile::{Reconciled, State, reconcile};
+use crate::reconciler::ReconcileJob;
 use crate::watch::{changes, into_json};
 
 /// Maximum number of apps that are reconciled concurrently.
@@ -29,8 +32,8 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_m
 struct Controller {
     context: Arc<Context>,
     registry: Registry,
-    queue: WorkQueue<AppKey>,
-    states: BTreeMap<AppKey, State>,
+    queue: WorkQueue<NamespacedName>,
+    states: BTreeMap<NamespacedName, State>,
 }
 
 /// Runs the control loop forever. If `namespace` is given, only that namespace is watched.
@@ -120,9 +123,9 @@ impl Controller {
         }
     }
 
-    fn start(&mut self, app: AppKey) -> impl Future<Output = Reconciled> + use<> {
+    fn start(&mut self, app: NamespacedName) -> impl Future<Output = Reconciled> + use<> {
         let mut state = self.states.remove(&app).unwrap_or_default();
-        let decision = self.registry.decide(&app, trilby_runtime::now());
+        let decision = decide(&self.registry, &app, trilby_runtime::now());
         let published = std::mem::replace(&mut state.notices, decision.notices.clone());
         let job = ReconcileJob {
             new_notices: decision
@@ -135,7 +138,8 @@ impl Controller {
             observed: self.registry.objects(&app),
             decision,
         };
-        reconcile(Arc::clone(&self.context), app, job, state)
+        let span = span(&app);
+        reconcile(Arc::clone(&self.context), app, job, state).instrument(span)
     }
 
     /// Records the result of a reconciliation and schedules the next one. Failures are retried with
@@ -155,11 +159,18 @@ impl Controller {
             }
             Err(error) => {
                 let error = chain(&error);
-                tracing::warn!(error, %app, "failed to reconcile shared instance; retrying");
+                span(&app).in_scope(|| {
+                    tracing::warn!(error, "failed to reconcile shared instance; retrying");
+                });
                 self.queue.failed(app);
             }
         }
     }
+}
+
+/// Returns the span for a reconciliation of `app`.
+fn span(app: &NamespacedName) -> Span {
+    reconcile_span("shared-instances", app)
 }
 
 #[cfg(test)]

@@ -7,15 +7,16 @@ use serde_json::{Value, json};
 use trilby_identity::TrustAnchors;
 use trilby_identity_core::TrustBundle;
 use trilby_k8s::testing::Script;
-use trilby_shared_instances_core::{AppKey, Peers, Registry, Settings, WatchedKind};
+use trilby_model::NamespacedName;
+use trilby_shared_instances_core::{Peers, Registry, Settings, WatchedKind, decide};
 
 use crate::context::{Context, Environment};
-use crate::reconcile::ReconcileJob;
+use crate::reconciler::ReconcileJob;
 
 pub(crate) const APPLY: &str = "PATCH application/apply-patch+yaml trilby-shared";
 
-pub(crate) fn app() -> AppKey {
-    AppKey::new("shop", "checkout")
+pub(crate) fn app() -> NamespacedName {
+    NamespacedName::new("shop", "checkout")
 }
 
 /// Returns a registry that holds one `SharedInstance` with the given labels and spec.
@@ -37,7 +38,7 @@ pub(crate) fn with_instance(labels: &Value, spec: &Value) -> Registry {
 /// timestamp.
 pub(crate) fn job(registry: &Registry) -> ReconcileJob {
     ReconcileJob {
-        decision: registry.decide(&app(), Timestamp::from_second(1_000_000).unwrap()),
+        decision: decide(registry, &app(), Timestamp::from_second(1_000_000).unwrap()),
         defaults: registry.defaults("shop"),
         observed: registry.objects(&app()),
         new_notices: Vec::new(),

@@ -5,8 +5,6 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use crate::convert::Convert;
-
 /// Run shared daprd instances for workloads that request them
 #[derive(Parser, Clone, Debug)]
 #[command(name = "shared-instances")]
@@ -29,17 +27,7 @@ pub struct Flags {
     /// Path of the kubeconfig file
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
-    /// Subcommand to run instead of the controller
-    #[command(subcommand)]
-    pub command: Option<Command>,
     /// Logging, health check and metrics flags
     #[command(flatten)]
     pub process: trilby_runtime::Flags,
-}
-
-/// Subcommands that run instead of the controller.
-#[derive(clap::Subcommand, Clone, Debug)]
-pub enum Command {
-    /// Convert a values file of the Dapr Shared Helm chart to a `SharedInstance`
-    Convert(Convert),
 }

@@ -8,8 +8,8 @@ use trilby_crds::api_key::ApiKey;
 use trilby_k8s::{is_conflict, is_missing};
 use trilby_shared_instances_core::{FIELD_MANAGER, KeyPlan, SecretState, SecretStep};
 
-use crate::apply::{BLOCKED_RETRY_INTERVAL, entropy};
-use crate::reconcile::{ReconcileError, Reconciler, failed};
+use crate::error::{ReconcileError, failed};
+use crate::reconciler::{BLOCKED_RETRY_INTERVAL, Reconciler, entropy};
 
 impl Reconciler<'_> {
     /// Writes the key's Secret if the key needs one, and then the key's status.
@@ -62,7 +62,7 @@ impl Reconciler<'_> {
             }
         };
         written.map_err(|error| failed(format!("write Secret {name}"), error))?;
-        tracing::info!(app = %self.app, key = name, "wrote the Secret of an API key");
+        tracing::info!(key = name, "wrote the Secret of an API key");
         Ok(state)
     }
 

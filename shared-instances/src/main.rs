@@ -2,14 +2,11 @@
 
 use std::process::ExitCode;
 
-use trilby_shared_instances::{Command, Flags, convert, start};
+use trilby_shared_instances::{Flags, start};
 
 fn main() -> ExitCode {
     trilby_identity::install_crypto_provider();
     let flags: Flags = trilby_config::args::parse();
-    if let Some(Command::Convert(args)) = &flags.command {
-        return convert::run(args);
-    }
     let service = trilby_runtime::Service {
         name: "shared-instances",
         flags: flags.process.clone(),

@@ -10,9 +10,9 @@ use trilby_runtime::Process;
 use trilby_shared_instances_core::{Registry, Settings};
 use trilby_sidecar::EnvironmentError;
 
-use crate::Flags;
 use crate::context::{Context, Environment, version};
 use crate::controller;
+use crate::flags::Flags;
 
 /// Name of the Lease for the controller's leader election.
 const LEASE: &str = "shared-instances.trilby.dev";

@@ -10,8 +10,9 @@ use kube::{
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use trilby_crds::api_key::{ApiKey, EXPOSED, READY};
+use trilby_diagnostics::Reason::{RoutePending, SecretNameTaken, Starting};
 
-use crate::{failed, flags::Create};
+use crate::{error::failed, flags::Create};
 
 /// Explains why a key has no status.
 pub(crate) const NO_STATUS: &str = "no controller has processed the key; set the Helm value \
@@ -47,12 +48,16 @@ pub(crate) async fn create(keys: &Api<ApiKey>, namespace: &str, flags: &Create) 
 fn is_settled(key: &ApiKey, waited: Duration) -> Result<bool> {
     let is_pending = key
         .condition(EXPOSED)
-        .is_some_and(|exposed| exposed.reason == "RoutePending");
+        .is_some_and(|exposed| exposed.reason == RoutePending.name());
     let cause = match key.condition(READY) {
         Some(ready) if ready.status == "True" => return Ok(!is_pending || waited > STATUS_TIMEOUT),
-        Some(ready) if ready.reason == "Starting" && waited < READY_TIMEOUT => return Ok(false),
+        Some(ready) if ready.reason == Starting.name() && waited < READY_TIMEOUT => {
+            return Ok(false);
+        }
         // The Secret of a deleted key with the same name may not have been removed yet.
-        Some(ready) if ready.reason == "NameTaken" && waited < STATUS_TIMEOUT => return Ok(false),
+        Some(ready) if ready.reason == SecretNameTaken.name() && waited < STATUS_TIMEOUT => {
+            return Ok(false);
+        }
         None if waited < STATUS_TIMEOUT => return Ok(false),
         Some(ready) => &ready.message,
         None => NO_STATUS,

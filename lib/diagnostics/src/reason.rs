@@ -525,9 +525,10 @@ reasons! { findings {
          oldest workload apply",
         "use the same annotations on all of the workloads, or give each workload its own app ID";
     SidecarWithSameAppId Warning
-        "some workloads of an app use sidecars, while other workloads with the same app ID use a \
-         shared instance",
-        "set `trilby.dev/mode` to the same value on all workloads with that app ID";
+        "some workloads of an app use sidecars, while other workloads, a SharedInstance or an API \
+         key with the same app ID need a shared instance",
+        "set `trilby.dev/mode` to the same shared mode on all workloads with that app ID, or use \
+         different app IDs";
 
     // API keys and connected clients.
     ApiKeyNotReady Critical
@@ -654,10 +655,10 @@ reasons! { findings {
          would stop",
         "set the Helm value `global.scheduler.enabled=true`";
     SchedulerCannotScale Critical
-        "the upgrade changes the number of scheduler replicas, but the old or the new release \
-         does not support scaling. The scheduler's etcd would lose its quorum or split into two \
-         clusters",
-        "keep the current number of replicas during this upgrade, and scale in a later upgrade. \
+        "a migration from or to Dapr changes the number of scheduler replicas, but Dapr's \
+         scheduler does not support scaling. The scheduler's etcd would lose its quorum or split \
+         into two clusters",
+        "run three replicas during the migration, and scale only while Trilby's scheduler runs. \
          See docs/guides/migrate.md";
     ResourceWillBeIgnored Critical
         "an existing resource would stop having any effect, because the target release does not \
@@ -697,9 +698,347 @@ reasons! { findings {
     Resolved Info
         "a problem that an earlier Event reported is gone";
 
-    // Sidecar rollouts.
+    // Sidecar rollouts: the phases of a rollout. `SidecarRolloutHalted` is a finding.
+    SidecarRolloutProgressing Info
+        "workloads are restarting for a sidecar rollout, or are about to restart";
+    SidecarRolloutWaiting Info
+        "a sidecar rollout has workloads left, but none of them can restart now";
+    SidecarRolloutPaused Info
+        "a user has paused the sidecar rollout, so no further workload gets the new image";
+    SidecarRolloutAborted Info
+        "a user has aborted the sidecar rollout, so updated workloads return to the previous image";
+    SidecarRolloutComplete Info
+        "the sidecar rollout is complete, so all new pods get its image unless they pin another";
+
+    // Sidecar rollouts: the restart of a workload.
+    SidecarUpgradeStarted Info
+        "the workload is restarting with the new sidecar image";
+    SidecarUpgraded Info
+        "the workload has passed all health gates with the new sidecar image";
+    SidecarUpgradeAborted Info
+        "the workload is returning to the previous sidecar image, because a user aborted the rollout";
+    SidecarUpgradeFailed Warning
+        "the workload failed a health gate with the new sidecar image, and is rolling back",
+        "fix the cause and run `trilby rollout resume`, or return to the previous image with \
+         `helm rollback`";
+    SidecarRolledBack Info
+        "all pods of the workload use its previous pod template again";
+    RollbackFailed Warning
+        "the previous pod template of a workload could not be restored, or its pods did not become \
+         ready. The rollout controller no longer supervises the workload",
+        "check the workload's pods and Events. If the API server rejected the rollback, run \
+         `kubectl rollout undo`";
+    RestartedForTrustAnchors Info
+        "the workload is restarting, because the root certificates of its sidecars expire soon";
+    RestartStalled Warning
+        "the new pods of a workload did not become ready after a restart for new root certificates \
+         or for an aborted rollout. Such a restart is not rolled back",
+        "check the workload's pods and Events";
+    RestartRejected Warning
+        "the API server did not accept the change of a pod template, so the rollout skips the workload",
+        "allow the change in the admission policy that the message names, and restart the workload \
+         after the rollout";
+    WorkloadFailed Warning
+        "the new pods of a workload cannot run for a reason other than their sidecar. The rollout \
+         rolls the workload back and skips it",
+        "fix the cause that the message reports, and restart the workload after the rollout";
+    AnnotationReverted Warning
+        "another client removed or changed the annotation `trilby.dev/sidecar-revision`, so the \
+         rollout skips the workload",
+        "configure your GitOps tool to ignore the field manager `trilby-rollouts`";
+
+    // Sidecar rollouts: the causes of a halt, in addition to `SidecarCrashing`.
+    SidecarCannotStart Warning
+        "the kubelet could not start the new daprd for one minute, for example because the image \
+         cannot be pulled",
+        "correct the image or its pull secret, and run `trilby rollout resume`";
+    SidecarDegraded Warning
+        "a new sidecar lacks a Component, subscription, actor type or control plane connection that \
+         the old sidecar had",
+        "find the cause in daprd's log. Fix it and run `trilby rollout resume`, or run `helm rollback`";
+    SidecarUnresponsive Warning
+        "a new sidecar does not serve its metadata, although the old sidecar did",
+        "check daprd's log, and that the rollout controller may connect to port 3501. Then run \
+         `trilby rollout resume`";
+    PodNotReady Warning
+        "a pod with the new sidecar did not become ready before the progress deadline",
+        "fix the cause or, if the app starts slowly, raise the Helm value \
+         `global.sidecarRollouts.progressDeadline`. Then run `trilby rollout resume`";
+    ErrorRateIncreased Warning
+        "with the new sidecar, the share of failed calls rose by more than 5 percentage points",
+        "if the errors have another cause, run `trilby rollout resume`. Otherwise, run `helm rollback`";
+    UnexpectedImage Warning
+        "the injector gave a new pod another sidecar image than the rollout selected",
+        "check in the injector's log that it can read the ConfigMap `dapr-sidecar-images`, and run \
+         `trilby rollout resume`";
+    TooManyExcluded Warning
+        "the restarts of more than 500 workloads were rejected, were reverted or failed, so the \
+         rollout halted",
+        "fix the cause that `status.excluded` of the SidecarRollout reports, and run \
+         `trilby rollout resume`";
+
+    // Sidecar rollouts: the reasons why an outdated workload does not restart.
+    OutsideWindow Info
+        "the maintenance window of the workload is closed. The rollout waits until it opens";
+    InvalidWindow Warning
+        "the maintenance window of the workload is not valid. The rollout waits until it is corrected",
+        "fix the annotation `trilby.dev/restart-window` of the pod template or the namespace";
+    DisruptionBudgetTooStrict Warning
+        "a restart of the workload could violate a PodDisruptionBudget. The rollout waits until the \
+         budget allows the restart",
+        "make all pods of the budget ready, relax the budget, or lower `maxUnavailable` in the \
+         workload's update strategy";
+    WorkloadPaused Info
+        "the Deployment is paused. It restarts after it is resumed, and the rollout does not wait for it";
+    WorkloadRolling Info
+        "another update of the workload is in progress. The workload restarts afterward, and the \
+         rollout does not wait for it";
+    WorkloadNotReady Warning
+        "some pods of the workload are not ready. The workload restarts when they are, and the \
+         rollout does not wait for it",
+        "run `kubectl describe pod` on the pods that are not ready";
+    OptedOut Info
+        "the rollout skips the workload, because its maintenance window is `never`";
+    ImagePinned Advice
+        "the rollout skips the workload, because the annotation `dapr.io/sidecar-image` selects its image",
+        "update or remove the annotation on the pod template or the namespace";
+    OnDeleteStrategy Advice
+        "the rollout skips the workload, because the update strategy `OnDelete` does not replace pods",
+        "delete the workload's pods after the rollout";
+    RecreateStrategy Advice
+        "the rollout skips the workload, because the update strategy `Recreate` stops all pods first",
+        "restart the workload after the rollout, at a time when it may be down";
+    UpdatePartitioned Advice
+        "the rollout skips the StatefulSet, because its update strategy replaces only some pods",
+        "remove `partition` from the update strategy";
+    RestartCausesDowntime Advice
+        "the rollout skips the workload, because a rolling update would leave no ready pod, as in a \
+         StatefulSet with one replica",
+        "add a replica or lower `maxUnavailable`, or restart the workload after the rollout";
+    BarePod Advice
+        "the rollout skips the pod, because no controller would replace it",
+        "delete the pod and create it again after the rollout";
+    JobNotRestarted Info
+        "the rollout skips the Job, which runs to completion. Its next run gets the default image";
+    UnsupportedKind Advice
+        "the rollout skips the workload, because it is not a Deployment, StatefulSet or DaemonSet",
+        "restart the workload after the rollout";
 
     // Shared instances and API keys.
+    UnknownMode Critical
+        "the `trilby.dev/mode` of a workload is not valid, so the injector rejects its pods",
+        "set the annotation to `sidecar`, `shared-deployment` or `shared-daemonset`";
+    InvalidAppId Critical
+        "a workload requests a shared instance, but its app ID is missing or cannot be used in the \
+         names of the instance's objects",
+        "set `dapr.io/app-id` to a short DNS label";
+    InstancesReady Info
+        "at least one pod of a shared instance is ready";
+    Starting Info
+        "the pods of a shared instance are being created, or an API key waits for its shared \
+         instance to be ready";
+    Idle Info
+        "no workload or valid API key uses a shared instance, so it has no pods. It keeps its \
+         settings for a later API key";
+    NoInstances Warning
+        "a shared instance has 0 replicas or selects no node, so its app cannot use Dapr",
+        "set `spec.replicas` to 1 or more, or select nodes that exist";
+    PodsReady Info
+        "at least one pod of a shared instance's app is ready";
+    ClientsConnected Info
+        "a process that is connected with `trilby connect` is ready to receive the app's calls";
+    NoClient Warning
+        "only connected clients receive an app's calls, and none is ready. Calls to the app wait \
+         for a limited time and then fail",
+        "run `trilby connect` to receive the calls";
+    NoReadyPod Warning
+        "no pod of a shared instance's app is ready. Calls to the app wait for a limited time and \
+         then fail",
+        "start the app, or check that it listens on its app port and is ready";
+    NoApp Advice
+        "a shared instance has no app port, so daprd has no app to call",
+        "if the app receives calls, set `dapr.io/app-port` on the workload or `spec.app.port` on \
+         the SharedInstance";
+    ExternalApp Info
+        "a shared instance's app is at `spec.app.host`, so its readiness is not monitored";
+    KnativeService Info
+        "a shared instance's app is a Knative Service, which Knative starts on demand";
+    NoConflict Info
+        "a shared instance conflicts with no other object";
+    Issued Info
+        "the Secret of an API key exists, and the key's shared instance is ready";
+    TooMany Critical
+        "an API key is not issued, because its app already has 100 older keys",
+        "delete a key that is unused or has expired";
+    SecretNameTaken Critical
+        "an API key is not issued, because an unrelated Secret has the key's name",
+        "delete the key, and create it with another name";
+    RouteAccepted Info
+        "the Gateway routes an app's host name to its shared instance";
+    RoutePending Warning
+        "no Gateway controller has processed an app's HTTPRoute yet, so clients outside the \
+         cluster cannot use the app's API keys",
+        "check that the Gateway exists and that its controller is running";
+    RouteRejected Warning
+        "the Gateway rejected an app's HTTPRoute, so clients outside the cluster cannot use the \
+         app's API keys",
+        "fix the cause that the message reports";
+    BackendTlsUnsupported Warning
+        "a shared instance serves TLS, but the Gateway has not accepted its BackendTLSPolicy, so \
+         clients outside the cluster cannot use the app's API keys",
+        "remove `trilby.dev/api-tls-secret` from the app, or use a Gateway that supports \
+         BackendTLSPolicy with a CA certificate in a Secret";
+    GatewayApiMissing Warning
+        "the Gateway API is not installed, so API keys work only inside the cluster",
+        "install the CRDs of the Gateway API (standard channel) and a Gateway controller";
+    HostnameTaken Warning
+        "another app already has an app's host name, so the app's API keys work only inside the \
+         cluster",
+        "set `spec.hostAlias` on the SharedInstance";
+    HostnameAmbiguous Warning
+        "an app ID or host alias contains the text that separates it from the namespace in host \
+         names, so the app's API keys work only inside the cluster",
+        "set `spec.hostAlias` on the SharedInstance to a name without the separator";
+    HostnameTooLong Warning
+        "an app's host name is too long for DNS, so the app's API keys work only inside the cluster",
+        "set a shorter `spec.hostAlias` on the SharedInstance";
+    Allowed Info
+        "the clients of an API key can receive the app's calls with `trilby connect`";
+    FixedHost Warning
+        "an app's calls go to `spec.app.host` or to a Knative Service, so the clients of an API \
+         key cannot receive them",
+        "remove `spec.app.host` from the SharedInstance, or use another app ID for the key";
+    ProtocolMismatch Warning
+        "an app's pods or an older API key use another protocol than a key's \
+         `spec.receive.protocol`, so the key's clients receive calls in that other protocol",
+        "set `spec.receive.protocol` to the protocol that the message reports";
 
     // The operator, the injector, sentry, placement and the scheduler.
+    NoProblem Info
+        "the operator found no problem in the resource";
+    AllFound Info
+        "all Secrets, Components or apps that the resource refers to exist, or it refers to none";
+    SecretStoreFound Info
+        "the secret store that `auth.secretStore` refers to exists";
+    WaitingForApp Info
+        "an app in the resource's `scopes` has no pod yet. After 10 minutes, the reason becomes \
+         `AppNotFound`";
+    ChangeHeld Warning
+        "canary rollouts are enabled, and a sidecar exited after a resource changed. The app's \
+         other sidecars keep the previous version",
+        "read the log of the sidecar that the message identifies. Correct the resource, or delete \
+         the pod if its exit has another cause";
+    ServiceNotShared Warning
+        "a workload cannot share the Service `<app-id>-dapr` with another workload that has its \
+         app ID, so calls may not reach its pods",
+        "add the labels or set the port that the message reports; see docs/concepts/resources.md";
+    ServiceRejected Critical
+        "the API server rejected the Service `<app-id>-dapr`, so other sidecars may not find the \
+         app. The operator keeps retrying",
+        "fix the cause that the message reports, such as a quota, an admission policy, or an app \
+         ID that starts with a digit";
+    SidecarSkipped Critical
+        "the injector admitted a pod unchanged although the pod seems to request a sidecar",
+        "fix the cause that the message reports. Most often, the account that creates the pod is \
+         missing from `dapr_sidecar_injector.allowedServiceAccounts`";
+    SentryNotReady Critical
+        "sentry issues no certificates, because it is waiting for the Configuration `daprsystem` \
+         or for a usable trust bundle",
+        "provide the object that the message identifies. Sentry then continues automatically. See \
+         docs/guides/troubleshooting.md";
+    RootPublished Info
+        "sentry published the root certificate that becomes active at the next CA rotation";
+    RootActivated Info
+        "sentry rotated the CA. Running sidecars can verify the new CA";
+    RootAdopted Info
+        "a user or tool replaced the CA. Running sidecars can verify the new CA";
+    RootNotCrossSigned Critical
+        "the CA was rotated or replaced, but sentry could not cross-sign the new CA. Sidecars \
+         that trust only older root certificates cannot verify their peers",
+        "restart the pods whose sidecars trust only older root certificates; see \
+         docs/concepts/certificates.md";
+    RootRemoved Info
+        "sentry removed a root certificate that has expired or that no running sidecar needs";
+    RotationRejected Warning
+        "sentry ignored `trilby.dev/rotate`, because it did not generate this CA or because old \
+         sidecars could not verify a new CA",
+        "follow the message: store a new CA in the Secret `dapr-trust-bundle`, or restart the old \
+         sidecars and request the rotation again";
+    RotationStateLost Warning
+        "the rotation state in the Secret `dapr-trust-bundle` was unreadable, so sentry replaced \
+         it",
+        "find out which user or tool writes to the Secret";
+    TrustBundleRestored Warning
+        "the Secret `dapr-trust-bundle` was emptied, or reset to a CA from before a rotation. \
+         Sentry restored the current CA",
+        "keep the `dapr_sentry.tls` values unchanged in every Helm upgrade, or never set them";
+    TrustBundleCompleted Warning
+        "root certificates that running sidecars need were missing from the trust bundle, so \
+         sentry restored them",
+        "keep the `dapr_sentry.tls` values unchanged in every Helm upgrade, or never set them";
+    Within60Days Warning
+        "the last root certificate that a pod's sidecar trusts expires within 60 days",
+        "restart the pod, so that its sidecar gets the current root certificates";
+    Within30Days Warning
+        "the last root certificate that a pod's sidecar trusts expires within 30 days",
+        "restart the pod, so that its sidecar gets the current root certificates";
+    Within7Days Critical
+        "the last root certificate that a pod's sidecar trusts expires within 7 days",
+        "restart the pod, so that its sidecar gets the current root certificates";
+    Expired Critical
+        "all root certificates that a pod's sidecar trusts have expired or were removed from the \
+         trust bundle",
+        "restart the pod, so that its sidecar gets the current root certificates";
+    LeaderElected Info
+        "a placement replica became the leader, and sidecars reconnect to it";
+    PlacementQuorumLost Critical
+        "a placement replica has had no leader for 15 seconds, so actors are unavailable",
+        "start a majority of the replicas, and allow them to reach each other on port 8201";
+    ActorHostUnreachable Warning
+        "placement cannot reach the sidecars that the message lists. Their actors stay assigned \
+         to them for now",
+        "if the node of these sidecars is down, delete their pods";
+    ActorHostRemoved Warning
+        "placement removed unreachable sidecars without proof that they have stopped, so their \
+         actors can run twice",
+        "restart the sidecars that the message lists, if they are still running";
+    StoreFull Critical
+        "the scheduler rejects new jobs, because its store is full",
+        "delete jobs, or increase the volume size or the quota; see \
+         docs/reference/scheduler-limits.md";
+    StoreRecovered Info
+        "the scheduler's store has space again, and the scheduler accepts new jobs";
+    NamespaceLimitReached Warning
+        "the scheduler rejected a request, because its namespace reached a limit",
+        "fix the app, or increase the limit that the message reports; see \
+         docs/reference/scheduler-limits.md";
+    NamespaceJobsDeleted Info
+        "the scheduler deleted the jobs and reminders of a deleted namespace";
+    JobInvalid Warning
+        "a stored job cannot be scheduled, so it never fires",
+        "delete the job, or schedule it again";
+    JobsLoadFailed Warning
+        "a scheduler replica failed to watch the stored jobs. It fires no jobs until it has \
+         reloaded them",
+        "if the Event repeats, check etcd's errors in the pod's log";
+    MembershipLost Warning
+        "a scheduler replica lost its etcd lease or stalled. The other replicas take over its \
+         jobs",
+        "if the Event repeats, check the network between the replicas, their CPU and their \
+         volumes";
+    EtcdRestarted Warning
+        "the etcd member of a scheduler replica exited or hung, and is being restarted",
+        "if the Event repeats, check etcd's errors in the pod's log";
+    EtcdMemberAdded Info
+        "a scheduler replica without data was added to etcd as a learner, which is a member that \
+         does not vote yet";
+    EtcdMemberPromoted Info
+        "a new etcd member has caught up with the other members and now votes";
+    EtcdMemberRemoved Info
+        "a member was removed from etcd because of a scale-down, a lost volume or a changed \
+         address, or because it did not catch up";
+    EtcdMemberChangeFailed Warning
+        "a scheduler replica has waited 2 minutes to join etcd, a new member has not caught up in \
+         5 minutes, or a surplus member could not be removed",
+        "follow the steps for unfinished scaling in docs/guides/scheduler-operations.md";
 }}

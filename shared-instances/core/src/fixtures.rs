@@ -4,51 +4,51 @@ use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use trilby_crds::shared_instance::SharedInstance;
+use trilby_model::{NamespacedName, ObjectKey};
 use trilby_sidecar::{Defaults, InjectionInputs, SidecarConfig};
 
-use super::binding::Binding;
-use super::item::Item;
-use super::kind::BoundKind;
-use super::object_name::ObjectName;
-use super::{Action, AppKey, Apps, Decision, Plan, Registry, WatchedKind};
+use crate::manager::{MANAGED_BY, MANAGER};
+use crate::registry::binding::Binding;
+use crate::registry::item::Item;
+use crate::{Action, Apps, BoundKind, Decision, Plan, Registry, WatchedKind};
 
 // === impl Registry ===
 
 impl Registry {
-    pub(super) fn apply_workload(&mut self, workload: Binding) -> Apps {
+    pub(crate) fn apply_workload(&mut self, workload: Binding) -> Apps {
         self.insert(name(&workload), Item::Workload(Box::new(workload)))
     }
 
-    pub(super) fn delete_workload(&mut self, workload: &Binding) -> Apps {
+    pub(crate) fn delete_workload(&mut self, workload: &Binding) -> Apps {
         self.remove(&name(workload))
     }
 
-    pub(super) fn apply_instance(&mut self, instance: SharedInstance) -> Apps {
+    pub(crate) fn apply_instance(&mut self, instance: SharedInstance) -> Apps {
         let name = instance.metadata.name.clone().unwrap();
-        let name = ObjectName::new(WatchedKind::Instances, "shop", &name);
+        let name = ObjectKey::typed(WatchedKind::Instances, "shop", &name);
         self.insert(name, Item::Instance(Box::new(instance)))
     }
 }
 
-fn name(workload: &Binding) -> ObjectName {
+fn name(workload: &Binding) -> ObjectKey<WatchedKind> {
     let key = &workload.key;
-    ObjectName::new(WatchedKind::Workloads(key.kind), &key.namespace, &key.name)
+    ObjectKey::typed(WatchedKind::Workloads(key.kind), &key.namespace, &key.name)
 }
 
 /// The image of the proxy.
-pub(super) const PROXY: &str = "proxy:1";
+pub(crate) const PROXY: &str = "proxy:1";
 
-pub(super) fn at(seconds: i64) -> Timestamp {
+pub(crate) fn at(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap()
 }
 
-pub(super) fn key() -> AppKey {
-    AppKey::new("shop", "checkout")
+pub(crate) fn key() -> NamespacedName {
+    NamespacedName::new("shop", "checkout")
 }
 
 /// Returns a workload that is `age` seconds old and has `annotations` in addition to the basic Dapr
 /// annotations.
-pub(super) fn workload(kind: BoundKind, name: &str, age: i64, annotations: &Value) -> Binding {
+pub(crate) fn workload(kind: BoundKind, name: &str, age: i64, annotations: &Value) -> Binding {
     let mut all = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
     for (key, value) in annotations.as_object().unwrap() {
         all[key] = value.clone();
@@ -69,17 +69,17 @@ pub(super) fn workload(kind: BoundKind, name: &str, age: i64, annotations: &Valu
 }
 
 /// Returns a Deployment with app port 8080 in `shared-deployment` mode.
-pub(super) fn shared(name: &str, age: i64) -> Binding {
+pub(crate) fn shared(name: &str, age: i64) -> Binding {
     let annotations = json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-port": "8080"});
     workload(BoundKind::Deployment, name, age, &annotations)
 }
 
 /// Returns a `SharedInstance` named `checkout` with the given spec.
-pub(super) fn instance(spec: &Value) -> SharedInstance {
+pub(crate) fn instance(spec: &Value) -> SharedInstance {
     named("checkout", spec)
 }
 
-pub(super) fn named(name: &str, spec: &Value) -> SharedInstance {
+pub(crate) fn named(name: &str, spec: &Value) -> SharedInstance {
     let object = json!({
         "metadata": {
             "name": name, "namespace": "shop", "uid": format!("uid-{name}"), "generation": 3,
@@ -91,22 +91,22 @@ pub(super) fn named(name: &str, spec: &Value) -> SharedInstance {
 }
 
 /// Returns a `SharedInstance` that is labeled as created from workload annotations.
-pub(super) fn managed(spec: &Value) -> SharedInstance {
+pub(crate) fn managed(spec: &Value) -> SharedInstance {
     let mut instance = instance(spec);
-    let label = (super::MANAGED_BY.to_owned(), super::MANAGER.to_owned());
+    let label = (MANAGED_BY.to_owned(), MANAGER.to_owned());
     instance.metadata.labels = Some([label].into());
     instance
 }
 
 /// Returns the plan for a shared instance with the given spec and one bound workload.
-pub(super) fn plan(spec: &Value) -> Plan {
+pub(crate) fn plan(spec: &Value) -> Plan {
     let mut registry = Registry::default();
     registry.apply_workload(shared("web", 10));
     registry.apply_instance(instance(spec));
-    planned(registry.decide(&key(), at(1_000_000)))
+    planned(crate::decide(&registry, &key(), at(1_000_000)))
 }
 
-pub(super) fn planned(decision: Decision) -> Plan {
+pub(crate) fn planned(decision: Decision) -> Plan {
     let mut plans = decision
         .actions
         .into_iter()
@@ -118,7 +118,7 @@ pub(super) fn planned(decision: Decision) -> Plan {
 }
 
 /// Uses `trilby-sidecar` to build the pod template for a plan.
-pub(super) fn template(plan: &Plan) -> PodTemplateSpec {
+pub(crate) fn template(plan: &Plan) -> PodTemplateSpec {
     let env = |name: &str| match name {
         "NAMESPACE" => Some("dapr-system".to_owned()),
         "SIDECAR_IMAGE" => Some("daprd:1".to_owned()),

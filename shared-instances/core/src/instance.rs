@@ -3,14 +3,14 @@
 use k8s_openapi::jiff::SignedDuration;
 use trilby_crds::shared_instance::SharedInstance;
 
-use super::{MANAGED_BY, MANAGER};
+use crate::manager::{MANAGED_BY, MANAGER};
 
 /// How long an idle instance is kept by default. Applies to instances that were created from
 /// workload annotations.
 const DEFAULT_IDLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// Returns true if Trilby created the `SharedInstance` from workload annotations.
-pub(super) fn is_managed(instance: &SharedInstance) -> bool {
+pub(crate) fn is_managed(instance: &SharedInstance) -> bool {
     let labels = instance.metadata.labels.as_ref();
     labels
         .and_then(|labels| labels.get(MANAGED_BY))
@@ -18,7 +18,7 @@ pub(super) fn is_managed(instance: &SharedInstance) -> bool {
 }
 
 /// Returns true if the instance holds settings for daprd that no workload would restore.
-pub(super) fn has_own_settings(instance: &SharedInstance) -> bool {
+pub(crate) fn has_own_settings(instance: &SharedInstance) -> bool {
     let status = instance.status.as_ref();
     let spec = instance.spec.as_ref();
     status.is_some_and(|status| status.workload_configuration.is_some())
@@ -26,14 +26,14 @@ pub(super) fn has_own_settings(instance: &SharedInstance) -> bool {
 }
 
 /// Returns how long the instance is kept after it becomes idle.
-pub(super) fn idle_after(instance: &SharedInstance) -> SignedDuration {
+pub(crate) fn idle_after(instance: &SharedInstance) -> SignedDuration {
     let idle = instance.spec.as_ref().and_then(|spec| spec.idle.as_ref());
     duration(idle.and_then(|idle| idle.after.as_deref())).unwrap_or(DEFAULT_IDLE_TIMEOUT)
 }
 
 /// Parses a Go duration such as `10m`. Returns `None` if it is missing or invalid. The API server
 /// normally rejects invalid durations.
-pub(super) fn duration(text: Option<&str>) -> Option<SignedDuration> {
+pub(crate) fn duration(text: Option<&str>) -> Option<SignedDuration> {
     let parsed: trilby_config::GoDuration = text?.parse().ok()?;
     SignedDuration::try_from(parsed.as_std()?).ok()
 }

@@ -1,8 +1,11 @@
 //! Lists two sets of Kubernetes kinds: the workloads that can use a shared instance, and the
 //! objects that make up a shared instance.
 
+use std::fmt;
+
 use serde_json::Value;
 use trilby_crds::ResourceType;
+use trilby_crds::shared_instance::Strategy;
 
 /// A kind of workload whose pods can use a shared instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,6 +64,15 @@ pub enum ObjectKind {
     HttpRoute,
 }
 
+/// Identifies an object of a shared instance within the instance's namespace.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LocalObjectKey {
+    /// Kind of the object.
+    pub kind: ObjectKind,
+    /// Name of the object.
+    pub name: Box<str>,
+}
+
 // === impl BoundKind ===
 
 impl BoundKind {
@@ -97,7 +109,7 @@ impl BoundKind {
     }
 
     /// Returns the pod template of a workload of this kind.
-    pub(super) fn template(self, workload: &Value) -> &Value {
+    pub(crate) fn template(self, workload: &Value) -> &Value {
         match self {
             Self::CronJob => &workload["spec"]["jobTemplate"]["spec"]["template"],
             _ => &workload["spec"]["template"],
@@ -107,7 +119,7 @@ impl BoundKind {
     /// Returns true if this group and kind identify an owner that Trilby already tracks, either
     /// directly or through the owner's parent. Trilby does not track the children of such an owner.
     /// If it did, old revisions of a pod template would conflict with the current revision.
-    pub(super) fn is_tracked_owner(group: &str, kind: &str) -> bool {
+    pub(crate) fn is_tracked_owner(group: &str, kind: &str) -> bool {
         let known = |bound: Self| {
             (bound.resource_type().group, bound.resource_type().kind) == (group, kind)
         };
@@ -181,8 +193,33 @@ impl ObjectKind {
         }
     }
 
+    /// Returns the kind of workload that runs the pods of an instance with this strategy.
+    pub(crate) const fn of_workload(strategy: Strategy) -> Self {
+        match strategy {
+            Strategy::Deployment => Self::Deployment,
+            Strategy::DaemonSet => Self::DaemonSet,
+        }
+    }
+
     /// Returns true if objects of this kind run the shared instance's pods.
-    pub(super) const fn is_workload(self) -> bool {
+    pub(crate) const fn is_workload(self) -> bool {
         matches!(self, Self::Deployment | Self::DaemonSet)
+    }
+}
+
+// === impl LocalObjectKey ===
+
+impl LocalObjectKey {
+    pub(crate) fn new(kind: ObjectKind, name: &str) -> Self {
+        Self {
+            kind,
+            name: name.into(),
+        }
+    }
+}
+
+impl fmt::Display for LocalObjectKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind.resource_type().kind, self.name)
     }
 }

@@ -4,66 +4,53 @@
 //! of the app's pods. App pods that use a shared instance are called bound pods. This crate holds
 //! the controller's decision logic. All I/O is in `trilby-shared-instances`.
 //!
-//! ```text
-//! workloads, namespaces, SharedInstances, pods, objects -> Registry ── decide(app) -> Decision
-//!                                                                          │
-//!   Plan ── objects(plan, template) ── steps(desired, observed) -> apply, delete, blocked
-//!     └──── status(plan, outcome) -> the status of the SharedInstance
-//! Secret -> Tokens ── step(clock, entropy, oldest pod) -> Secret
-//! ```
-//!
 //! A `SharedInstance` is either created by a user, or created by Trilby for API keys and for
-//! workloads whose annotations request one. An instance that Trilby created is called a managed instance. Trilby
-//! never changes fields that a user set, and never modifies objects that the instance does not own.
+//! workloads whose annotations request one. An instance that Trilby created is called a managed
+//! instance. Trilby never changes fields that a user set, and never modifies objects that the
+//! instance does not own.
+//!
+//! The modules form layers, and each layer imports only from the layers listed before it:
+//!
+//! 1. The basic types: `manager`, `kind`, `watched`, `settings`, `condition`, `instance`, `tokens`.
+//! 2. `registry` caches the watched objects. `app` is the view of one app in that cache.
+//! 3. `plan` merges an app's workloads, API keys and `SharedInstance` into a [`Plan`].
+//! 4. `objects` builds the Kubernetes objects of a plan, and compares them with the observed ones.
+//! 5. `status` computes the status of the `SharedInstance`. `keys` computes the Secret and the
+//!    status of each API key.
+//! 6. `decision` selects the actions that the controller runs. [`decide`] is the entry point.
 
-mod applied;
-mod binding;
+mod app;
 mod condition;
-mod conflict;
 mod decision;
-mod exclusive;
 #[cfg(test)]
 mod fixtures;
-mod function;
-mod gateway;
-mod handover;
 mod instance;
-mod item;
 mod keys;
 mod kind;
-mod knative;
-mod object_name;
+mod manager;
 mod objects;
-mod observed;
 mod plan;
-mod pods;
 mod registry;
-mod source;
+mod settings;
 mod status;
-mod status_inputs;
 mod tokens;
-pub mod values;
+mod watched;
 
-pub use applied::{AppliedObjects, Step};
-pub use decision::{Action, Decision, Notice, may_set_strategy};
-pub use exclusive::ExclusiveBindings;
-pub use gateway::{Gateway, GatewayObject};
-pub use handover::ServicePatch;
-pub use keys::{KeyPlan, SecretState, SecretStep};
-pub use kind::{BoundKind, ObjectKind};
-pub use objects::{Certificate, DesiredObject, Peers, TemplateInputs, objects, secret};
-pub use observed::{AppKey, Counts, ObjectKey, ObservedObject};
+pub use decision::action::{Action, Decision, Notice};
+pub use decision::{decide, may_set_strategy};
+pub use keys::issue::{KeyPlan, SecretState, SecretStep};
+pub use kind::{BoundKind, LocalObjectKey, ObjectKind};
+pub use manager::FIELD_MANAGER;
+pub use objects::applied::{AppliedObjects, Step};
+pub use objects::desired::DesiredObject;
+pub use objects::handover::ServicePatch;
+pub use objects::inputs::{Certificate, TemplateInputs};
+pub use objects::{objects, secret};
 pub use plan::Plan;
-pub use registry::{Apps, Registry, Settings};
-pub use source::WatchedKind;
+pub use registry::exclusive::ExclusiveBindings;
+pub use registry::observed::ObservedObject;
+pub use registry::{Apps, Registry};
+pub use settings::{Gateway, Peers, Settings};
 pub use status::Outcome;
 pub use tokens::{ENTROPY_BYTES, RotationInputs, Tokens};
-
-/// Field manager name under which the controller writes to the API server.
-pub const FIELD_MANAGER: &str = "trilby-shared";
-
-/// Label that marks a `SharedInstance` as created by Trilby. Instances without this
-/// label are never deleted automatically.
-pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-/// Value of the [`MANAGED_BY`] label on `SharedInstance`s that Trilby created.
-pub const MANAGER: &str = "trilby";
+pub use watched::WatchedKind;

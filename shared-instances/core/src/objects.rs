@@ -1,75 +1,26 @@
 //! Builds the Kubernetes objects that make up a shared instance.
 
 mod access;
+pub(crate) mod applied;
+pub(crate) mod desired;
+pub(crate) mod handover;
+pub(crate) mod inputs;
 mod lease;
+mod metadata;
 mod policy;
 mod route;
 mod services;
 mod workload;
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec, Secret};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
-use serde::Serialize;
-use serde_json::Value;
-use trilby_model::shared::INSTANCE;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::exclusive::ExclusiveBindings;
-use super::kind::ObjectKind;
-use super::observed::ObjectKey;
-use super::plan::Plan;
-use super::tokens::{TIMES_ANNOTATION, Tokens};
-
-pub use policy::Peers;
-
-/// The desired state of a Kubernetes object, for server-side apply.
-#[derive(Clone, Debug, PartialEq)]
-pub struct DesiredObject {
-    /// Kind and name of the object.
-    pub key: ObjectKey,
-    /// The complete object as JSON.
-    pub body: Value,
-}
-
-/// The cluster state that is needed, in addition to the [`Plan`], to build the objects of a shared
-/// instance.
-#[derive(Clone, Debug, Default)]
-pub struct TemplateInputs {
-    /// True if traffic between daprd processes uses mTLS.
-    pub mtls: bool,
-    /// Major and minor version of the Kubernetes API server.
-    pub kubernetes: (u32, u32),
-    /// True if every workload that uses the instance has a service account that can read all
-    /// Secrets in the namespace.
-    pub secrets: bool,
-    /// Digest of daprd's Configuration. A new digest triggers a rollout, because daprd reads the
-    /// Configuration at startup.
-    pub configuration: Option<String>,
-    /// The revision of the app's configuration, or `None` until the revision first changes. The
-    /// instance's pods request a restart by writing a new revision to their Lease.
-    pub revision: Option<Box<str>>,
-    /// Digest of the token that daprd requires from the proxy. A new digest triggers a rollout.
-    /// Otherwise, a container that restarts would have another token than the other container.
-    pub daprd_token: Option<String>,
-    /// The exclusive input bindings. Only one pod of the shared instance delivers the events of
-    /// these bindings.
-    pub exclusive: ExclusiveBindings,
-    /// Additional clients that may connect to the shared instance. The app's pods that use the
-    /// instance may always connect. If `None`, no `NetworkPolicy` is created.
-    pub peers: Option<Peers>,
-    /// The instance's certificate, if the instance serves its API over TLS.
-    pub tls: Option<Certificate>,
-}
-
-/// The certificate of a shared instance.
-#[derive(Clone, Debug)]
-pub struct Certificate {
-    /// Name of the Secret that holds the certificate.
-    pub secret: String,
-    /// Host name for which the certificate is valid.
-    pub host: String,
-}
+use self::desired::{DesiredObject, desired};
+use self::inputs::TemplateInputs;
+use self::metadata::metadata;
+use crate::kind::ObjectKind;
+use crate::plan::Plan;
+use crate::tokens::{TIMES_ANNOTATION, Tokens};
 
 /// Builds all objects of a shared instance except its Secret, in creation order. `template` is the
 /// template of the instance's pods.
@@ -146,37 +97,6 @@ pub fn secret(plan: &Plan, tokens: &Tokens) -> Result<DesiredObject, serde_json:
         ..Secret::default()
     };
     desired(ObjectKind::Secret, &secret)
-}
-
-fn desired(kind: ObjectKind, object: &impl Serialize) -> Result<DesiredObject, serde_json::Error> {
-    let body = serde_json::to_value(object)?;
-    let name = body["metadata"]["name"].as_str().unwrap_or_default().into();
-    Ok(DesiredObject {
-        key: ObjectKey { kind, name },
-        body,
-    })
-}
-
-fn metadata(plan: &Plan, name: String) -> ObjectMeta {
-    ObjectMeta {
-        name: Some(name),
-        namespace: Some(plan.namespace.clone()),
-        labels: Some(labels(plan)),
-        owner_references: Some(vec![plan.owner()]),
-        ..ObjectMeta::default()
-    }
-}
-
-/// Returns the labels of the shared instance's objects and pods.
-fn labels(plan: &Plan) -> BTreeMap<String, String> {
-    BTreeMap::from([(INSTANCE.to_owned(), plan.names.app_id().to_owned())])
-}
-
-fn selector(plan: &Plan) -> LabelSelector {
-    LabelSelector {
-        match_labels: Some(labels(plan)),
-        ..LabelSelector::default()
-    }
 }
 
 #[cfg(test)]

@@ -1,25 +1,31 @@
 //! The desired state of one shared instance.
 
+pub(crate) mod exposure;
+mod key_inputs;
+mod status_inputs;
+pub(crate) mod usage;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube_core::Resource as _;
-use trilby_crds::shared_instance::{self, SharedInstance, SharedInstanceSpec, Strategy};
+use trilby_crds::shared_instance::{SharedInstance, SharedInstanceSpec, Strategy};
 use trilby_model::shared::Names;
-use trilby_sidecar::shared::{App, Instance};
+use trilby_sidecar::shared::{App as AppLocation, Instance};
 
-use super::binding::Binding;
-use super::instance::{duration, is_managed};
-use super::keys::KeyInputs;
-use super::kind::ObjectKind;
-use super::knative::KnativeService;
-use super::pods::PodSettings;
-use super::status_inputs::StatusInputs;
+use self::key_inputs::KeyInputs;
+use self::status_inputs::StatusInputs;
+use crate::app::App;
+use crate::condition::Conflict;
+use crate::instance::{duration, is_managed};
+use crate::kind::ObjectKind;
+use crate::registry::knative::KnativeService;
+use crate::registry::pods::PodSettings;
 
 /// Default interval between token rotations.
 const DEFAULT_ROTATE_AFTER: SignedDuration = SignedDuration::from_hours(30 * 24);
-pub(super) const CONFIGURATION: &str = "dapr.io/config";
+pub(crate) const CONFIGURATION: &str = "dapr.io/config";
 const PORT: &str = "dapr.io/app-port";
 const PROTOCOL: &str = "dapr.io/app-protocol";
 
@@ -32,32 +38,33 @@ pub struct Plan {
     pub namespace: String,
     /// Name of the `SharedInstance`.
     pub name: String,
-    pub(super) uid: String,
-    pub(super) generation: Option<i64>,
+    pub(crate) uid: String,
+    pub(crate) generation: Option<i64>,
     /// True if Trilby created the `SharedInstance`.
-    pub(super) is_managed: bool,
-    pub(super) spec: SharedInstanceSpec,
+    pub(crate) is_managed: bool,
+    pub(crate) spec: SharedInstanceSpec,
     /// The daprd annotations of the oldest workload, overridden by those of the `SharedInstance`.
-    pub(super) settings: BTreeMap<String, String>,
+    pub(crate) settings: BTreeMap<String, String>,
     /// The Configuration of the oldest workload, or of the last workload if none is left.
-    pub(super) workload_configuration: Option<String>,
+    pub(crate) workload_configuration: Option<String>,
     /// Scheduling and image pull settings, inherited from the workloads that use the instance.
     pods: PodSettings,
     /// The oldest workload, if it is a Knative Service.
     knative: Option<KnativeService>,
-    pub(super) keys: KeyInputs,
-    pub(super) inputs: StatusInputs,
+    pub(crate) keys: KeyInputs,
+    pub(crate) inputs: StatusInputs,
 }
 
 // === impl Plan ===
 
 impl Plan {
-    pub(super) fn new(
-        key: &super::AppKey,
-        names: Names,
+    pub(crate) fn new(
+        app: &App<'_>,
         instance: &SharedInstance,
-        oldest: Option<&Binding>,
+        names: &Names,
+        conflict: Option<Conflict>,
     ) -> Self {
+        let oldest = app.shared_workloads().next();
         let spec = instance.spec.clone().unwrap_or_default();
         let mut settings = oldest
             .map(|workload| workload.settings.clone())
@@ -70,16 +77,10 @@ impl Plan {
                 .and_then(|status| status.workload_configuration.clone()),
         };
         settings.extend(spec.annotations.clone().unwrap_or_default());
-        let app = spec.app.clone().unwrap_or_default();
-        let protocol = app
-            .protocol
-            .map(|protocol| (PROTOCOL, protocol.as_str().to_owned()));
-        let port = app.port.map(|port| (PORT, port.to_string()));
-        let values = protocol.into_iter().chain(port);
-        settings.extend(values.map(|(key, value)| (key.to_owned(), value)));
-        Self {
-            names,
-            namespace: key.namespace.to_string(),
+        settings.extend(app_settings(&spec));
+        let mut plan = Self {
+            names: names.clone(),
+            namespace: app.name.namespace.to_string(),
             name: instance.metadata.name.clone().unwrap_or_default(),
             uid: instance.metadata.uid.clone().unwrap_or_default(),
             generation: instance.metadata.generation,
@@ -87,19 +88,17 @@ impl Plan {
             spec,
             settings,
             workload_configuration,
-            pods: PodSettings::default(),
+            pods: PodSettings::of(app.shared_workloads().map(|workload| &workload.pods)),
             knative: oldest.and_then(|workload| workload.knative.clone()),
-            keys: KeyInputs::default(),
-            inputs: StatusInputs::default(),
-        }
+            keys: KeyInputs::new(app, instance, names),
+            inputs: StatusInputs::new(app, instance, names, conflict),
+        };
+        plan.add_settings_for_keys();
+        plan
     }
 
-    pub(super) fn with_pod_settings(self, pods: PodSettings) -> Self {
-        Self { pods, ..self }
-    }
-
-    pub(super) fn with_keys(mut self, keys: KeyInputs) -> Self {
-        self.keys = keys;
+    /// Adds the settings that API keys need if no workload provides them.
+    fn add_settings_for_keys(&mut self) {
         if let Some(name) = self
             .workload_configuration
             .clone()
@@ -109,15 +108,10 @@ impl Plan {
                 .entry(CONFIGURATION.to_owned())
                 .or_insert(name);
         }
-        if let (App::Clients, Some(protocol)) = (self.app(), self.keys.receive) {
+        if let (AppLocation::Clients, Some(protocol)) = (self.app(), self.keys.receive) {
             let setting = self.settings.entry(PROTOCOL.to_owned());
             setting.or_insert_with(|| protocol.as_str().to_owned());
         }
-        self
-    }
-
-    pub(super) fn with_status_inputs(self, inputs: StatusInputs) -> Self {
-        Self { inputs, ..self }
     }
 
     /// Returns the input that `trilby-sidecar` needs to build the shared instance's pod template.
@@ -191,7 +185,7 @@ impl Plan {
     }
 
     /// Returns the name of daprd's Configuration, if `dapr.io/config` is set.
-    pub fn configuration(&self) -> Option<&str> {
+    pub(crate) fn configuration(&self) -> Option<&str> {
         let name = self.settings.get(CONFIGURATION)?;
         Some(name.as_str()).filter(|name| !name.is_empty())
     }
@@ -225,28 +219,16 @@ impl Plan {
         self.inputs.oldest_pod
     }
 
-    /// Returns a reference to the `SharedInstance` for use in an Event.
-    pub fn reference(&self) -> k8s_openapi::api::core::v1::ObjectReference {
-        let mut reference = SharedInstance::default().object_ref(&());
-        reference.namespace = Some(self.namespace.clone());
-        reference.name = Some(self.name.clone());
-        reference.uid = Some(self.uid.clone());
-        reference
-    }
-
-    pub(super) fn strategy(&self) -> Strategy {
+    pub(crate) fn strategy(&self) -> Strategy {
         self.spec.strategy.unwrap_or_default()
     }
 
     /// Returns the kind of workload that runs the shared instance's pods.
-    pub(super) fn workload_kind(&self) -> ObjectKind {
-        match self.strategy() {
-            Strategy::Deployment => ObjectKind::Deployment,
-            Strategy::DaemonSet => ObjectKind::DaemonSet,
-        }
+    pub(crate) fn workload_kind(&self) -> ObjectKind {
+        ObjectKind::of_workload(self.strategy())
     }
 
-    pub(super) fn owner(&self) -> OwnerReference {
+    pub(crate) fn owner(&self) -> OwnerReference {
         OwnerReference {
             api_version: SharedInstance::api_version(&()).into_owned(),
             kind: SharedInstance::kind(&()).into_owned(),
@@ -257,17 +239,17 @@ impl Plan {
         }
     }
 
-    pub(super) fn app(&self) -> App {
+    pub(crate) fn app(&self) -> AppLocation {
         let app = self.spec.app.clone().unwrap_or_default();
         let port = app.port.and_then(|port| port.try_into().ok());
         match (app.host, self.knative()) {
-            (Some(host), _) => App::Address {
+            (Some(host), _) => AppLocation::Address {
                 host,
                 port: port.unwrap_or_default(),
             },
-            (None, Some(service)) => App::Knative(service.name.clone()),
-            (None, None) if self.keys.receive.is_some() && !self.has_port() => App::Clients,
-            (None, None) => App::Pods(port),
+            (None, Some(service)) => AppLocation::Knative(service.name.clone()),
+            (None, None) if self.keys.receive.is_some() && !self.has_port() => AppLocation::Clients,
+            (None, None) => AppLocation::Pods(port),
         }
     }
 
@@ -276,45 +258,55 @@ impl Plan {
     }
 
     /// Returns the protocol with which daprd calls the app.
-    pub(super) fn app_protocol(&self) -> &str {
+    pub(crate) fn app_protocol(&self) -> &str {
         self.settings.get(PROTOCOL).map_or("http", String::as_str)
     }
 
     /// Returns the port of the app's pods, or `None` if the proxy does not call them directly.
-    pub(super) fn app_port(&self) -> Option<i32> {
+    pub(crate) fn app_port(&self) -> Option<i32> {
         match self.app() {
-            App::Pods(_) => self.port(PORT).filter(|port| *port > 0),
-            App::Address { .. } | App::Clients | App::Knative(_) | App::None => None,
+            AppLocation::Pods(_) => self.port(PORT).filter(|port| *port > 0),
+            AppLocation::Address { .. }
+            | AppLocation::Clients
+            | AppLocation::Knative(_)
+            | AppLocation::None => None,
         }
     }
 
     /// Returns true if there is an app that daprd calls through the proxy.
-    pub(super) fn has_app(&self) -> bool {
+    pub(crate) fn has_app(&self) -> bool {
         matches!(
             self.app(),
-            App::Address { .. } | App::Clients | App::Knative(_)
+            AppLocation::Address { .. } | AppLocation::Clients | AppLocation::Knative(_)
         ) || self.app_port().is_some()
     }
 
     /// Returns the binding names listed in `spec.exclusiveBindings`.
-    pub fn exclusive_bindings(&self) -> &[String] {
+    pub(crate) fn exclusive_bindings(&self) -> &[String] {
         self.spec.exclusive_bindings.as_deref().unwrap_or_default()
     }
 
     /// Returns `spec.app.selector`, which selects the app's pods. `None` means that the app
     /// consists of the pods that use the shared instance.
-    pub(super) fn app_selector(&self) -> Option<&BTreeMap<String, String>> {
-        self.spec
-            .app
-            .as_ref()
-            .and_then(|app: &shared_instance::App| app.selector.as_ref())
+    pub(crate) fn app_selector(&self) -> Option<&BTreeMap<String, String>> {
+        self.spec.app.as_ref().and_then(|app| app.selector.as_ref())
     }
 
     /// Returns the port from the annotation named `setting`. Returns `None` if the annotation is
     /// missing or is not a number.
-    pub(super) fn port(&self, setting: &str) -> Option<i32> {
+    pub(crate) fn port(&self, setting: &str) -> Option<i32> {
         self.settings
             .get(setting)
             .and_then(|value| value.trim().parse().ok())
     }
+}
+
+/// Returns the daprd annotations that correspond to `spec.app`.
+fn app_settings(spec: &SharedInstanceSpec) -> impl Iterator<Item = (String, String)> {
+    let app = spec.app.as_ref();
+    let protocol = app.and_then(|app| app.protocol);
+    let protocol = protocol.map(|protocol| (PROTOCOL.to_owned(), protocol.as_str().to_owned()));
+    let port = app.and_then(|app| app.port);
+    let port = port.map(|port| (PORT.to_owned(), port.to_string()));
+    protocol.into_iter().chain(port)
 }

@@ -1,53 +1,41 @@
 //! In-memory cache of the objects that affect shared instances, indexed by app.
 
+pub(crate) mod binding;
+pub(crate) mod exclusive;
+mod function;
+pub(crate) mod gateway;
+pub(crate) mod item;
+pub(crate) mod knative;
+pub(crate) mod observed;
+pub(crate) mod pods;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::SharedInstance;
 use trilby_model::shared::Modes;
+use trilby_model::{NamespacedName, ObjectKey};
 use trilby_sidecar::Defaults;
 
-use super::binding::Binding;
-use super::exclusive::ExclusiveBindings;
-use super::gateway::Gateway;
-use super::item::{BoundPod, Item, read};
-use super::kind::ObjectKind;
-use super::object_name::ObjectName;
-use super::objects::{Peers, TemplateInputs};
-use super::observed::{AppKey, Counts, ObjectKey, ObservedObject};
-use super::plan::Plan;
-use super::source::WatchedKind;
-
-/// Cluster-wide settings for shared instances.
-#[derive(Clone, Debug, Default)]
-pub struct Settings {
-    /// Default `trilby.dev/mode`, used if neither the workload nor its namespace sets one.
-    pub mode: Option<String>,
-    /// Major and minor version of the Kubernetes API server.
-    pub kubernetes: (u32, u32),
-    /// Namespace of the control plane.
-    pub namespace: String,
-    /// Name of the Configuration that enables or disables mTLS. This Configuration is in the
-    /// control plane namespace.
-    pub configuration: String,
-    /// Additional clients that may connect to a shared instance. The app's pods that use the
-    /// instance may always connect. If `None`, no network policies are created.
-    pub peers: Option<Peers>,
-    /// The Gateway that exposes apps with API keys. If `None`, keys work only inside the cluster.
-    pub gateway: Option<Gateway>,
-}
+use self::binding::Binding;
+use self::exclusive::Component;
+use self::item::{BoundPod, Item, read};
+use self::observed::{Counts, ObservedObject};
+use crate::kind::{LocalObjectKey, ObjectKind};
+use crate::settings::Settings;
+use crate::watched::WatchedKind;
 
 /// Cache of all objects that affect shared instances. Methods that change the cached objects return
 /// the apps to reconcile.
 #[derive(Debug, Default)]
 pub struct Registry {
-    settings: Settings,
-    pub(super) modes: Modes,
-    objects: BTreeMap<ObjectName, Item>,
-    apps: BTreeMap<AppKey, BTreeSet<ObjectName>>,
+    pub(crate) settings: Settings,
+    pub(crate) modes: Modes,
+    objects: BTreeMap<ObjectKey<WatchedKind>, Item>,
+    apps: BTreeMap<NamespacedName, BTreeSet<ObjectKey<WatchedKind>>>,
     /// The objects received so far, for each kind that is currently being listed.
-    lists: BTreeMap<WatchedKind, BTreeSet<ObjectName>>,
+    lists: BTreeMap<WatchedKind, BTreeSet<ObjectKey<WatchedKind>>>,
     unlisted: BTreeSet<WatchedKind>,
     /// Workload kinds that could not be listed. Reconciliation proceeds without them.
     skipped: BTreeSet<WatchedKind>,
@@ -56,7 +44,7 @@ pub struct Registry {
 }
 
 /// A set of apps to reconcile.
-pub type Apps = BTreeSet<AppKey>;
+pub type Apps = BTreeSet<NamespacedName>;
 
 // === impl Registry ===
 
@@ -106,7 +94,7 @@ impl Registry {
     }
 
     /// Returns true if the registry holds any object of the app.
-    pub fn knows(&self, app: &AppKey) -> bool {
+    pub fn knows(&self, app: &NamespacedName) -> bool {
         self.apps.contains_key(app)
     }
 
@@ -122,34 +110,31 @@ impl Registry {
         self.unlisted.remove(&watched);
         let is_new = self.skipped.remove(&watched) | self.missing.remove(&watched);
         let listed = self.lists.remove(&watched).unwrap_or_default();
-        let known = self.objects.keys().filter(|name| name.watched == watched);
-        let gone: Vec<_> = known
-            .filter(|name| !listed.contains(name))
-            .cloned()
-            .collect();
-        let affected = gone.iter().flat_map(|name| self.remove(name)).collect();
+        let known = self.objects.keys().filter(|key| key.kind == watched);
+        let gone: Vec<_> = known.filter(|key| !listed.contains(key)).cloned().collect();
+        let affected = gone.iter().flat_map(|key| self.remove(key)).collect();
         if is_new { self.apps() } else { affected }
     }
 
     /// Adds or replaces an object, and returns the apps to reconcile.
     pub fn apply(&mut self, watched: WatchedKind, object: &Value) -> Apps {
-        let Some(name) = ObjectName::of(watched, object) else {
+        let Some(key) = key_of(watched, object) else {
             return Apps::new();
         };
         match read(watched, object) {
             Some(mut item) => {
-                item.inherit(self.objects.get(&name));
-                self.insert(name, item)
+                item.inherit(self.objects.get(&key));
+                self.insert(key, item)
             }
             // The object is not, or is no longer, relevant to shared instances.
-            None => self.remove(&name),
+            None => self.remove(&key),
         }
     }
 
     /// Removes an object, and returns the apps to reconcile.
     pub fn delete(&mut self, watched: WatchedKind, object: &Value) -> Apps {
-        let name = ObjectName::of(watched, object);
-        name.map(|name| self.remove(&name)).unwrap_or_default()
+        let key = key_of(watched, object);
+        key.map(|key| self.remove(&key)).unwrap_or_default()
     }
 
     /// Returns all apps that have an object in the registry.
@@ -166,42 +151,36 @@ impl Registry {
     }
 
     /// Returns the observed objects of an app's shared instance.
-    pub fn objects(&self, app: &AppKey) -> BTreeMap<ObjectKey, ObservedObject> {
-        let objects = self.items(app).filter_map(|(name, item)| match item {
-            Item::Object { observed, .. } => Some((name.object_key()?, observed.clone())),
-            _ => None,
-        });
+    pub fn objects(&self, app: &NamespacedName) -> BTreeMap<LocalObjectKey, ObservedObject> {
+        let objects = self
+            .items(app)
+            .filter_map(|(key, item)| match (key.kind, item) {
+                (WatchedKind::Objects(kind), Item::Object { observed, .. }) => {
+                    Some((LocalObjectKey::new(kind, &key.name), observed.clone()))
+                }
+                _ => None,
+            });
         objects.collect()
     }
 
-    /// Returns the cluster state that is needed, in addition to the plan, to build the instance's
-    /// objects.
-    pub(super) fn template_inputs(&self, app: &AppKey, plan: &Plan) -> TemplateInputs {
-        let configuration =
-            |namespace, name| match self.get(WatchedKind::Configurations, namespace, name) {
-                Some(Item::Configuration { digest, mtls }) => Some((digest.clone(), *mtls)),
-                _ => None,
-            };
-        let system = configuration(&self.settings.namespace, &self.settings.configuration);
-        let app_configuration = plan.configuration();
-        let lease = self.object(app, ObjectKind::Lease, &plan.names.instance());
-        TemplateInputs {
-            daprd_token: None,
-            mtls: system.is_none_or(|(_, mtls)| mtls),
-            kubernetes: self.settings.kubernetes,
-            secrets: false,
-            configuration: app_configuration
-                .and_then(|name| configuration(&app.namespace, name))
-                .map(|(digest, _)| digest),
-            revision: lease.and_then(|lease| lease.revision.clone()),
-            exclusive: self.exclusive(app, plan),
-            peers: self.settings.peers.clone(),
-            tls: None,
+    /// Returns the digest of a Configuration's spec, or `None` if the Configuration does not exist.
+    pub(crate) fn configuration_digest(&self, namespace: &str, name: &str) -> Option<&str> {
+        match self.get(WatchedKind::Configurations, namespace, name)? {
+            Item::Configuration { digest, .. } => Some(digest),
+            _ => None,
         }
     }
 
+    /// Returns true unless the control plane's Configuration disables mTLS.
+    pub(crate) fn has_mtls(&self) -> bool {
+        let settings = &self.settings;
+        let kind = WatchedKind::Configurations;
+        let system = self.get(kind, &settings.namespace, &settings.configuration);
+        !matches!(system, Some(Item::Configuration { mtls: false, .. }))
+    }
+
     /// Returns the workloads of an app, oldest first.
-    pub(super) fn workloads(&self, app: &AppKey) -> Vec<&Binding> {
+    pub(crate) fn workloads(&self, app: &NamespacedName) -> Vec<&Binding> {
         let workloads = self.items(app).filter_map(|(_, item)| match item {
             Item::Workload(workload) => Some(&**workload),
             _ => None,
@@ -212,7 +191,7 @@ impl Registry {
     }
 
     /// Returns the `SharedInstance`s of an app, oldest first.
-    pub(super) fn instances(&self, app: &AppKey) -> Vec<&SharedInstance> {
+    pub(crate) fn instances(&self, app: &NamespacedName) -> Vec<&SharedInstance> {
         let instances = self.items(app).filter_map(|(_, item)| match item {
             Item::Instance(instance) => Some(&**instance),
             _ => None,
@@ -227,7 +206,7 @@ impl Registry {
     }
 
     /// Returns the API keys of an app, oldest first.
-    pub(super) fn keys(&self, app: &AppKey) -> Vec<&ApiKey> {
+    pub(crate) fn keys(&self, app: &NamespacedName) -> Vec<&ApiKey> {
         let keys = self.items(app).filter_map(|(_, item)| match item {
             Item::Key(key) => Some(&**key),
             _ => None,
@@ -244,34 +223,30 @@ impl Registry {
         keys
     }
 
-    pub(super) fn gateway(&self) -> Option<&Gateway> {
-        self.settings.gateway.as_ref()
-    }
-
-    pub(super) fn is_installed(&self, watched: WatchedKind) -> bool {
+    pub(crate) fn is_installed(&self, watched: WatchedKind) -> bool {
         !self.missing.contains(&watched)
     }
 
     /// Returns the app whose `HTTPRoute` has this host name. If several have it, the oldest route
     /// wins, as it does in a Gateway.
-    pub(super) fn holder(&self, hostname: &str) -> Option<AppKey> {
-        let first = ObjectName::new(WatchedKind::Objects(ObjectKind::HttpRoute), "", "");
+    pub(crate) fn holder(&self, hostname: &str) -> Option<NamespacedName> {
+        let first = ObjectKey::typed(WatchedKind::Objects(ObjectKind::HttpRoute), "", "");
         let routes = self
             .objects
             .range(&first..)
-            .take_while(|(name, _)| name.watched == first.watched);
-        let claims = routes.filter_map(|(name, item)| {
+            .take_while(|(key, _)| key.kind == first.kind);
+        let claims = routes.filter_map(|(key, item)| {
             let Item::Object { observed, .. } = item else {
                 return None;
             };
             let route = observed.gateway.as_ref()?;
-            (route.hostname.as_deref() == Some(hostname)).then(|| (route.created, item.app(name)))
+            (route.hostname.as_deref() == Some(hostname)).then(|| (route.created, item.app(key)))
         });
         claims.min()?.1
     }
 
     /// Returns the names of the shared instance's pods, in any state.
-    pub(super) fn instance_pods(&self, app: &AppKey) -> BTreeSet<&str> {
+    pub(crate) fn instance_pods(&self, app: &NamespacedName) -> BTreeSet<&str> {
         let pods = self.items(app).flat_map(|(_, item)| match item {
             Item::Slice(slice) => slice.instance_pods.as_slice(),
             _ => &[],
@@ -281,7 +256,7 @@ impl Registry {
 
     /// Returns true if the instance's `status.boundWorkloads` includes a workload whose kind cannot
     /// currently be listed.
-    pub(super) fn has_unlisted_workloads(&self, instance: &SharedInstance) -> bool {
+    pub(crate) fn has_unlisted_workloads(&self, instance: &SharedInstance) -> bool {
         let status = instance.status.as_ref();
         let bound = status.and_then(|status| status.bound_workloads.as_deref());
         let kinds = bound.unwrap_or_default().iter();
@@ -294,7 +269,7 @@ impl Registry {
     }
 
     /// Returns the pods that are bound to the app's shared instance.
-    pub(super) fn pods(&self, app: &AppKey) -> Vec<BoundPod> {
+    pub(crate) fn pods(&self, app: &NamespacedName) -> Vec<BoundPod> {
         let pods = self.items(app).filter_map(|(_, item)| match item {
             Item::Pod { pod, .. } => Some(*pod),
             _ => None,
@@ -304,12 +279,17 @@ impl Registry {
 
     /// Returns the pod counts of the instance's Deployment or DaemonSet, or `None` if it does not
     /// exist.
-    pub(super) fn counts(&self, app: &AppKey, kind: ObjectKind, name: &str) -> Option<Counts> {
+    pub(crate) fn counts(
+        &self,
+        app: &NamespacedName,
+        kind: ObjectKind,
+        name: &str,
+    ) -> Option<Counts> {
         Some(self.object(app, kind, name)?.counts)
     }
 
     /// Returns the number of ready endpoints of a Service.
-    pub(super) fn ready(&self, app: &AppKey, service: &str) -> usize {
+    pub(crate) fn ready(&self, app: &NamespacedName, service: &str) -> usize {
         let slices = self.items(app).filter_map(|(_, item)| match item {
             Item::Slice(slice) if &*slice.service == service => Some(slice.ready),
             _ => None,
@@ -317,71 +297,76 @@ impl Registry {
         slices.sum()
     }
 
-    fn exclusive(&self, app: &AppKey, plan: &Plan) -> ExclusiveBindings {
-        let first = ObjectName::new(WatchedKind::Components, &app.namespace, "");
-        let in_namespace = self.objects.range(first.clone()..).take_while(|(name, _)| {
-            name.watched == first.watched && name.namespace == first.namespace
-        });
-        let components = in_namespace.filter_map(|(_, item)| match item {
+    /// Returns the binding Components of a namespace.
+    pub(crate) fn components(&self, namespace: &str) -> impl Iterator<Item = &Component> {
+        let first = ObjectKey::typed(WatchedKind::Components, namespace, "");
+        let in_namespace = self
+            .objects
+            .range(first.clone()..)
+            .take_while(move |(key, _)| key.kind == first.kind && key.namespace == first.namespace);
+        in_namespace.filter_map(|(_, item)| match item {
             Item::Component(component) => Some(component),
             _ => None,
-        });
-        ExclusiveBindings::of(components, &app.app_id, plan.exclusive_bindings())
+        })
     }
 
-    pub(super) fn object(
+    pub(crate) fn object(
         &self,
-        app: &AppKey,
+        app: &NamespacedName,
         kind: ObjectKind,
         name: &str,
     ) -> Option<&ObservedObject> {
         match self.get(WatchedKind::Objects(kind), &app.namespace, name)? {
-            Item::Object { app_id, observed } if *app_id == app.app_id => Some(observed),
+            Item::Object { app_id, observed } if **app_id == *app.name => Some(observed),
             _ => None,
         }
     }
 
     fn get(&self, watched: WatchedKind, namespace: &str, name: &str) -> Option<&Item> {
-        self.objects.get(&ObjectName::new(watched, namespace, name))
+        self.objects
+            .get(&ObjectKey::typed(watched, namespace, name))
     }
 
-    fn items(&self, app: &AppKey) -> impl Iterator<Item = (&ObjectName, &Item)> {
-        let names = self.apps.get(app).into_iter().flatten();
-        names.filter_map(|name| self.objects.get_key_value(name))
+    fn items(
+        &self,
+        app: &NamespacedName,
+    ) -> impl Iterator<Item = (&ObjectKey<WatchedKind>, &Item)> {
+        let keys = self.apps.get(app).into_iter().flatten();
+        keys.filter_map(|key| self.objects.get_key_value(key))
     }
 
-    pub(super) fn insert(&mut self, name: ObjectName, item: Item) -> Apps {
-        if let Some(listed) = self.lists.get_mut(&name.watched) {
-            listed.insert(name.clone());
+    pub(crate) fn insert(&mut self, key: ObjectKey<WatchedKind>, item: Item) -> Apps {
+        if let Some(listed) = self.lists.get_mut(&key.kind) {
+            listed.insert(key.clone());
         }
-        if self.objects.get(&name) == Some(&item) {
+        if self.objects.get(&key) == Some(&item) {
             return Apps::new();
         }
-        let mut affected = self.remove(&name);
+        let mut affected = self.remove(&key);
         if let Item::Namespace { mode, .. } = &item {
-            self.modes.set(&name.name, mode.clone());
+            self.modes.set(&key.name, mode.clone());
         }
-        if let Some(app) = item.app(&name) {
-            self.apps.entry(app).or_default().insert(name.clone());
+        if let Some(app) = item.app(&key) {
+            self.apps.entry(app).or_default().insert(key.clone());
         }
-        affected.extend(self.affected(&name, &item));
-        self.objects.insert(name, item);
+        affected.extend(self.affected(&key, &item));
+        self.objects.insert(key, item);
         affected
     }
 
-    pub(super) fn remove(&mut self, name: &ObjectName) -> Apps {
-        let Some(item) = self.objects.remove(name) else {
+    pub(crate) fn remove(&mut self, key: &ObjectKey<WatchedKind>) -> Apps {
+        let Some(item) = self.objects.remove(key) else {
             return Apps::new();
         };
         if let Item::Namespace { .. } = item {
-            self.modes.set(&name.name, None);
+            self.modes.set(&key.name, None);
         }
-        let affected = self.affected(name, &item);
-        if let Some(app) = item.app(name)
-            && let Some(names) = self.apps.get_mut(&app)
+        let affected = self.affected(key, &item);
+        if let Some(app) = item.app(key)
+            && let Some(keys) = self.apps.get_mut(&app)
         {
-            names.remove(name);
-            if names.is_empty() {
+            keys.remove(key);
+            if keys.is_empty() {
                 self.apps.remove(&app);
             }
         }
@@ -391,15 +376,15 @@ impl Registry {
     /// Returns the apps that are affected when this item changes. An item that belongs to no app
     /// affects all apps in its namespace. The control plane's Configuration affects all apps in the
     /// cluster.
-    fn affected(&self, name: &ObjectName, item: &Item) -> Apps {
+    fn affected(&self, key: &ObjectKey<WatchedKind>, item: &Item) -> Apps {
         let settings = &self.settings;
-        let is_system = name.watched == WatchedKind::Configurations
-            && (&*name.namespace, &*name.name) == (&*settings.namespace, &*settings.configuration);
-        let namespace = match name.watched {
-            WatchedKind::Namespaces => &name.name,
-            _ => &name.namespace,
+        let is_system = key.kind == WatchedKind::Configurations
+            && (&*key.namespace, &*key.name) == (&*settings.namespace, &*settings.configuration);
+        let namespace = match key.kind {
+            WatchedKind::Namespaces => &key.name,
+            _ => &key.namespace,
         };
-        match item.app(name) {
+        match item.app(key) {
             Some(app) => [app].into(),
             None if is_system => self.apps(),
             None => {
@@ -408,4 +393,15 @@ impl Registry {
             }
         }
     }
+}
+
+/// Returns the key of a watched object, or `None` if the object has no name.
+fn key_of(watched: WatchedKind, object: &Value) -> Option<ObjectKey<WatchedKind>> {
+    let metadata = &object["metadata"];
+    let namespace = metadata["namespace"].as_str().unwrap_or_default();
+    Some(ObjectKey::typed(
+        watched,
+        namespace,
+        metadata["name"].as_str()?,
+    ))
 }

@@ -3,13 +3,12 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Urls};
+use trilby_diagnostics::Reason;
 use trilby_sidecar::shared::App;
 
-use super::condition::{ConditionValue, conditions};
-use super::decision::Action;
-use super::gateway::Route;
-use super::plan::Plan;
-use super::status_inputs::Conflict;
+use crate::condition::{ConditionValue, Conflict, conditions};
+use crate::plan::Plan;
+use crate::plan::exposure::Route;
 
 /// Maximum number of workloads listed in `status.boundWorkloads`.
 const MAX_WORKLOADS: usize = 100;
@@ -30,52 +29,9 @@ pub struct Outcome {
     pub tls: bool,
 }
 
-// === impl Conflict ===
-
-impl Conflict {
-    /// Returns the status update that marks a `SharedInstance` as rejected because of this
-    /// conflict. Returns `None` if the status is already up to date.
-    pub(super) fn rejection_status(
-        &self,
-        instance: &SharedInstance,
-        now: Timestamp,
-    ) -> Option<Action> {
-        let previous = instance.status.clone().unwrap_or_default();
-        let values = vec![
-            ConditionValue::new("Ready", "False", self.reason, self.message.clone()),
-            ConditionValue::new("Conflict", "True", self.reason, self.message.clone()),
-        ];
-        let generation = instance.metadata.generation;
-        let status = SharedInstanceStatus {
-            observed_generation: generation,
-            conditions: Some(conditions(
-                values,
-                conditions_of(&previous),
-                generation,
-                now,
-            )),
-            ..SharedInstanceStatus::default()
-        };
-        (status != previous).then(|| Action::UpdateStatus {
-            name: instance.metadata.name.clone().unwrap_or_default(),
-            status: Box::new(status),
-        })
-    }
-}
-
 // === impl Plan ===
 
 impl Plan {
-    /// Returns the action that updates only the instance's status. This is used when the instance's
-    /// objects are not applied. Returns `None` if the status is already up to date.
-    pub(super) fn status_update(&self, now: Timestamp) -> Option<Action> {
-        let status = self.status(&Outcome::default(), now);
-        self.changes_status(&status).then(|| Action::UpdateStatus {
-            name: self.name.clone(),
-            status: Box::new(status),
-        })
-    }
-
     /// Returns true if `status` differs from the current status of the `SharedInstance`.
     pub fn changes_status(&self, status: &SharedInstanceStatus) -> bool {
         self.inputs.previous != *status
@@ -132,27 +88,29 @@ impl Plan {
             |status, reason, message: String| ConditionValue::new("Ready", status, reason, message);
         let notes = outcome.warnings.join("\n");
         match (&outcome.error, self.inputs.counts) {
-            (Some(error), _) => condition("False", "InvalidSpec", error.clone()),
+            (Some(error), _) => condition("False", Reason::InvalidSpec, error.clone()),
             (None, None) if !outcome.blocked.is_empty() => {
                 let message = "no objects are created while their names are taken; see the Conflict \
                      condition";
-                condition("False", "NameTaken", message.to_owned())
+                condition("False", Reason::NameTaken, message.to_owned())
             }
             (None, None) if self.inputs.idle_since.is_some() && self.is_managed => {
                 let message = "no workload or valid API key uses the instance, so it has no pods; it \
                      keeps its settings for a later key until you delete it";
-                condition("False", "Idle", message.to_owned())
+                condition("False", Reason::Idle, message.to_owned())
             }
             (None, None) => condition(
                 "False",
-                "Starting",
+                Reason::Starting,
                 "the pods of the shared instance are being created".to_owned(),
             ),
-            (None, Some(counts)) if counts.ready > 0 => condition("True", "InstancesReady", notes),
+            (None, Some(counts)) if counts.ready > 0 => {
+                condition("True", Reason::InstancesReady, notes)
+            }
             (None, Some(counts)) if counts.desired == 0 => {
                 let remedy = "the desired number of pods is 0; set replicas to 1 or more, or select nodes \
                      that exist";
-                condition("False", "NoInstances", remedy.to_owned())
+                condition("False", Reason::NoInstances, remedy.to_owned())
             }
             (None, Some(_)) => {
                 let remedy = format!(
@@ -164,7 +122,7 @@ impl Plan {
                 let all = outcome.warnings.iter().cloned().chain([remedy]);
                 condition(
                     "False",
-                    "InstancesNotReady",
+                    Reason::InstancesNotReady,
                     all.collect::<Vec<_>>().join("\n"),
                 )
             }
@@ -183,31 +141,31 @@ impl Plan {
                     "{pods} pods are ready, and these clients are connected: {}",
                     clients.join(", ")
                 );
-                condition("True", "ClientsConnected", message)
+                condition("True", Reason::ClientsConnected, message)
             }
             (App::Clients, ..) => {
                 let message = "no client is connected, so requests to the app wait for a limited time and \
                      then fail; run `trilby connect` to receive them";
-                condition("False", "NoClient", message.to_owned())
+                condition("False", Reason::NoClient, message.to_owned())
             }
             (App::Address { host, port }, ..) => {
                 let message = format!(
                     "the app is at the external address {host}:{port}, so its readiness is not \
                      monitored"
                 );
-                condition("Unknown", "ExternalApp", message)
+                condition("Unknown", Reason::ExternalApp, message)
             }
             (App::Knative(name), ..) => {
                 let message = format!(
                     "Knative starts the app on demand; run `kubectl get ksvc {name}` to check its \
                      readiness"
                 );
-                condition("Unknown", "KnativeService", message)
+                condition("Unknown", Reason::KnativeService, message)
             }
             (_, None, _) => {
                 let remedy = "daprd has no app to call; if it should have one, set dapr.io/app-port on the \
                      workload or app.port on this SharedInstance";
-                condition("False", "NoApp", remedy.to_owned())
+                condition("False", Reason::NoApp, remedy.to_owned())
             }
             (_, Some(port), 0) => {
                 let message = format!(
@@ -215,10 +173,10 @@ impl Plan {
                      time and then fail; start the app, or check that it listens on port {port} \
                      and is ready"
                 );
-                condition("False", "NoReadyPod", message)
+                condition("False", Reason::NoReadyPod, message)
             }
             (_, Some(_), ready) => {
-                condition("True", "PodsReady", format!("{ready} pods are ready"))
+                condition("True", Reason::PodsReady, format!("{ready} pods are ready"))
             }
         }
     }
@@ -228,14 +186,14 @@ impl Plan {
             |status, reason, message| ConditionValue::new("Conflict", status, reason, message);
         match (&self.inputs.conflict, outcome.blocked.as_slice()) {
             (Some(conflict), _) => condition("True", conflict.reason, conflict.message.clone()),
-            (None, []) => condition("False", "NoConflict", String::new()),
+            (None, []) => condition("False", Reason::NoConflict, String::new()),
             (None, blocked) => {
                 let message = format!(
                     "the shared instance is not updated because objects that it does not own use \
                      the same names: {}; delete or rename them, or choose another app ID",
                     blocked.join(", "),
                 );
-                condition("True", "NameTaken", message)
+                condition("True", Reason::NameTaken, message)
             }
         }
     }
@@ -264,6 +222,37 @@ impl Plan {
         };
         Some(urls(self.keys.route().map_or_else(internal, Route::urls)))
     }
+}
+
+/// Returns the status that marks a `SharedInstance` as rejected because of a conflict. Returns
+/// `None` if the status is already up to date.
+pub(crate) fn rejection_status(
+    instance: &SharedInstance,
+    conflict: &Conflict,
+    now: Timestamp,
+) -> Option<SharedInstanceStatus> {
+    let previous = instance.status.clone().unwrap_or_default();
+    let values = [
+        ConditionValue::new("Ready", "False", conflict.reason, conflict.message.clone()),
+        ConditionValue::new(
+            "Conflict",
+            "True",
+            conflict.reason,
+            conflict.message.clone(),
+        ),
+    ];
+    let generation = instance.metadata.generation;
+    let status = SharedInstanceStatus {
+        observed_generation: generation,
+        conditions: Some(conditions(
+            values,
+            conditions_of(&previous),
+            generation,
+            now,
+        )),
+        ..SharedInstanceStatus::default()
+    };
+    (status != previous).then_some(status)
 }
 
 fn urls([http, grpc]: [String; 2]) -> Urls {

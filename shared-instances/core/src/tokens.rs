@@ -34,10 +34,10 @@ use trilby_model::shared::{ACCEPTED, APP_TOKEN, DAPRD_TOKEN, TOKEN, key::TokenDi
 ///
 /// The value is a comma-separated list of timestamps in the same order as `accepted`. A token that
 /// has not been issued yet is written as `-` followed by the time it was added.
-pub(super) const TIMES_ANNOTATION: &str = "trilby.dev/token-times";
+pub(crate) const TIMES_ANNOTATION: &str = "trilby.dev/token-times";
 
 /// Assumed upper limit on how long a changed Secret takes to reach kubelets, pods and proxies.
-pub(super) const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
+pub(crate) const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 /// Maximum number of tokens accepted at the same time. At this limit, rotation pauses until an old
 /// token can be dropped.

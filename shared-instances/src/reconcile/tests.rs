@@ -1,6 +1,8 @@
 use rstest::rstest;
+use serde_json::{Value, json};
+use trilby_crds::shared_instance::Strategy;
 use trilby_k8s::testing::{Script, scripted_api};
-use trilby_shared_instances_core::{BoundKind, Registry, WatchedKind};
+use trilby_shared_instances_core::{BoundKind, Registry, ServicePatch, WatchedKind};
 
 use super::*;
 use crate::fixtures::{

@@ -4,12 +4,14 @@ use serde_json::{Value, json};
 use super::*;
 use crate::fixtures::{at, instance, key, managed, named, planned, shared, template, workload};
 use crate::kind::BoundKind;
+use crate::registry::binding::Binding;
+use crate::registry::pods::PodSettings;
 use crate::{Apps, ObjectKind, Settings, WatchedKind};
 
 const NOW: i64 = 1_000_000;
 
 fn decide(registry: &Registry) -> Decision {
-    registry.decide(&key(), at(NOW))
+    crate::decide(registry, &key(), at(NOW))
 }
 
 fn names(decision: &Decision) -> Vec<&'static str> {
@@ -27,7 +29,7 @@ fn names(decision: &Decision) -> Vec<&'static str> {
     decision.actions.iter().map(name).collect()
 }
 
-fn reasons(decision: &Decision) -> Vec<(String, &'static str)> {
+fn reasons(decision: &Decision) -> Vec<(String, Reason)> {
     let notices = decision.notices.iter();
     notices
         .map(|notice| (notice.regarding.name.clone().unwrap(), notice.reason))
@@ -196,7 +198,10 @@ fn oldest_workload_wins_settings_conflict() {
     for _ in 0..2 {
         let decision = decide(&registry);
         assert_eq!(names(&decision), ["apply"]);
-        assert_eq!(reasons(&decision), [("new".to_owned(), "SettingsConflict")]);
+        assert_eq!(
+            reasons(&decision),
+            [("new".to_owned(), Reason::SettingsConflict)]
+        );
         let (status, reason, message) = condition(&decision, "Conflict");
         assert_eq!(
             (status.as_str(), reason.as_str()),
@@ -249,23 +254,23 @@ fn rejects_app_id_used_by_sidecar_and_shared_instance(
 }
 
 #[rstest]
-#[case::mode(json!({"trilby.dev/mode": "shared"}), "UnknownMode", "shared-daemonset")]
+#[case::mode(json!({"trilby.dev/mode": "shared"}), Reason::UnknownMode, "shared-daemonset")]
 #[case::app_id(
-    json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": "A.b"}), "InvalidAppId", "A.b"
+    json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": "A.b"}), Reason::InvalidAppId, "A.b"
 )]
 #[case::no_app_id(
-    json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": ""}), "InvalidAppId",
+    json!({"trilby.dev/mode": "shared-deployment", "dapr.io/app-id": ""}), Reason::InvalidAppId,
     "set dapr.io/app-id"
 )]
 fn reports_invalid_annotations_with_remedy(
     #[case] annotations: Value,
-    #[case] reason: &str,
+    #[case] reason: Reason,
     #[case] expected_text: &str,
 ) {
     let mut registry = Registry::default();
     let affected = registry.apply_workload(workload(BoundKind::Job, "run", 0, &annotations));
     let app = affected.first().unwrap();
-    let decision = registry.decide(app, at(NOW));
+    let decision = crate::decide(&registry, app, at(NOW));
     assert_eq!(names(&decision), [""; 0]);
     let [notice] = decision.notices.as_slice() else {
         panic!("{decision:?}")
@@ -440,7 +445,10 @@ fn uses_older_of_two_instances_with_same_app_id() {
     registry.apply_instance(instance(&json!({})));
     let decision = decide(&registry);
     assert_eq!(names(&decision), ["apply", "update status"]);
-    assert_eq!(reasons(&decision), [("another".to_owned(), "AppIdTaken")]);
+    assert_eq!(
+        reasons(&decision),
+        [("another".to_owned(), Reason::AppIdTaken)]
+    );
     let (status, reason, _) = condition(&decision, "Ready");
     assert_eq!((status.as_str(), reason.as_str()), ("False", "AppIdTaken"));
 }
@@ -472,7 +480,7 @@ fn instance_pods_inherit_pull_secrets_and_scheduling_from_app() {
             instance_spec[key] = value.clone();
         }
         registry.apply_instance(instance(&instance_spec));
-        let spec = template(&planned(registry.decide(&key(), at(1_000_000))))
+        let spec = template(&planned(crate::decide(&registry, &key(), at(1_000_000))))
             .spec
             .unwrap();
         serde_json::to_value(spec).unwrap()

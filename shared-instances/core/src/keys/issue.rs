@@ -8,10 +8,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube_core::{Resource as _, ResourceExt};
 use trilby_crds::api_key::{ApiKey, ApiKeyStatus, READY};
+use trilby_diagnostics::Reason;
 use trilby_model::shared::key::{self, API_TOKEN, GRPC_ENDPOINT, HTTP_ENDPOINT, TokenDigest};
 
 use crate::condition::{ConditionValue, conditions};
-use crate::observed::ObservedObject;
+use crate::registry::observed::ObservedObject;
 use crate::tokens::ENTROPY_BYTES;
 
 /// The desired state of one API key.
@@ -176,6 +177,6 @@ impl KeyPlan {
              key, and create it with another name",
             self.key.name_any(),
         );
-        ConditionValue::new(READY, "False", "NameTaken", message)
+        ConditionValue::new(READY, "False", Reason::SecretNameTaken, message)
     }
 }

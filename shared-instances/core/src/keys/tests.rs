@@ -6,8 +6,8 @@ use trilby_crds::api_key::ApiKeyStatus;
 use super::*;
 use crate::fixtures::{at, key, managed, planned, shared, template, workload};
 use crate::{
-    BoundKind, DesiredObject, ObjectKind, Outcome, Registry, Settings, TemplateInputs, WatchedKind,
-    objects,
+    Action, BoundKind, Decision, DesiredObject, ObjectKind, Outcome, Registry, SecretStep,
+    Settings, TemplateInputs, WatchedKind, objects,
 };
 
 const NOW: i64 = 1_000_000;
@@ -56,7 +56,7 @@ fn settle(registry: &mut Registry, spec: &Value) {
 }
 
 fn decide(registry: &Registry) -> Decision {
-    registry.decide(&key(), at(NOW))
+    crate::decide(registry, &key(), at(NOW))
 }
 
 fn key_plans(registry: &Registry) -> Vec<KeyPlan> {
@@ -171,7 +171,7 @@ fn foreign_secret_is_never_written() {
     let status = plan.status(state, at(NOW)).unwrap();
     assert_eq!(
         (reason(&status, READY), status.digest),
-        ("NameTaken".to_owned(), None)
+        ("SecretNameTaken".to_owned(), None)
     );
 }
 
@@ -210,9 +210,9 @@ fn only_the_newest_of_101_keys_is_withheld() {
 fn key_is_announced_before_it_expires_and_then_frees_its_instance() {
     let registry = with_key(json!({"expiresAfter": "70s"}), &json!({}));
     let decision = decide(&registry);
-    assert_eq!(decision.notices[0].reason, "ApiKeyExpiring");
+    assert_eq!(decision.notices[0].reason, Reason::ApiKeyExpiring);
     assert_eq!(decision.requeue_after.unwrap().as_secs(), 10);
-    let later = registry.decide(&key(), at(NOW + 10));
+    let later = crate::decide(&registry, &key(), at(NOW + 10));
     let [
         Action::UpdateStatus { status: idle, .. },
         Action::Issue(plan),
@@ -221,7 +221,7 @@ fn key_is_announced_before_it_expires_and_then_frees_its_instance() {
         panic!("{later:?}")
     };
     assert!(idle.idle_since.is_some());
-    assert_eq!(reason(&status(plan), READY), "Expired");
+    assert_eq!(reason(&status(plan), READY), "ApiKeyExpired");
 }
 
 #[test]

@@ -17,8 +17,9 @@ use k8s_openapi::api::rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject
 use trilby_crds::shared_instance;
 use trilby_sidecar::shared::App;
 
-use super::super::plan::Plan;
-use super::{TemplateInputs, metadata};
+use super::inputs::TemplateInputs;
+use super::metadata::metadata;
+use crate::plan::Plan;
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 

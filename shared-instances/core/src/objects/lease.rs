@@ -5,8 +5,9 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use trilby_proxy_core::exclusive::EXCLUSIVE;
 
-use super::super::plan::Plan;
-use super::{TemplateInputs, metadata};
+use super::inputs::TemplateInputs;
+use super::metadata::metadata;
+use crate::plan::Plan;
 
 /// Builds the Lease of a shared instance, or returns `None` if the instance has no app to call.
 ///

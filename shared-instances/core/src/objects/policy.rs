@@ -7,7 +7,6 @@ use k8s_openapi::api::networking::v1::{
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use serde::Deserialize;
 use trilby_crds::shared_instance::Strategy;
 use trilby_model::mesh::{AMBIENT_PROBE_SOURCES, AMBIENT_TUNNEL_PORT};
 use trilby_model::pod::PUBLIC_PORT;
@@ -15,35 +14,15 @@ use trilby_model::shared::{
     BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT,
 };
 
-use super::super::plan::Plan;
-use super::{metadata, selector};
+use super::metadata::{metadata, selector};
+use crate::plan::Plan;
+use crate::settings::Peers;
 
 /// daprd's default internal gRPC port. The network policy ignores the annotations
 /// `dapr.io/internal-grpc-port` and `dapr.io/metrics-port`. Otherwise, these annotations could open
 /// other ports in a namespace that denies ingress by default.
 const INTERNAL_PORT: i32 = 50002;
 const METRICS_PORT: i32 = 9090;
-
-/// Additional clients that may connect to a shared instance. The app's pods that use the instance
-/// may always connect. An empty list allows no additional clients.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Peers {
-    /// Peers that may connect to daprd's internal mTLS port. Other daprd processes call the app
-    /// through this port.
-    pub callers: Vec<NetworkPolicyPeer>,
-    /// Peers that may connect to the metrics ports and to the proxy's health port.
-    pub monitoring: Vec<NetworkPolicyPeer>,
-    /// Peers that may connect to the port for API keys, while the app has a key.
-    #[serde(default, rename = "keyClients")]
-    pub key_clients: Vec<NetworkPolicyPeer>,
-    /// Peers that may read daprd's metadata and metrics, for the health gates of sidecar rollouts.
-    #[serde(default)]
-    pub rollouts: Vec<NetworkPolicyPeer>,
-    /// True if the cluster runs Istio in ambient mode.
-    #[serde(default)]
-    pub ambient: bool,
-}
 
 /// Builds the `NetworkPolicy` of a shared instance.
 ///

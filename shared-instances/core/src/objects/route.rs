@@ -3,10 +3,11 @@
 use serde_json::{Value, json};
 use trilby_model::shared::{KEY_GRPC_PORT, KEY_PORT};
 
-use super::super::gateway::Route;
-use super::super::kind::ObjectKind;
-use super::super::plan::Plan;
-use super::{Certificate, metadata};
+use super::inputs::Certificate;
+use super::metadata::metadata;
+use crate::kind::ObjectKind;
+use crate::plan::Plan;
+use crate::plan::exposure::Route;
 
 /// The content types of gRPC clients. An `HTTPRoute` can match a header only by its exact value.
 const GRPC_TYPES: [&str; 2] = ["application/grpc", "application/grpc+proto"];

@@ -1,7 +1,6 @@
 //! Builds the Services that route traffic to a shared instance and to its app.
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trilby_crds::shared_instance::{ServiceType, Strategy};
 use trilby_model::{
@@ -9,8 +8,9 @@ use trilby_model::{
     shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT},
 };
 
-use super::super::plan::Plan;
-use super::{TemplateInputs, labels, metadata};
+use super::inputs::TemplateInputs;
+use super::metadata::{labels, metadata};
+use crate::plan::Plan;
 
 /// First Kubernetes version that enables `PreferSameNode` and `PreferSameZone` by default.
 const PREFER_SAME_VERSION: (u32, u32) = (1, 34);
@@ -108,9 +108,7 @@ fn to_app(plan: &Plan) -> Option<Service> {
     let bound = || [(BOUND_TO.to_owned(), plan.names.app_id().to_owned())].into();
     let number = plan.app_port()?;
     Some(Service {
-        metadata: ObjectMeta {
-            ..metadata(plan, plan.names.app_service())
-        },
+        metadata: metadata(plan, plan.names.app_service()),
         spec: Some(ServiceSpec {
             cluster_ip: Some("None".to_owned()),
             selector: Some(plan.app_selector().cloned().unwrap_or_else(bound)),

@@ -3,11 +3,11 @@ use std::collections::BTreeSet;
 use k8s_openapi::jiff::Timestamp;
 use proptest::prelude::*;
 use rstest::rstest;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::fixtures::{at, plan, template};
-use crate::{AppliedObjects, ENTROPY_BYTES, ObservedObject, Step};
+use crate::{AppliedObjects, ENTROPY_BYTES, ExclusiveBindings, ObservedObject, Peers, Step};
 
 fn inputs() -> TemplateInputs {
     TemplateInputs {

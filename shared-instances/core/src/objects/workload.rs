@@ -15,8 +15,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trilby_model::shared::{APP_REVISION, HAS_API_KEYS};
 
-use super::super::plan::Plan;
-use super::{TemplateInputs, metadata, selector};
+use super::inputs::TemplateInputs;
+use super::metadata::{metadata, selector};
+use crate::plan::Plan;
 
 /// Proxy metric that counts in-flight requests to the app and to daprd. The autoscaler reads it
 /// through a metrics adapter.

@@ -36,7 +36,7 @@ fn plan(spec: &Value, deployment: Option<&Value>, ready: &[bool]) -> Plan {
         "addressType": "IPv4", "endpoints": endpoints.collect::<Vec<_>>(),
     });
     registry.apply(WatchedKind::EndpointSlices, &slice);
-    planned(registry.decide(&key(), at(1_000_000)))
+    planned(crate::decide(&registry, &key(), at(1_000_000)))
 }
 
 fn condition(status: &SharedInstanceStatus, type_: &str) -> (String, String, String) {

@@ -5,7 +5,8 @@ use trilby_crds::api_key::{ApiKey, CAN_RECEIVE, EXPOSED, Permission, READY};
 use trilby_crds::shared_instance::Client;
 use trilby_diagnostics::Reason::{
     ApiKeyCannotReceive, ApiKeyExpired, ApiKeyExpiring, ApiKeyNeverExpires, ApiKeyNotExposed,
-    ApiKeyNotReady, ApiKeyUnrestricted, ClientConnected, ClientReplacesPods,
+    ApiKeyNotReady, ApiKeyUnrestricted, ClientConnected, ClientReplacesPods, RoutePending,
+    Starting,
 };
 
 use super::shared::STARTUP_GRACE_PERIOD;
@@ -59,7 +60,7 @@ fn conditions(facts: &Facts, object: &ObjectKey, key: &ApiKey, findings: &mut Fi
         let Some(fault) = key.condition(type_).filter(|fault| fault.status == "False") else {
             continue;
         };
-        let is_pending = matches!(&*fault.reason, "Starting" | "RoutePending");
+        let is_pending = [Starting.name(), RoutePending.name()].contains(&&*fault.reason);
         if !is_pending || is_old(fault.last_transition_time.0) {
             findings.add(reason, object, &*fault.message);
         }

@@ -171,7 +171,7 @@ fn conditions_explain_routes_and_the_gateway_can_use_tls_to_the_instance() {
             .unwrap();
         for (name, app_id, type_, reason) in [
             ("thief", "thief", "Exposed", "HostnameTaken"),
-            ("taken", "sealed", "Ready", "NameTaken"),
+            ("taken", "sealed", "Ready", "SecretNameTaken"),
             ("sidecar", "front", "Ready", "SidecarWithSameAppId"),
         ] {
             apps.kube

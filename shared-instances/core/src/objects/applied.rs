@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::kind::ObjectKind;
-use super::objects::DesiredObject;
-use super::observed::{ObjectKey, ObservedObject};
+use super::desired::DesiredObject;
+use crate::kind::{LocalObjectKey, ObjectKind};
+use crate::registry::observed::ObservedObject;
 
 /// Cache of the objects that were last applied for one shared instance. The controller uses the
 /// cache to avoid applying unchanged objects again.
 #[derive(Debug, Default)]
-pub struct AppliedObjects(BTreeMap<ObjectKey, Applied>);
+pub struct AppliedObjects(BTreeMap<LocalObjectKey, Applied>);
 
 #[derive(Debug, PartialEq)]
 struct Applied {
@@ -33,11 +33,11 @@ pub enum Step {
     },
     /// The object cannot be applied, because its name is taken by an object that the shared
     /// instance does not own.
-    Blocked(ObjectKey),
+    Blocked(LocalObjectKey),
     /// Delete an object that the shared instance no longer needs.
     Delete {
         /// Kind and name of the object to delete.
-        key: ObjectKey,
+        key: LocalObjectKey,
         /// UID of the object to delete.
         uid: Box<str>,
     },
@@ -52,7 +52,7 @@ impl AppliedObjects {
         &self,
         owner: &str,
         desired: Vec<DesiredObject>,
-        observed: &BTreeMap<ObjectKey, ObservedObject>,
+        observed: &BTreeMap<LocalObjectKey, ObservedObject>,
     ) -> Vec<Step> {
         let mut steps = delete_steps(owner, &desired, observed);
         for desired in desired {
@@ -97,14 +97,14 @@ impl AppliedObjects {
 fn delete_steps(
     owner: &str,
     desired: &[DesiredObject],
-    observed: &BTreeMap<ObjectKey, ObservedObject>,
+    observed: &BTreeMap<LocalObjectKey, ObservedObject>,
 ) -> Vec<Step> {
-    let is_desired = |key: &ObjectKey| desired.iter().any(|desired| desired.key == *key);
-    let serves = |(key, object): (&ObjectKey, &ObservedObject)| {
+    let is_desired = |key: &LocalObjectKey| desired.iter().any(|desired| desired.key == *key);
+    let serves = |(key, object): (&LocalObjectKey, &ObservedObject)| {
         key.kind.is_workload() && is_desired(key) && object.counts.ready > 0
     };
     let replaced = observed.iter().any(serves);
-    let can_delete = |key: &ObjectKey| {
+    let can_delete = |key: &LocalObjectKey| {
         !is_desired(key) && key.kind != ObjectKind::Secret && (replaced || !key.kind.is_workload())
     };
     let own_objects = observed

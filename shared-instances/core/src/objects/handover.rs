@@ -14,14 +14,13 @@ use trilby_model::{
     shared::{BOUND_TO, INSTANCE, SIDECAR_INJECTED},
 };
 
-use super::kind::ObjectKind;
-use super::observed::AppKey;
-use super::plan::Plan;
-use super::registry::Registry;
+use crate::app::App;
+use crate::kind::ObjectKind;
+use crate::plan::Plan;
 
 /// How long callers may keep using a cached address of a shared instance. daprd caches an address
 /// for 20 seconds, and DNS caches it for 30 seconds (`docs/concepts/injection.md`).
-pub(super) const ADDRESS_CACHE_TIME: SignedDuration = SignedDuration::from_secs(60);
+pub(crate) const ADDRESS_CACHE_TIME: SignedDuration = SignedDuration::from_secs(60);
 
 /// A JSON merge patch for a Service.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,9 +34,9 @@ pub struct ServicePatch {
 
 /// Returns the Service patches that switch an app to sidecars. One patch routes new callers to the
 /// sidecars. The other makes the shared instance forward requests to the pods that have sidecars.
-pub(super) fn hand_over(registry: &Registry, app: &AppKey, plan: &Plan) -> Vec<ServicePatch> {
+pub(crate) fn hand_over(app: &App<'_>, plan: &Plan) -> Vec<ServicePatch> {
     let patch = |name: String, patch: &dyn Fn(&str) -> Value| {
-        let service = registry.object(app, ObjectKind::Service, &name)?;
+        let service = app.registry.object(app.name, ObjectKind::Service, &name)?;
         let is_own = service.owner.as_deref() == Some(plan.uid());
         let patch = patch(&service.uid);
         is_own.then_some(ServicePatch { name, patch })

@@ -9,14 +9,14 @@ const ROUTED_REVISIONS: &str = "trilby.dev/knative-revisions";
 
 /// A Knative Service, reduced to the fields that a shared instance depends on.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct KnativeService {
-    pub(super) name: String,
+pub(crate) struct KnativeService {
+    pub(crate) name: String,
     /// Names of the revisions that receive traffic. `None` while Knative is changing its routes.
     revisions: Option<BTreeSet<String>>,
 }
 
 impl KnativeService {
-    pub(super) fn read(service: &Value) -> Self {
+    pub(crate) fn read(service: &Value) -> Self {
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let targets = service["status"]["traffic"]
             .as_array()
@@ -31,7 +31,7 @@ impl KnativeService {
     }
 
     /// Keeps the revisions of an earlier version of the Service until its new routes are ready.
-    pub(super) fn inherit(&mut self, earlier: &Self) {
+    pub(crate) fn inherit(&mut self, earlier: &Self) {
         if self.revisions.is_none() {
             self.revisions.clone_from(&earlier.revisions);
         }
@@ -41,7 +41,7 @@ impl KnativeService {
     ///
     /// The change replaces the instance's pods, so that daprd reads the app's subscriptions again.
     /// The proxy cannot detect the change by polling, because that would keep the app running.
-    pub(super) fn pod_annotation(&self) -> (String, String) {
+    pub(crate) fn pod_annotation(&self) -> (String, String) {
         let revisions: Vec<&str> = self
             .revisions
             .iter()
@@ -84,7 +84,7 @@ mod tests {
             registry.apply(WatchedKind::Workloads(BoundKind::KnativeService), &service);
         }
         registry.apply_instance(instance(spec));
-        planned(registry.decide(&key(), at(0)))
+        planned(crate::decide(&registry, &key(), at(0)))
     }
 
     #[rstest]

@@ -3,7 +3,7 @@
 use trilby_crds::ResourceType;
 use trilby_model::shared::{BOUND_TO, INSTANCE};
 
-use super::kind::{BoundKind, ObjectKind};
+use crate::kind::{BoundKind, ObjectKind};
 
 /// A kind of Kubernetes object that the controller watches because it affects shared instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,14 +3,11 @@ use std::slice::from_ref;
 use serde_json::json;
 
 use super::*;
-use crate::observed::Counts;
+use crate::registry::observed::Counts;
 
 fn desired(kind: ObjectKind, name: &str) -> DesiredObject {
     DesiredObject {
-        key: ObjectKey {
-            kind,
-            name: name.into(),
-        },
+        key: LocalObjectKey::new(kind, name),
         body: json!({"metadata": {"name": name}}),
     }
 }

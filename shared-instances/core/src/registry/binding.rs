@@ -8,42 +8,34 @@ use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use trilby_model::{
-    APP_ID, ENABLED, opt_in,
+    APP_ID, ENABLED, ObjectKey, opt_in,
     shared::{API_TLS_SECRET, FUNCTION_CONTEXTS, INSTANCE, function_app_id},
 };
 
 use super::function;
-use super::kind::BoundKind;
 use super::knative::KnativeService;
 use super::pods::PodSettings;
-
-/// Identifies a workload by kind, namespace and name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct BindingKey {
-    pub(super) kind: BoundKind,
-    pub(super) namespace: Box<str>,
-    pub(super) name: Box<str>,
-}
+use crate::kind::BoundKind;
 
 /// A workload that uses Dapr, reduced to the fields that a shared instance depends on.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Binding {
-    pub(super) key: BindingKey,
-    pub(super) uid: Box<str>,
-    pub(super) created: Timestamp,
+pub(crate) struct Binding {
+    pub(crate) key: ObjectKey<BoundKind>,
+    pub(crate) uid: Box<str>,
+    pub(crate) created: Timestamp,
     /// The workload's app ID, or an empty string if it has none.
-    pub(super) app_id: Box<str>,
+    pub(crate) app_id: Box<str>,
     /// The mode (sidecar or shared) that the pod template selects, if any.
-    pub(super) mode: Option<Box<str>>,
+    pub(crate) mode: Option<Box<str>>,
     /// The annotations that configure daprd. These are `trilby.dev/api-tls-secret` and the
     /// `dapr.io/` annotations. `dapr.io/enabled` and `dapr.io/app-id` are excluded.
-    pub(super) settings: BTreeMap<String, String>,
+    pub(crate) settings: BTreeMap<String, String>,
     /// Service account of the workload's pods.
-    pub(super) account: Box<str>,
+    pub(crate) account: Box<str>,
     /// Scheduling and image pull settings that the shared instance inherits from the workload.
-    pub(super) pods: PodSettings,
+    pub(crate) pods: PodSettings,
     /// The Knative Service, if the workload is one.
-    pub(super) knative: Option<KnativeService>,
+    pub(crate) knative: Option<KnativeService>,
 }
 
 /// Deserializes only the metadata of an object. Objects with malformed metadata are ignored.
@@ -64,7 +56,7 @@ impl Binding {
     /// Returns `None` if the workload does not use Dapr, has finished, or is terminating. Also
     /// returns `None` if the workload is itself a shared instance, or if another tracked workload
     /// controls it.
-    pub(super) fn read(kind: BoundKind, workload: &Value) -> Option<Self> {
+    pub(crate) fn read(kind: BoundKind, workload: &Value) -> Option<Self> {
         let function = (kind == BoundKind::Function).then(|| function::workload(workload));
         let workload = function.as_ref().unwrap_or(workload);
         let metadata = MetadataOnly::deserialize(workload).ok()?.metadata;
@@ -99,29 +91,26 @@ impl Binding {
     }
 
     /// Returns a reference to the workload for use in an Event.
-    pub(super) fn reference(&self) -> ObjectReference {
+    pub(crate) fn reference(&self) -> ObjectReference {
         let kind = self.key.kind.resource_type();
         kind.object_ref(&self.key.namespace, &self.key.name, &self.uid)
     }
 
     /// Returns the workload's display name in the form `Kind/name`.
-    pub(super) fn label(&self) -> String {
+    pub(crate) fn label(&self) -> String {
         format!("{}/{}", self.key.kind.resource_type().kind, self.key.name)
     }
 
     /// Returns a key that sorts workloads oldest first. The UID breaks ties, so the order is
     /// deterministic.
-    pub(super) fn oldest_first_key(&self) -> (Timestamp, &str) {
+    pub(crate) fn oldest_first_key(&self) -> (Timestamp, &str) {
         (self.created, &self.uid)
     }
 }
 
-fn key(kind: BoundKind, metadata: &ObjectMeta) -> Option<BindingKey> {
-    Some(BindingKey {
-        kind,
-        namespace: metadata.namespace.as_deref()?.into(),
-        name: metadata.name.as_deref()?.into(),
-    })
+fn key(kind: BoundKind, metadata: &ObjectMeta) -> Option<ObjectKey<BoundKind>> {
+    let namespace = metadata.namespace.as_deref()?;
+    Some(ObjectKey::typed(kind, namespace, metadata.name.as_deref()?))
 }
 
 fn string_map(map: &Value) -> BTreeMap<String, String> {

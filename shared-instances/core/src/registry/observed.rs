@@ -8,27 +8,9 @@ use serde_json::Value;
 use trilby_model::shared::key::UsageReport;
 use trilby_proxy_core::app_config_drift::REVISION;
 
-use super::FIELD_MANAGER;
 use super::gateway::GatewayObject;
-use super::kind::ObjectKind;
-
-/// Identifies an app by namespace and app ID. An app has at most one shared instance.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct AppKey {
-    /// Namespace of the app.
-    pub namespace: Box<str>,
-    /// The app ID, or an empty string for workloads that have none.
-    pub app_id: Box<str>,
-}
-
-/// Identifies one Kubernetes object of a shared instance.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ObjectKey {
-    /// Kind of the object.
-    pub kind: ObjectKind,
-    /// Name of the object.
-    pub name: Box<str>,
-}
+use crate::kind::ObjectKind;
+use crate::manager::FIELD_MANAGER;
 
 /// An existing Kubernetes object, reduced to the fields that reconciliation needs.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -38,50 +20,32 @@ pub struct ObservedObject {
     /// UID of the object's controller, from its owner references.
     pub owner: Option<Box<str>>,
     /// The fields that Trilby applied and still owns, from the object's `managedFields`.
-    pub fields: Option<Value>,
+    pub(crate) fields: Option<Value>,
     /// Pod counts of a Deployment or DaemonSet. They are zero for other kinds.
-    pub counts: Counts,
+    pub(crate) counts: Counts,
     /// The revision of the app's configuration. The instance's pods write a new revision to their
     /// Lease to request a restart. Only that Lease has this value.
-    pub revision: Option<Box<str>>,
+    pub(crate) revision: Option<Box<str>>,
     /// The reports in the usage `ConfigMap`, by pod. An invalid report counts as empty.
-    pub reports: BTreeMap<String, UsageReport>,
+    pub(crate) reports: BTreeMap<String, UsageReport>,
     /// The state of an `HTTPRoute` or a `BackendTLSPolicy`.
-    pub gateway: Option<Box<GatewayObject>>,
+    pub(crate) gateway: Option<Box<GatewayObject>>,
 }
 
 /// Pod counts of the Deployment or DaemonSet that runs a shared instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// Number of ready pods.
-    pub ready: i32,
+    pub(crate) ready: i32,
     /// Desired number of pods.
-    pub desired: i32,
-}
-
-// === impl AppKey ===
-
-impl AppKey {
-    /// Creates the key for an app ID in a namespace.
-    pub fn new(namespace: &str, app_id: &str) -> Self {
-        Self {
-            namespace: namespace.into(),
-            app_id: app_id.into(),
-        }
-    }
-}
-
-impl std::fmt::Display for AppKey {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "{}/{}", self.namespace, self.app_id)
-    }
+    pub(crate) desired: i32,
 }
 
 // === impl ObservedObject ===
 
 impl ObservedObject {
     /// Parses an object. Returns `None` if its metadata is malformed or has no UID.
-    pub fn read(kind: ObjectKind, object: &Value) -> Option<Self> {
+    pub(crate) fn read(kind: ObjectKind, object: &Value) -> Option<Self> {
         let metadata = ObjectMeta::deserialize(&object["metadata"]).ok()?;
         Some(Self {
             counts: Counts::read(kind, object),

@@ -19,7 +19,7 @@ use trilby_model::{
 const DEFAULT_PORT: u64 = 8080;
 
 /// Converts a Function into a workload object with a pod template.
-pub(super) fn workload(function: &Value) -> Value {
+pub(crate) fn workload(function: &Value) -> Value {
     let metadata = &function["metadata"];
     let serving = &function["spec"]["serving"];
     let mut labels = object(&serving["labels"]);
@@ -74,8 +74,8 @@ mod tests {
     use trilby_model::shared::{ENABLE, MODE};
 
     use super::*;
-    use crate::binding::Binding;
     use crate::kind::BoundKind;
+    use crate::registry::binding::Binding;
 
     fn function(serving: &Value) -> Value {
         json!({

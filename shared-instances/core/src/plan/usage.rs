@@ -7,34 +7,34 @@ use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::Client;
 use trilby_model::shared::{Names, key::UsageReport};
 
-use crate::decision::{Action, App};
+use crate::app::App;
 use crate::kind::ObjectKind;
 
 /// Maximum number of clients listed in `status.clients`.
 const MAX_CLIENTS: usize = 100;
 
 /// The reports in the usage `ConfigMap`, and the pods that still exist.
-pub(super) struct Usage<'a> {
+pub(crate) struct Usage<'a> {
     reports: Option<&'a BTreeMap<String, UsageReport>>,
     pods: BTreeSet<&'a str>,
 }
 
-impl App<'_> {
-    pub(super) fn usage(&self, names: &Names) -> Usage<'_> {
-        let object = self
+// === impl Usage ===
+
+impl<'a> Usage<'a> {
+    pub(crate) fn new(app: &App<'a>, names: &Names) -> Self {
+        let object = app
             .registry
-            .object(self.key, ObjectKind::ConfigMap, &names.usage());
-        Usage {
+            .object(app.name, ObjectKind::ConfigMap, &names.usage());
+        Self {
             reports: object.map(|object| &object.reports),
-            pods: self.registry.instance_pods(self.key),
+            pods: app.registry.instance_pods(app.name),
         }
     }
-}
 
-impl Usage<'_> {
     /// Returns the clients of the pods that still exist. A client with several tunnels is listed
     /// once.
-    pub(super) fn clients(&self) -> Vec<Client> {
+    pub(crate) fn clients(&self) -> Vec<Client> {
         let current = self
             .reports()
             .filter(|(pod, _)| self.pods.contains(pod.as_str()));
@@ -42,7 +42,7 @@ impl Usage<'_> {
         clients.into_iter().take(MAX_CLIENTS).cloned().collect()
     }
 
-    pub(super) fn last_used(&self, key: &ApiKey) -> Option<Timestamp> {
+    pub(crate) fn last_used(&self, key: &ApiKey) -> Option<Timestamp> {
         let uid = key.metadata.uid.as_ref()?;
         let times = self
             .reports()
@@ -50,17 +50,12 @@ impl Usage<'_> {
         times.max().copied()
     }
 
-    /// Returns the action that removes the reports of deleted pods, if there are any.
-    pub(super) fn cleanup(&self, names: &Names) -> Option<Action> {
+    /// Returns the names of the pods that have a report but no longer exist.
+    pub(crate) fn deleted_pods(&self) -> Vec<String> {
         let pods = self.reports().map(|(pod, _)| pod);
-        let pods: Vec<_> = pods
-            .filter(|pod| !self.pods.contains(pod.as_str()))
+        pods.filter(|pod| !self.pods.contains(pod.as_str()))
             .cloned()
-            .collect();
-        (!pods.is_empty()).then(|| Action::RemoveReports {
-            name: names.usage(),
-            pods,
-        })
+            .collect()
     }
 
     fn reports(&self) -> impl Iterator<Item = (&String, &UsageReport)> {

@@ -9,17 +9,17 @@ use sha2::{Digest, Sha256};
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::SharedInstance;
 use trilby_model::shared::{BOUND_TO, INSTANCE, MODE, Names};
+use trilby_model::{NamespacedName, ObjectKey};
 use trilby_sidecar::Defaults;
 
 use super::binding::Binding;
 use super::exclusive::Component;
-use super::object_name::ObjectName;
-use super::observed::{AppKey, ObservedObject};
-use super::source::WatchedKind;
+use super::observed::ObservedObject;
+use crate::watched::WatchedKind;
 
 /// A watched Kubernetes object, reduced to the fields that affect shared instances.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Item {
+pub(crate) enum Item {
     Workload(Box<Binding>),
     Instance(Box<SharedInstance>),
     /// An `ApiKey` that is not being deleted.
@@ -49,27 +49,27 @@ pub(super) enum Item {
 
 /// A pod that uses a shared instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct BoundPod {
-    pub(super) created: Timestamp,
+pub(crate) struct BoundPod {
+    pub(crate) created: Timestamp,
     /// True if the pod is being deleted and no longer receives requests.
-    pub(super) is_terminating: bool,
+    pub(crate) is_terminating: bool,
 }
 
 /// Summary of one `EndpointSlice` of a shared instance's Service.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Slice {
+pub(crate) struct Slice {
     app_id: Box<str>,
-    pub(super) service: Box<str>,
-    pub(super) ready: usize,
+    pub(crate) service: Box<str>,
+    pub(crate) ready: usize,
     /// Names of the pods in the slice, if they are pods of the shared instance.
-    pub(super) instance_pods: Vec<Box<str>>,
+    pub(crate) instance_pods: Vec<Box<str>>,
 }
 
 // === impl Item ===
 
 impl Item {
     /// Completes the item from the `earlier` version of the same object.
-    pub(super) fn inherit(&mut self, earlier: Option<&Self>) {
+    pub(crate) fn inherit(&mut self, earlier: Option<&Self>) {
         if let (Self::Workload(workload), Some(Self::Workload(earlier))) = (self, earlier)
             && let (Some(service), Some(earlier)) = (&mut workload.knative, &earlier.knative)
         {
@@ -78,24 +78,24 @@ impl Item {
     }
 
     /// Returns the app that the item belongs to, or `None` if the item can affect several apps.
-    pub(super) fn app(&self, name: &ObjectName) -> Option<AppKey> {
+    pub(crate) fn app(&self, key: &ObjectKey<WatchedKind>) -> Option<NamespacedName> {
         let app_id = match self {
             Self::Workload(workload) => &workload.app_id,
             Self::Instance(instance) => instance.app_id(),
-            Self::Key(key) => &key.spec.app_id,
+            Self::Key(api_key) => &api_key.spec.app_id,
             Self::Pod { app_id, .. } | Self::Object { app_id, .. } => app_id,
             Self::Slice(slice) => &slice.app_id,
             Self::Namespace { .. } | Self::Configuration { .. } | Self::Component(_) => {
                 return None;
             }
         };
-        Some(AppKey::new(&name.namespace, app_id))
+        Some(NamespacedName::new(&key.namespace, app_id))
     }
 }
 
 /// Parses a watched object. Returns `None` if the object is malformed or irrelevant to shared
 /// instances. A malformed object is not an error, because it must not block the other objects.
-pub(super) fn read(watched: WatchedKind, object: &Value) -> Option<Item> {
+pub(crate) fn read(watched: WatchedKind, object: &Value) -> Option<Item> {
     let app_id = |label: &str| object["metadata"]["labels"][label].as_str().map(Box::from);
     Some(match watched {
         WatchedKind::Workloads(kind) => Item::Workload(Box::new(Binding::read(kind, object)?)),

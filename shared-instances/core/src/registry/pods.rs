@@ -9,12 +9,12 @@ use serde_json::Value;
 /// Scheduling and image pull settings of a workload's pods. A sidecar would get these settings
 /// automatically, because it runs in the same pod.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct PodSettings {
+pub(crate) struct PodSettings {
     /// Names of the image pull secrets.
-    pub(super) pull_secrets: Vec<String>,
-    pub(super) priority_class: Option<String>,
-    pub(super) tolerations: Vec<Toleration>,
-    pub(super) node_selector: BTreeMap<String, String>,
+    pub(crate) pull_secrets: Vec<String>,
+    pub(crate) priority_class: Option<String>,
+    pub(crate) tolerations: Vec<Toleration>,
+    pub(crate) node_selector: BTreeMap<String, String>,
 }
 
 // === impl PodSettings ===
@@ -22,7 +22,7 @@ pub(super) struct PodSettings {
 impl PodSettings {
     /// Reads the settings from a pod spec. Malformed fields are ignored, because validation is left
     /// to the API server.
-    pub(super) fn read(spec: &Value) -> Self {
+    pub(crate) fn read(spec: &Value) -> Self {
         let secrets = spec["imagePullSecrets"].as_array().into_iter().flatten();
         let names = secrets.filter_map(|secret| secret["name"].as_str());
         Self {
@@ -39,7 +39,7 @@ impl PodSettings {
     /// Merges the settings of several workloads. The scheduling settings come from the oldest
     /// workload. The pull secrets come from all workloads, because any of these secrets may be
     /// needed to pull the instance's images.
-    pub(super) fn of<'a>(oldest_first: impl Iterator<Item = &'a Self>) -> Self {
+    pub(crate) fn of<'a>(oldest_first: impl Iterator<Item = &'a Self>) -> Self {
         oldest_first
             .cloned()
             .reduce(|mut all, other| {

@@ -43,7 +43,7 @@ const SINGLE_READER_TYPES: [&str; 15] = [
 
 /// A binding Component, which may or may not be an input binding.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Component {
+pub(crate) struct Component {
     name: Box<str>,
     /// The Component's type without the `bindings.` prefix.
     type_: Box<str>,
@@ -66,7 +66,7 @@ pub struct ExclusiveBindings {
 
 impl Component {
     /// Parses a Component. Returns `None` if it is not a binding.
-    pub(super) fn read(object: &Value) -> Option<Self> {
+    pub(crate) fn read(object: &Value) -> Option<Self> {
         let name = object["metadata"]["name"].as_str()?;
         let spec = &object["spec"];
         let scopes = object["scopes"].as_array().into_iter().flatten();
@@ -84,7 +84,7 @@ impl Component {
 impl ExclusiveBindings {
     /// Selects the exclusive bindings from the Components that are in scope for the app. A binding
     /// is selected if it is listed in `requested`, or if its type is always exclusive.
-    pub(super) fn of<'a>(
+    pub(crate) fn of<'a>(
         components: impl Iterator<Item = &'a Component>,
         app_id: &str,
         requested: &[String],

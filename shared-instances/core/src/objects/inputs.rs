@@ -1,0 +1,70 @@
+//! The cluster state on which the objects of a shared instance depend.
+
+use crate::app::App;
+use crate::kind::ObjectKind;
+use crate::plan::Plan;
+use crate::registry::exclusive::ExclusiveBindings;
+use crate::settings::Peers;
+
+/// The cluster state that is needed, in addition to the [`Plan`], to build the objects of a shared
+/// instance.
+#[derive(Clone, Debug, Default)]
+pub struct TemplateInputs {
+    /// True if traffic between daprd processes uses mTLS.
+    pub mtls: bool,
+    /// Major and minor version of the Kubernetes API server.
+    pub kubernetes: (u32, u32),
+    /// True if every workload that uses the instance has a service account that can read all
+    /// Secrets in the namespace.
+    pub secrets: bool,
+    /// Digest of daprd's Configuration. A new digest triggers a rollout, because daprd reads the
+    /// Configuration at startup.
+    pub configuration: Option<String>,
+    /// The revision of the app's configuration, or `None` until the revision first changes. The
+    /// instance's pods request a restart by writing a new revision to their Lease.
+    pub revision: Option<Box<str>>,
+    /// Digest of the token that daprd requires from the proxy. A new digest triggers a rollout.
+    /// Otherwise, a container that restarts would have another token than the other container.
+    pub daprd_token: Option<String>,
+    /// The exclusive input bindings. Only one pod of the shared instance delivers the events of
+    /// these bindings.
+    pub exclusive: ExclusiveBindings,
+    /// Additional clients that may connect to the shared instance. The app's pods that use the
+    /// instance may always connect. If `None`, no `NetworkPolicy` is created.
+    pub peers: Option<Peers>,
+    /// The instance's certificate, if the instance serves its API over TLS.
+    pub tls: Option<Certificate>,
+}
+
+/// The certificate of a shared instance.
+#[derive(Clone, Debug)]
+pub struct Certificate {
+    /// Name of the Secret that holds the certificate.
+    pub secret: String,
+    /// Host name for which the certificate is valid.
+    pub host: String,
+}
+
+// === impl TemplateInputs ===
+
+impl TemplateInputs {
+    /// Returns the inputs that the registry holds. The controller adds the others, which need I/O.
+    pub(crate) fn new(app: &App<'_>, plan: &Plan) -> Self {
+        let registry = app.registry;
+        let namespace = &app.name.namespace;
+        let digest = |name| registry.configuration_digest(namespace, name);
+        let lease = registry.object(app.name, ObjectKind::Lease, &plan.names.instance());
+        let components = registry.components(namespace);
+        Self {
+            mtls: registry.has_mtls(),
+            kubernetes: registry.settings.kubernetes,
+            secrets: false,
+            configuration: plan.configuration().and_then(digest).map(str::to_owned),
+            revision: lease.and_then(|lease| lease.revision.clone()),
+            daprd_token: None,
+            exclusive: ExclusiveBindings::of(components, app.id(), plan.exclusive_bindings()),
+            peers: registry.settings.peers.clone(),
+            tls: None,
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Creates, updates and deletes `SharedInstance`s, and hands their Services over to sidecars.
+
+use k8s_openapi::api::core::v1::Service;
+use kube::Api;
+use kube::api::{
+    ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions,
+};
+use serde_json::{Value, json};
+use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Strategy};
+use trilby_k8s::{is_conflict, is_missing};
+use trilby_shared_instances_core::{FIELD_MANAGER, ServicePatch, may_set_strategy};
+
+use crate::error::{ReconcileError, failed};
+use crate::reconciler::Reconciler;
+
+// === impl Reconciler ===
+
+impl Reconciler<'_> {
+    /// Creates a `SharedInstance` with a create request. Server-side apply is not used, because it
+    /// could overwrite a `SharedInstance` that a user has just created.
+    pub(crate) async fn create(&self, instance: &SharedInstance) -> Result<(), ReconcileError> {
+        let params = PostParams {
+            field_manager: Some(FIELD_MANAGER.to_owned()),
+            ..PostParams::default()
+        };
+        let object: DynamicObject = serde_json::from_value(with_type_meta(&json!(instance)))?;
+        match self.instances().create(&params, &object).await {
+            Ok(_) => tracing::info!("created a SharedInstance"),
+            Err(error) if is_conflict(&error) => {}
+            Err(source) => return Err(failed("create a SharedInstance", source)),
+        }
+        Ok(())
+    }
+
+    /// Sets `spec.strategy` unless another field manager owns that field. The patch includes the
+    /// resource version, to avoid overwriting a concurrent change.
+    pub(crate) async fn set_strategy(
+        &self,
+        name: &str,
+        strategy: Strategy,
+    ) -> Result<(), ReconcileError> {
+        let operation = "update the strategy of a SharedInstance";
+        let api = self.instances();
+        let existing = api
+            .get_opt(name)
+            .await
+            .map_err(|error| failed(operation, error))?;
+        let Some(existing) = existing else {
+            return Ok(());
+        };
+        let entries = existing.metadata.managed_fields.unwrap_or_default();
+        if !may_set_strategy(&entries) {
+            return Ok(());
+        }
+        let version = existing.metadata.resource_version;
+        let patch = json!({
+            "metadata": {"resourceVersion": version}, "spec": {"strategy": strategy},
+        });
+        let params = PatchParams {
+            field_manager: Some(FIELD_MANAGER.to_owned()),
+            ..PatchParams::default()
+        };
+        let patched = api.patch(name, &params, &Patch::Merge(patch)).await;
+        patched.map(drop).map_err(|error| failed(operation, error))
+    }
+
+    /// Patches Services so that they route to the app's sidecars. A Service that was deleted or
+    /// replaced is skipped, because it no longer routes to the shared instance.
+    pub(crate) async fn hand_over(&self, patches: &[ServicePatch]) -> Result<(), ReconcileError> {
+        let params = PatchParams {
+            field_manager: Some(FIELD_MANAGER.to_owned()),
+            ..PatchParams::default()
+        };
+        let api: Api<Service> = Api::namespaced(self.context.client.clone(), &self.app.namespace);
+        for ServicePatch { name, patch } in patches {
+            let done = api
+                .patch_metadata(name, &params, &Patch::Merge(patch))
+                .await;
+            if let Err(error) = done
+                && !is_missing(&error)
+                && !is_conflict(&error)
+            {
+                return Err(failed(format!("hand over Service {name}"), error));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn update_status(
+        &self,
+        name: &str,
+        status: &SharedInstanceStatus,
+    ) -> Result<(), ReconcileError> {
+        let object = with_type_meta(&json!({
+            "metadata": {"name": name, "namespace": self.app.namespace}, "status": status,
+        }));
+        let params = PatchParams::apply(FIELD_MANAGER).force();
+        let written = self
+            .instances()
+            .patch_status(name, &params, &Patch::Apply(object))
+            .await;
+        match written {
+            Err(error) if is_missing(&error) => Ok(()),
+            written => written
+                .map(drop)
+                .map_err(|error| failed("update the status of a SharedInstance", error)),
+        }
+    }
+
+    pub(crate) async fn delete(
+        &self,
+        name: &str,
+        uid: String,
+        version: Option<String>,
+    ) -> Result<(), ReconcileError> {
+        let params = DeleteParams {
+            preconditions: Some(Preconditions {
+                uid: Some(uid),
+                resource_version: version,
+            }),
+            ..DeleteParams::default()
+        };
+        match self.instances().delete(name, &params).await {
+            Ok(_) => tracing::info!("deleted an idle SharedInstance"),
+            Err(error) if is_missing(&error) || is_conflict(&error) => {}
+            Err(source) => return Err(failed("delete a SharedInstance", source)),
+        }
+        Ok(())
+    }
+
+    fn instances(&self) -> Api<DynamicObject> {
+        let resource = ApiResource::erase::<SharedInstance>(&());
+        Api::namespaced_with(self.context.client.clone(), &self.app.namespace, &resource)
+    }
+}
+
+/// Returns a copy of `object` with the `apiVersion` and `kind` of a `SharedInstance`.
+fn with_type_meta(object: &Value) -> Value {
+    let resource = ApiResource::erase::<SharedInstance>(&());
+    let mut typed = object.clone();
+    typed["apiVersion"] = resource.api_version.into();
+    typed["kind"] = resource.kind.into();
+    typed
+}

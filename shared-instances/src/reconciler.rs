@@ -1,0 +1,66 @@
+//! The inputs and the state that all actions of one reconciliation share.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kube::Api;
+use kube::api::DynamicObject;
+use trilby_model::NamespacedName;
+use trilby_shared_instances_core::{
+    AppliedObjects, Decision, ENTROPY_BYTES, LocalObjectKey, Notice, ObservedObject,
+};
+use trilby_sidecar::Defaults;
+
+use crate::context::Context;
+use crate::error::ReconcileError;
+
+/// Time to wait before checking again whether an object's name is still taken.
+pub(crate) const BLOCKED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The inputs of one reconciliation.
+pub(crate) struct ReconcileJob {
+    pub(crate) decision: Decision,
+    /// Default daprd settings from the annotations of the app's namespace.
+    pub(crate) defaults: Defaults,
+    /// The observed objects of the shared instance.
+    pub(crate) observed: BTreeMap<LocalObjectKey, ObservedObject>,
+    /// Events that have not been published yet.
+    pub(crate) new_notices: Vec<Notice>,
+}
+
+/// Reconciles the shared instance of one app.
+pub(crate) struct Reconciler<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) app: &'a NamespacedName,
+    pub(crate) applied: &'a mut AppliedObjects,
+    /// True if the Secrets of issued API keys are read again, and repaired if necessary.
+    pub(crate) checks_secrets: bool,
+    /// Time until the app must be reconciled again.
+    pub(crate) requeue_after: Option<Duration>,
+}
+
+// === impl Reconciler ===
+
+impl Reconciler<'_> {
+    /// Schedules the next reconciliation of the app to run within `after`.
+    pub(crate) fn requeue(&mut self, after: Duration) {
+        self.requeue_after = Some(
+            self.requeue_after
+                .map_or(after, |current| current.min(after)),
+        );
+    }
+
+    pub(crate) fn objects(&self, key: &LocalObjectKey) -> Api<DynamicObject> {
+        let resource = key.kind.resource_type().into();
+        Api::namespaced_with(self.context.client.clone(), &self.app.namespace, &resource)
+    }
+}
+
+/// Returns the random bytes for `N` tokens.
+pub(crate) fn entropy<const N: usize>() -> Result<[[u8; ENTROPY_BYTES]; N], ReconcileError> {
+    let mut entropy = [[0; ENTROPY_BYTES]; N];
+    for bytes in &mut entropy {
+        aws_lc_rs::rand::fill(bytes).map_err(|_| ReconcileError::Random)?;
+    }
+    Ok(entropy)
+}
