@@ -2,14 +2,16 @@
 
 mod restart;
 mod status;
+mod workload;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube_core::ObjectMeta;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use restart::{Baseline, Cause, Restart, Step};
-pub use status::{Counts, Phase, SidecarRolloutStatus, WorkloadNote, WorkloadRef};
+pub use restart::{Baseline, Cause, Connection, Restart, Step};
+pub use status::{Counts, Phase, SidecarRolloutStatus, WorkloadNote};
+pub use workload::WorkloadRef;
 
 use crate::resource::{self, resource};
 use crate::shared_instance::GROUP;

@@ -23,8 +23,16 @@ const REJECTIONS: [u16; 3] = [400, 403, 422];
 pub(crate) struct Outcome {
     /// The definite results of the patches of workloads.
     pub(crate) annotations: BTreeMap<WorkloadRef, Result<(), Rejection>>,
-    /// True if an action failed, so that the round must be repeated.
-    pub(crate) has_failed: bool,
+    pub(crate) completion: Completion,
+}
+
+/// Indicates whether all actions of a round have succeeded.
+#[derive(Default)]
+pub(crate) enum Completion {
+    #[default]
+    Full,
+    /// An action has failed, so the round must be repeated.
+    Partial,
 }
 
 /// Runs all actions, even if some fail. `namespace` is the control plane's namespace.
@@ -34,7 +42,7 @@ pub(crate) async fn run(client: &Client, namespace: &str, actions: Vec<Action>) 
         let result = run_one(client, namespace, &action).await;
         if let Err(error) = &result {
             tracing::warn!(error = chain(error), ?action, "failed to run action");
-            outcome.has_failed = true;
+            outcome.completion = Completion::Partial;
         }
         let definite = match result {
             Ok(()) => Some(Ok(())),
@@ -74,9 +82,9 @@ async fn run_one(client: &Client, control_plane: &str, action: &Action) -> kube:
                 .await
                 .map(drop)
         }
-        Action::DeletePod { namespace, name } => {
-            let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-            match pods.delete(name, &DeleteParams::default()).await {
+        Action::DeletePod(pod) => {
+            let pods = Api::<Pod>::namespaced(client.clone(), &pod.namespace);
+            match pods.delete(&pod.name, &DeleteParams::default()).await {
                 Err(error) if !is_missing(&error) => Err(error),
                 _ => Ok(()),
             }

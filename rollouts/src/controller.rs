@@ -5,13 +5,15 @@ use std::{collections::BTreeSet, pin::pin, time::Duration};
 
 use futures::StreamExt;
 use kube::Client;
-use tokio::time::{Instant, sleep_until};
-use trilby_k8s::{Event, Events};
-use trilby_rollouts_core::{Cluster, Feedback, Notice, Planner, Settings, Source};
-use trilby_runtime::{Target, chain};
+use tracing::Instrument;
+use trilby_crds::sidecar_rollout::NAME;
+use trilby_k8s::{Event, Events, WorkQueue};
+use trilby_model::NamespacedName;
+use trilby_rollouts_core::{Cluster, Feedback, Notice, Planner, Settings, Source, sample_requests};
+use trilby_runtime::{Target, chain, reconcile_span};
 
 use crate::{
-    actions,
+    actions::{self, Completion},
     metrics::Metrics,
     samples,
     store::Store,
@@ -20,8 +22,8 @@ use crate::{
 
 /// Time for which changes are collected before a round.
 const DEBOUNCE: Duration = Duration::from_secs(1);
-/// Delay before a failed round is repeated.
-const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Initial and maximum delay before a failed round is repeated.
+const RETRIES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(10)];
 
 pub(crate) struct Controller {
     client: Client,
@@ -29,6 +31,8 @@ pub(crate) struct Controller {
     cluster: Cluster,
     /// The sources that have not been listed yet.
     unlisted: BTreeSet<Source>,
+    /// Schedules the rounds. It has a single key, because each round covers the whole cluster.
+    queue: WorkQueue<()>,
     planner: Planner,
     feedback: Feedback,
     store: Store,
@@ -43,6 +47,7 @@ impl Controller {
             namespace: settings.namespace.clone(),
             cluster: Cluster::default(),
             unlisted: Source::ALL.into(),
+            queue: WorkQueue::new(1, RETRIES),
             feedback: Feedback::default(),
             store: Store::new(&client, &settings.namespace),
             events: Events::new(client.clone(), "trilby.dev/rollouts"),
@@ -56,17 +61,17 @@ impl Controller {
     /// Runs the control loop forever.
     pub(crate) async fn run(mut self) {
         let mut changes = pin!(changes(&self.client, &self.namespace));
-        let mut next_round: Option<Instant> = None;
         loop {
-            let due = next_round.filter(|_| self.unlisted.is_empty());
             tokio::select! {
-                Some(change) = changes.next() => if self.apply(change) {
-                    let soon = Instant::now() + DEBOUNCE;
-                    next_round = Some(next_round.map_or(soon, |planned| planned.min(soon)));
-                },
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                    let delay = self.round().await;
-                    next_round = delay.map(|delay| Instant::now() + delay);
+                Some(change) = changes.next() => {
+                    let is_relevant = self.apply(change);
+                    if is_relevant && self.unlisted.is_empty() {
+                        self.queue.add((), DEBOUNCE);
+                    }
+                }
+                () = self.queue.next() => {
+                    let span = reconcile_span("rollout", NamespacedName::new(&self.namespace, NAME));
+                    self.reconcile().instrument(span).await;
                 }
             }
         }
@@ -86,27 +91,28 @@ impl Controller {
         }
     }
 
-    /// Runs one round, and returns the delay until the next one.
-    async fn round(&mut self) -> Option<Duration> {
-        let result = self.try_round().await;
+    /// Runs one round, and schedules a retry if a request fails.
+    async fn reconcile(&mut self) {
+        let result = self.round().await;
         self.ready.set(result.is_ok());
-        result.unwrap_or_else(|error| {
-            tracing::warn!(
+        match result {
+            Ok(Completion::Full) => return self.queue.succeeded(&()),
+            Ok(Completion::Partial) => {}
+            Err(error) => tracing::warn!(
                 error = chain(&error),
                 "failed to update SidecarRollout; retrying"
-            );
-            self.metrics.failed_rounds.inc();
-            Some(RETRY_INTERVAL)
-        })
+            ),
+        }
+        self.metrics.failed_rounds.inc();
+        self.queue.failed(());
     }
 
-    async fn try_round(&mut self) -> kube::Result<Option<Duration>> {
+    /// Decides, stores the status, and then acts. Fails if the status cannot be read or stored.
+    async fn round(&mut self) -> kube::Result<Completion> {
         let rollout = self.store.get().await?;
-        let requests = rollout
-            .status
-            .iter()
-            .flat_map(|status| Planner::sample_requests(&self.cluster, status));
-        self.feedback.samples = samples::fetch(requests.collect()).await;
+        let status = rollout.status.as_ref();
+        let requests = status.map(|status| sample_requests(&self.cluster, status));
+        self.feedback.samples = samples::fetch(requests.unwrap_or_default()).await;
         let decision = self.planner.decide(
             &self.cluster,
             rollout,
@@ -124,33 +130,24 @@ impl Controller {
         for notice in decision.notices {
             self.publish(notice).await;
         }
-        self.metrics.failed_rounds.inc_by(outcome.has_failed.into());
-        let retry = outcome.has_failed.then_some(RETRY_INTERVAL);
-        Ok(decision
-            .next_round
-            .map(jiff::SignedDuration::unsigned_abs)
-            .into_iter()
-            .chain(retry)
-            .min())
+        if let Some(delay) = decision.next_round {
+            self.queue.add((), delay.unsigned_abs());
+        }
+        Ok(outcome.completion)
     }
 
     async fn publish(&self, notice: Notice) {
         let Notice {
             workload,
-            is_warning,
             reason,
             message,
         } = notice;
         if workload.is_none() {
-            tracing::info!(reason, "{message}");
+            tracing::info!(reason = reason.name(), "{message}");
         }
         let about = workload.unwrap_or_else(|| self.store.reference());
-        if is_warning {
-            self.events.warn(&about, "Rollout", reason, &message).await;
-        } else {
-            self.events
-                .inform(&about, "Rollout", reason, &message)
-                .await;
-        }
+        self.events
+            .publish(&about, "Rollout", reason, &message)
+            .await;
     }
 }

@@ -18,7 +18,7 @@ const MAX_METRICS_BYTES: usize = 4 << 20;
 
 /// Samples the sidecars. The sample of a sidecar is `None` if its metadata is unavailable.
 pub(crate) async fn fetch(requests: Vec<SampleRequest>) -> Vec<(SampleRequest, Option<Baseline>)> {
-    let samples = stream::iter(requests).map(async |request| {
+    let samples = stream::iter(requests).map(|request| async move {
         let sample = sample(&request).await;
         (request, sample)
     });

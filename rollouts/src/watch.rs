@@ -47,7 +47,7 @@ fn changes_of(client: &Client, source: Source, namespace: &str) -> BoxStream<'st
         None => Api::all_with(client.clone(), &resource),
     };
     let events = watch_reduced(api, resource.kind, params, move |object| {
-        Some(source.read(&object.content))
+        Some(Item::read(source, &object.content))
     });
     events
         .map(move |event| Change::Cluster(source, event))

@@ -221,11 +221,20 @@ spec:
                         calls:
                           description: Number of calls to the Dapr API since the sidecar started.
                           type: integer
+                        connections:
+                          description: Control plane services to which the sidecar is connected.
+                          items:
+                            description: Connection from a sidecar to a control plane service.
+                            enum:
+                            - Placement
+                            - Scheduler
+                            type: string
+                          type: array
                         failedCalls:
                           description: Number of those calls that failed with a server error.
                           type: integer
                         features:
-                          description: Components, subscriptions, actor types and control plane connections of the sidecar.
+                          description: Components, subscriptions and actor types of the sidecar.
                           items:
                             type: string
                           type: array

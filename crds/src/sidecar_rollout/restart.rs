@@ -64,7 +64,9 @@ pub enum Step {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Baseline {
-    /// Components, subscriptions, actor types and control plane connections of the sidecar.
+    /// Control plane services to which the sidecar is connected.
+    pub connections: Vec<Connection>,
+    /// Components, subscriptions and actor types of the sidecar.
     pub features: Vec<String>,
     /// True if the app hosts actors or runs workflows.
     pub hosts_actors: bool,
@@ -72,6 +74,24 @@ pub struct Baseline {
     pub calls: i64,
     /// Number of those calls that failed with a server error.
     pub failed_calls: i64,
+}
+
+/// Connection from a sidecar to a control plane service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum Connection {
+    /// The sidecar is connected to placement.
+    Placement,
+    /// The sidecar is connected to at least one scheduler replica.
+    Scheduler,
+}
+
+impl fmt::Display for Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Placement => "placement connection",
+            Self::Scheduler => "scheduler connection",
+        })
+    }
 }
 
 impl fmt::Display for Step {

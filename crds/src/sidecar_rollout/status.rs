@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Restart;
+use super::{Restart, WorkloadRef};
 use crate::schema;
 
 /// Progress of a rollout. The controller resumes from this status after it restarts.
@@ -80,20 +80,6 @@ pub struct Counts {
     pub skipped: i32,
 }
 
-/// Identifies a workload.
-#[derive(
-    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
-)]
-#[serde(default)]
-pub struct WorkloadRef {
-    /// Namespace of the workload.
-    pub namespace: String,
-    /// Name of the workload.
-    pub name: String,
-    /// Kind of the workload, such as `Deployment`.
-    pub kind: String,
-}
-
 /// A problem of a workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
@@ -109,11 +95,5 @@ pub struct WorkloadNote {
 impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(self, f)
-    }
-}
-
-impl fmt::Display for WorkloadRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
     }
 }

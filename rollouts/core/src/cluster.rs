@@ -1,59 +1,35 @@
 //! The objects that affect a rollout, reduced to the fields that decisions need.
 
 mod pod;
+mod source;
 mod workload;
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use kube_core::Selector;
+use kube_core::{Selector, SelectorExt};
 use serde::Deserialize;
 use serde_json::Value;
 use smol_str::SmolStr;
-use trilby_crds::{ResourceType, sidecar_rollout::WorkloadRef};
-use trilby_model::{
-    APP_ID,
-    pod::SIDECAR_IMAGE,
-    rollout::{IMAGES_CONFIG_MAP, Images, revision},
-};
+use trilby_crds::sidecar_rollout::WorkloadRef;
+use trilby_model::{ObjectKey, pod::SIDECAR_IMAGE, rollout::Images};
 
 pub(crate) use pod::Pod;
+pub use source::Source;
 pub(crate) use workload::Workload;
 
-use crate::window::WINDOW;
-
-/// A set of objects that is listed and watched.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
-    /// Namespaces, for their windows.
-    Namespaces,
-    /// Deployments of apps and of the control plane.
-    Deployments,
-    /// Each StatefulSet of an app or of the control plane.
-    StatefulSets,
-    /// Each DaemonSet of an app.
-    DaemonSets,
-    /// Pods that have an app ID.
-    Pods,
-    /// `PodDisruptionBudget`s.
-    Budgets,
-    /// The `ConfigMap` with the images of the rollout.
-    Images,
-    /// The `ConfigMap` with the current trust anchors.
-    TrustBundle,
-}
+use crate::{
+    json::{anchors_hash, count, string_map, text},
+    window::WINDOW,
+};
 
 /// One object of a [`Source`].
 #[derive(Debug)]
 pub struct Item {
-    key: Key,
+    key: ObjectKey<Source>,
     /// `None` if the object does not affect rollouts.
     content: Option<Content>,
 }
-
-/// Source, namespace and name of an object.
-type Key = (Source, SmolStr, SmolStr);
 
 #[derive(Debug, PartialEq)]
 enum Content {
@@ -76,84 +52,43 @@ pub(crate) struct Namespace {
 
 /// A `PodDisruptionBudget`.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Budget {
-    pub(crate) selector: Selector,
-    pub(crate) disruptions_allowed: u32,
+struct Budget {
+    selector: Selector,
+    disruptions_allowed: u32,
 }
 
 /// The known state of the cluster.
 #[derive(Debug, Default)]
 pub struct Cluster {
-    objects: BTreeMap<Key, Content>,
+    objects: BTreeMap<ObjectKey<Source>, Content>,
 }
 
-// === impl Source ===
+// === impl Item ===
 
-impl Source {
-    /// All sources.
-    pub const ALL: [Self; 8] = [
-        Self::Namespaces,
-        Self::Deployments,
-        Self::StatefulSets,
-        Self::DaemonSets,
-        Self::Pods,
-        Self::Budgets,
-        Self::Images,
-        Self::TrustBundle,
-    ];
-    const WORKLOADS: [Self; 3] = [Self::Deployments, Self::StatefulSets, Self::DaemonSets];
-
-    /// Returns the type of the source's objects.
-    pub const fn resource_type(self) -> ResourceType {
-        let (group, kind, plural) = match self {
-            Self::Namespaces => ("", "Namespace", "namespaces"),
-            Self::Deployments => ("apps", "Deployment", "deployments"),
-            Self::StatefulSets => ("apps", "StatefulSet", "statefulsets"),
-            Self::DaemonSets => ("apps", "DaemonSet", "daemonsets"),
-            Self::Pods => ("", "Pod", "pods"),
-            Self::Budgets => ("policy", "PodDisruptionBudget", "poddisruptionbudgets"),
-            Self::Images | Self::TrustBundle => ("", "ConfigMap", "configmaps"),
-        };
-        ResourceType::new(group, "v1", kind, plural)
-    }
-
-    /// Returns the name of the source's only object, which is in the control plane's namespace.
-    /// Returns `None` if the source covers all namespaces.
-    pub const fn object_name(self) -> Option<&'static str> {
-        match self {
-            Self::Images => Some(IMAGES_CONFIG_MAP),
-            Self::TrustBundle => Some("dapr-trust-bundle"),
-            _ => None,
-        }
-    }
-
-    /// Returns the field selector and the label selector of the source's objects.
-    pub fn selectors(self) -> (Option<String>, Option<String>) {
-        let field = self
-            .object_name()
-            .map(|name| format!("metadata.name={name}"));
-        (field, (self == Self::Pods).then(|| APP_ID.to_owned()))
-    }
-
-    /// Reduces an object of this source. A malformed object is treated as irrelevant.
-    pub fn read(self, object: &Value) -> Item {
+impl Item {
+    /// Reduces an object of a source. A malformed object is treated as irrelevant.
+    pub fn read(source: Source, object: &Value) -> Self {
         let metadata = &object["metadata"];
-        let [namespace, name] =
-            ["namespace", "name"].map(|field| text(&metadata[field]).unwrap_or_default());
-        let content = match self {
-            Self::Namespaces => Some(Content::Namespace(Box::new(Namespace::read(metadata)))),
-            Self::Pods => Pod::read(object).map(Box::new).map(Content::Pod),
-            Self::Budgets => Budget::read(object).map(Box::new).map(Content::Budget),
-            Self::Images => Some(Content::Images(Images(string_map(&object["data"])))),
-            Self::TrustBundle => anchors_hash(&object["data"]["ca.crt"]).map(Content::TrustBundle),
-            _ => Workload::read(self, object)
-                .map(Box::new)
-                .map(Content::Workload),
+        let key = ObjectKey {
+            kind: source,
+            namespace: text(&metadata["namespace"]).unwrap_or_default(),
+            name: text(&metadata["name"]).unwrap_or_default(),
         };
-        Item {
-            key: (self, namespace, name),
-            content,
-        }
+        let content = match source {
+            Source::Namespaces => Some(Content::Namespace(Box::new(Namespace::read(metadata)))),
+            Source::Pods => Pod::read(object).map(Box::new).map(Content::Pod),
+            Source::Budgets => Budget::read(object).map(Box::new).map(Content::Budget),
+            Source::Images => Some(Content::Images(Images(string_map(&object["data"])))),
+            Source::TrustBundle => {
+                anchors_hash(&object["data"]["ca.crt"]).map(Content::TrustBundle)
+            }
+            Source::Deployments | Source::StatefulSets | Source::DaemonSets => {
+                Workload::read(source, object)
+                    .map(Box::new)
+                    .map(Content::Workload)
+            }
+        };
+        Self { key, content }
     }
 }
 
@@ -175,6 +110,15 @@ impl Budget {
             disruptions_allowed: count(&budget["status"]["disruptionsAllowed"]),
         })
     }
+
+    fn is_exceeded_by(&self, workloads: &[&Workload]) -> bool {
+        let disruptions: u64 = workloads
+            .iter()
+            .filter(|workload| self.selector.matches(&workload.labels))
+            .map(|workload| u64::from(workload.max_unavailable))
+            .sum();
+        disruptions > self.disruptions_allowed.into()
+    }
 }
 
 // === impl Cluster ===
@@ -182,7 +126,7 @@ impl Budget {
 impl Cluster {
     /// Replaces all objects of a source.
     pub fn reset(&mut self, source: Source, items: impl IntoIterator<Item = Item>) {
-        self.objects.retain(|(known, ..), _| *known != source);
+        self.objects.retain(|key, _| key.kind != source);
         for item in items {
             self.apply(item);
         }
@@ -203,29 +147,21 @@ impl Cluster {
         self.objects.remove(&item.key).is_some()
     }
 
-    /// Returns the names and contents of a source's objects, in all namespaces or in one.
+    /// Returns the keys and contents of a source's objects, in all namespaces or in one.
     fn range<'a>(
         &'a self,
         source: Source,
         namespace: Option<&'a str>,
-    ) -> impl Iterator<Item = (&'a Key, &'a Content)> {
-        let first = (
-            source,
-            namespace.unwrap_or_default().into(),
-            SmolStr::default(),
-        );
-        self.objects
-            .range(first..)
-            .take_while(move |((known, of_object, _), _)| {
-                *known == source && namespace.is_none_or(|namespace| namespace == of_object)
-            })
+    ) -> impl Iterator<Item = (&'a ObjectKey<Source>, &'a Content)> {
+        let first = ObjectKey::typed(source, namespace.unwrap_or_default(), "");
+        self.objects.range(first..).take_while(move |(key, _)| {
+            key.kind == source && namespace.is_none_or(|namespace| key.namespace == namespace)
+        })
     }
 
     pub(crate) fn namespace(&self, name: &str) -> Option<&Namespace> {
-        match self
-            .objects
-            .get(&(Source::Namespaces, SmolStr::default(), name.into()))?
-        {
+        let key = ObjectKey::typed(Source::Namespaces, "", name);
+        match self.objects.get(&key)? {
             Content::Namespace(namespace) => Some(namespace),
             _ => None,
         }
@@ -234,11 +170,7 @@ impl Cluster {
     pub(crate) fn workload(&self, workload: &WorkloadRef) -> Option<&Workload> {
         let is_kind = |source: &Source| source.resource_type().kind == workload.kind;
         let source = Source::WORKLOADS.into_iter().find(is_kind)?;
-        let key = (
-            source,
-            workload.namespace.as_str().into(),
-            workload.name.as_str().into(),
-        );
+        let key = ObjectKey::typed(source, &workload.namespace, &workload.name);
         self.objects.get(&key).and_then(Content::as_workload)
     }
 
@@ -263,7 +195,7 @@ impl Cluster {
         namespace: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a Workload)> {
         self.workloads(namespace)
-            .filter(|(_, workload)| workload.is_control_plane)
+            .filter(|(_, workload)| workload.service.is_some())
     }
 
     fn workloads<'a>(
@@ -273,7 +205,7 @@ impl Cluster {
         let all = Source::WORKLOADS
             .into_iter()
             .flat_map(|source| self.range(source, Some(namespace)));
-        all.filter_map(|((.., name), content)| Some((name.as_str(), content.as_workload()?)))
+        all.filter_map(|(key, content)| Some((key.name.as_str(), content.as_workload()?)))
     }
 
     /// Returns the pods with daprd, in all namespaces or in one.
@@ -282,8 +214,8 @@ impl Cluster {
         namespace: Option<&'a str>,
     ) -> impl Iterator<Item = (&'a str, &'a Pod)> {
         self.range(Source::Pods, namespace)
-            .filter_map(|((_, namespace, _), content)| match content {
-                Content::Pod(pod) => Some((namespace.as_str(), &**pod)),
+            .filter_map(|(key, content)| match content {
+                Content::Pod(pod) => Some((key.namespace.as_str(), &**pod)),
                 _ => None,
             })
     }
@@ -296,15 +228,28 @@ impl Cluster {
         pods.filter(|pod| pod.owner_kind == workload.kind && pod.owner_name == workload.name)
     }
 
-    pub(crate) fn budgets<'a>(
+    /// Returns the pods of a workload that have this value of the revision annotation.
+    pub(crate) fn pods_with<'a>(
+        &'a self,
+        workload: &'a WorkloadRef,
+        annotation: Option<&'a str>,
+    ) -> impl Iterator<Item = &'a Pod> {
+        self.pods_of(workload)
+            .filter(move |pod| pod.annotation.as_deref() == annotation)
+    }
+
+    /// Returns the name of a `PodDisruptionBudget` that a concurrent restart of these workloads
+    /// could violate. Kubernetes itself ignores budgets during a rolling update.
+    pub(crate) fn exceeded_budget<'a>(
         &'a self,
         namespace: &'a str,
-    ) -> impl Iterator<Item = (&'a str, &'a Budget)> {
-        self.range(Source::Budgets, Some(namespace))
-            .filter_map(|((.., name), content)| match content {
-                Content::Budget(budget) => Some((name.as_str(), &**budget)),
-                _ => None,
-            })
+        workloads: &[&Workload],
+    ) -> Option<&'a str> {
+        let mut budgets = self.range(Source::Budgets, Some(namespace));
+        budgets.find_map(|(key, content)| match content {
+            Content::Budget(budget) if budget.is_exceeded_by(workloads) => Some(key.name.as_str()),
+            _ => None,
+        })
     }
 
     /// Returns the images that pods can get, or `None` if their `ConfigMap` does not exist.
@@ -331,42 +276,4 @@ impl Content {
             _ => None,
         }
     }
-}
-
-/// Reads a string. A string that is too long to be valid is replaced by its hash, so that a tenant
-/// cannot fill the controller's memory or its status.
-fn text(value: &Value) -> Option<SmolStr> {
-    const MAX_BYTES: usize = 512;
-    let text = value.as_str()?;
-    Some(if text.len() > MAX_BYTES {
-        revision(text).into()
-    } else {
-        text.into()
-    })
-}
-
-fn time(value: &Value) -> Option<Timestamp> {
-    value.as_str()?.parse().ok()
-}
-
-fn count(value: &Value) -> u32 {
-    let number = value.as_u64().unwrap_or_default();
-    number.try_into().unwrap_or(u32::MAX)
-}
-
-pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> + Clone {
-    value.as_array().into_iter().flatten()
-}
-
-fn string_map(value: &Value) -> BTreeMap<String, String> {
-    BTreeMap::deserialize(value).unwrap_or_default()
-}
-
-fn anchors_hash(pem: &Value) -> Option<SmolStr> {
-    Some(revision(pem.as_str()?.trim()).into())
-}
-
-/// Returns the owner reference of an object's controller.
-fn controller(metadata: &Value) -> Option<&Value> {
-    items(&metadata["ownerReferences"]).find(|owner| owner["controller"] == true)
 }

@@ -9,9 +9,13 @@ use trilby_crds::{
     ResourceType,
     sidecar_rollout::{Baseline, SidecarRolloutStatus, WorkloadRef},
 };
-use trilby_model::rollout::{Images, REVISION};
+use trilby_diagnostics::Reason;
+use trilby_model::{
+    NamespacedName,
+    rollout::{Images, REVISION},
+};
 
-use crate::{SampleRequest, cluster::Workload, printable};
+use crate::{cluster::Workload, printable::printable, sample::SampleRequest};
 
 /// The results of the shell's requests since the last round.
 #[derive(Debug, Default)]
@@ -58,12 +62,7 @@ pub enum Action {
         patch: Value,
     },
     /// Delete a pod that blocks the rollback of its StatefulSet.
-    DeletePod {
-        /// Namespace of the pod.
-        namespace: String,
-        /// Name of the pod.
-        name: String,
-    },
+    DeletePod(NamespacedName),
 }
 
 /// An Event to publish.
@@ -71,12 +70,23 @@ pub enum Action {
 pub struct Notice {
     /// The workload that the Event is about. `None` stands for the `SidecarRollout`.
     pub workload: Option<ObjectReference>,
-    /// True for a Warning Event, and false for a Normal Event.
-    pub is_warning: bool,
-    /// Machine-readable reason.
-    pub reason: &'static str,
+    /// Reason of the Event. Its severity determines the type of the Event.
+    pub reason: Reason,
     /// Description for users.
     pub message: String,
+}
+
+impl Feedback {
+    /// Returns the name and the sample of each sampled pod of a workload.
+    pub(crate) fn samples_of<'a>(
+        &'a self,
+        workload: &'a WorkloadRef,
+    ) -> impl Iterator<Item = (&'a str, Option<&'a Baseline>)> {
+        self.samples
+            .iter()
+            .filter(move |(request, _)| request.workload == *workload)
+            .map(|(request, sample)| (request.pod.as_str(), sample.as_ref()))
+    }
 }
 
 impl Rejection {
@@ -89,11 +99,7 @@ impl Rejection {
 impl Action {
     /// Returns the action that sets or removes the revision annotation. The pod template of a shared
     /// instance is derived from its `SharedInstance`.
-    pub(crate) fn annotate(
-        owner: &WorkloadRef,
-        workload: &Workload,
-        value: Option<String>,
-    ) -> Self {
+    pub(crate) fn annotate(owner: &WorkloadRef, workload: &Workload, value: Option<&str>) -> Self {
         const INSTANCES: ResourceType = ResourceType::new(
             "trilby.dev",
             "v1alpha1",

@@ -1,14 +1,15 @@
 //! The health gates, which decide whether a workload works with its new sidecars.
 
-use jiff::{SignedDuration, Timestamp};
-use trilby_crds::sidecar_rollout::{Baseline, Restart, Step};
-use trilby_model::rollout::Images;
+use jiff::SignedDuration;
+use trilby_crds::sidecar_rollout::{Baseline, Connection, Step};
+use trilby_diagnostics::Reason;
 
 use crate::{
-    Settings,
-    cluster::{Pod, Workload},
-    sample::CONNECTION,
-    survey::selects,
+    cluster::Pod,
+    decision::Feedback,
+    images::selects,
+    outcome::{Failure, Outcome},
+    replacement::Replacement,
 };
 
 /// Time for which the kubelet may retry to start daprd, for example after a failed image pull.
@@ -19,191 +20,176 @@ const WARM_UP: SignedDuration = SignedDuration::from_secs(30);
 const MIN_CALLS: i64 = 20;
 /// Increase of the error rate that fails the gate, in percentage points.
 const MAX_ERROR_INCREASE: i128 = 5;
+/// Maximum number of lost features and connections that a message names.
+const MAX_NAMED_LOSSES: usize = 3;
 
-/// The result of the health gates.
-#[derive(Debug)]
-pub(crate) enum Verdict {
-    /// It is too early to decide.
-    Open,
-    Passed,
-    /// A gate failed. The values are the reason and a description.
-    Failed(&'static str, String),
-    /// The new pods cannot run for a reason that is unrelated to their sidecar.
-    Blocked(String),
-}
-
-/// The evidence about one restart.
-pub(crate) struct Gates<'a> {
-    pub(crate) restart: &'a Restart,
-    pub(crate) workload: &'a Workload,
-    /// The pods that were created from the new template.
-    pub(crate) new_pods: Vec<&'a Pod>,
+/// The evidence about the new pods of one restart, on which the health gates decide.
+pub(crate) struct Evidence<'a> {
+    replacement: &'a Replacement<'a>,
     /// The sampled new pods. The sample is `None` if the sidecar did not respond.
-    pub(crate) samples: Vec<(&'a Pod, Option<&'a Baseline>)>,
-    pub(crate) images: &'a Images,
-    pub(crate) settings: &'a Settings,
-    pub(crate) now: Timestamp,
+    samples: Vec<(&'a Pod, Option<&'a Baseline>)>,
 }
 
-impl Gates<'_> {
-    pub(crate) fn verdict(&self) -> Verdict {
-        let failure = self.new_pods.iter().find_map(|pod| self.pod_failure(pod));
-        let is_warm = |pod: &Pod| {
-            pod.ready_since
-                .is_some_and(|since| self.age(since) > WARM_UP)
-        };
-        let mut warm = self.samples.iter().filter(|(pod, _)| is_warm(pod));
-        // The control plane can interrupt a connection, so a connection fails only at the deadline.
-        let is_overdue = self.is_overdue();
-        let counts = |feature: &str| is_overdue || !feature.ends_with(CONNECTION);
-        if let Some(verdict) = failure
-            .or_else(|| warm.find_map(|(pod, sample)| self.lost_features(pod, (*sample)?, counts)))
-        {
-            return verdict;
+impl<'a> Evidence<'a> {
+    pub(crate) fn gather(replacement: &'a Replacement<'a>, feedback: &'a Feedback) -> Self {
+        let samples = feedback.samples_of(&replacement.restart.workload);
+        let samples = samples.filter_map(|(name, sample)| {
+            let pod = replacement.pods.iter().find(|pod| pod.name == name)?;
+            Some((*pod, sample))
+        });
+        Self {
+            replacement,
+            samples: samples.collect(),
+        }
+    }
+
+    /// Applies the health gates. Returns `None` if it is too early to decide.
+    pub(crate) fn verdict(&self) -> Option<Outcome> {
+        let mut pods = self.replacement.pods.iter();
+        let failure = pods.find_map(|pod| self.pod_failure(pod));
+        if let Some(failure) = failure.or_else(|| self.degradation()) {
+            return Some(Outcome::Failed(failure));
         }
         if self.is_soaked() {
-            return self.error_rate().unwrap_or(Verdict::Passed);
+            return Some(self.error_rate().map_or(Outcome::Verified, Outcome::Failed));
         }
-        if is_overdue {
-            self.timeout()
-        } else {
-            Verdict::Open
-        }
+        self.replacement.is_overdue().then(|| self.timeout())
     }
 
-    fn age(&self, time: Timestamp) -> SignedDuration {
-        self.now.duration_since(time)
+    fn baseline(&self) -> Option<&Baseline> {
+        self.replacement.restart.baseline.as_ref()
     }
 
-    fn pod_failure(&self, pod: &Pod) -> Option<Verdict> {
+    /// Fails a pod whose daprd has exited, cannot start, or has another image than was selected.
+    fn pod_failure(&self, pod: &Pod) -> Option<Failure> {
+        let Replacement { round, restart, .. } = self.replacement;
         let name = &pod.name;
         if let Some(crash) = &pod.crash {
-            return Some(Verdict::Failed(
-                "SidecarCrashed",
-                format!("daprd in pod {name} exited: {crash}"),
-            ));
+            return Some(Failure {
+                reason: Reason::SidecarCrashing,
+                message: format!("daprd in pod {name} exited: {crash}"),
+            });
         }
-        if let Some(problem) = pod
-            .sidecar_problem
-            .as_ref()
-            .filter(|_| self.age(pod.created) > START_TOLERANCE)
+        if let Some(problem) = &pod.sidecar_problem
+            && round.age(pod.created) > START_TOLERANCE
         {
-            return Some(Verdict::Failed(
-                "SidecarCannotStart",
-                format!("daprd in pod {name} cannot start: {problem}"),
-            ));
+            return Some(Failure {
+                reason: Reason::SidecarCannotStart,
+                message: format!("daprd in pod {name} cannot start: {problem}"),
+            });
         }
-        let is_other_image = self.images.contains(&pod.image)
-            && !selects(Some(&self.restart.annotation), &pod.image);
-        (is_other_image && !pod.is_pinned).then(|| {
-            let message = format!(
-                "pod {name} got {}; check the log of the injector",
-                pod.image
-            );
-            Verdict::Failed("UnexpectedImage", message)
+        let image = &pod.image;
+        let is_other_image =
+            round.images.contains(image) && !selects(Some(&restart.annotation), image);
+        (is_other_image && !pod.is_pinned).then(|| Failure {
+            reason: Reason::UnexpectedImage,
+            message: format!("pod {name} got {image}; check the log of the injector"),
         })
     }
 
-    fn lost_features(
-        &self,
-        pod: &Pod,
-        sample: &Baseline,
-        counts: impl Fn(&str) -> bool,
-    ) -> Option<Verdict> {
-        let before = self
-            .restart
-            .baseline
-            .iter()
-            .flat_map(|baseline| &baseline.features);
-        let lost = before.filter(|feature| counts(feature) && !sample.features.contains(feature));
-        let lost: Vec<&str> = lost.take(3).map(String::as_str).collect();
-        let message = || format!("daprd in pod {} lacks: {}", pod.name, lost.join(", "));
-        (!lost.is_empty()).then(|| Verdict::Failed("SidecarDegraded", message()))
+    /// Fails a sidecar that has warmed up and lacks a part of the baseline.
+    fn degradation(&self) -> Option<Failure> {
+        let baseline = self.baseline()?;
+        let round = self.replacement.round;
+        // The control plane can interrupt a connection, so a connection fails only at the deadline.
+        let needs_connections = self.replacement.is_overdue();
+        self.samples.iter().find_map(|&(pod, sample)| {
+            let sample = sample?;
+            if round.age(pod.ready_since?) <= WARM_UP {
+                return None;
+            }
+            let connections = lost_connections(baseline, sample).filter(|_| needs_connections);
+            let lost: Vec<String> = connections
+                .map(ToString::to_string)
+                .chain(lost_features(baseline, sample).cloned())
+                .take(MAX_NAMED_LOSSES)
+                .collect();
+            (!lost.is_empty()).then(|| Failure {
+                reason: Reason::SidecarDegraded,
+                message: format!("daprd in pod {} lacks: {}", pod.name, lost.join(", ")),
+            })
+        })
     }
 
     /// Returns true if all pods are ready and match the baseline at the end of the soak time.
     fn is_soaked(&self) -> bool {
-        let is_complete = |(pod, sample): &(&Pod, Option<&Baseline>)| {
-            sample.is_some_and(|sample| self.lost_features(pod, sample, |_| true).is_none())
-        };
-        let matches_baseline = !self.samples.is_empty() && self.samples.iter().all(is_complete);
-        self.restart.step == Step::Verifying
-            && self.age(self.restart.since.0) >= self.settings.soak_time
-            && self.workload.unrest.is_none()
-            && !self.new_pods.is_empty()
-            && (self.restart.baseline.is_none() || matches_baseline)
+        let Replacement {
+            round,
+            restart,
+            workload,
+            pods,
+        } = self.replacement;
+        restart.step == Step::Verifying
+            && round.age(restart.since.0) >= round.settings.soak_time
+            && workload.unrest.is_none()
+            && !pods.is_empty()
+            && self.matches_baseline()
     }
 
-    fn error_rate(&self) -> Option<Verdict> {
-        let before = self.restart.baseline.as_ref()?;
+    fn matches_baseline(&self) -> bool {
+        let Some(baseline) = self.baseline() else {
+            return true;
+        };
+        let is_complete = |sample: &Baseline| {
+            lost_connections(baseline, sample).next().is_none()
+                && lost_features(baseline, sample).next().is_none()
+        };
+        let mut samples = self.samples.iter().map(|(_, sample)| sample);
+        !self.samples.is_empty() && samples.all(|sample| sample.is_some_and(is_complete))
+    }
+
+    fn error_rate(&self) -> Option<Failure> {
+        let before = self.baseline()?;
         let samples = || self.samples.iter().filter_map(|(_, sample)| *sample);
         let calls = samples().fold(0, |sum, sample| sample.calls.saturating_add(sum));
         let failed = samples().fold(0, |sum, sample| sample.failed_calls.saturating_add(sum));
         let percent = |failed: i64, calls: i64| i128::from(failed) * 100 / i128::from(calls.max(1));
         let old = percent(before.failed_calls, before.calls);
         let new = percent(failed, calls);
-        let message = || format!("{new}% of {calls} calls failed, compared with {old}% before");
-        (calls >= MIN_CALLS && new > old + MAX_ERROR_INCREASE)
-            .then(|| Verdict::Failed("ErrorRateIncreased", message()))
+        (calls >= MIN_CALLS && new > old + MAX_ERROR_INCREASE).then(|| Failure {
+            reason: Reason::ErrorRateIncreased,
+            message: format!("{new}% of {calls} calls failed, compared with {old}% before"),
+        })
     }
 
-    fn is_overdue(&self) -> bool {
-        is_overdue(
-            self.restart,
-            self.workload,
-            &self.new_pods,
-            self.settings,
-            self.now,
-        )
-    }
-
-    fn timeout(&self) -> Verdict {
-        let own_problem = self
-            .new_pods
-            .iter()
-            .find_map(|pod| pod.own_problem.as_deref());
-        let unready = self.new_pods.iter().find(|pod| pod.ready_since.is_none());
-        let unreachable = self.samples.iter().find(|(_, sample)| sample.is_none());
-        match (own_problem, unready, unreachable) {
-            (Some(problem), ..) => Verdict::Blocked(format!("a new pod cannot run: {problem}")),
-            (_, Some(pod), _) => Verdict::Failed(
-                "PodNotReady",
-                format!("pod {} did not become ready in time", pod.name),
-            ),
-            (.., Some((pod, _))) => Verdict::Failed(
-                "SidecarUnresponsive",
-                format!("daprd in pod {} does not serve its metadata", pod.name),
-            ),
-            _ => Verdict::Blocked(
-                "Kubernetes did not replace all pods; check the Events of the workload".to_owned(),
-            ),
+    /// Determines why the restart has missed its deadline.
+    fn timeout(&self) -> Outcome {
+        let pods = &self.replacement.pods;
+        if let Some(problem) = pods.iter().find_map(|pod| pod.own_problem.as_deref()) {
+            return Outcome::Blocked {
+                problem: format!("a new pod cannot run: {problem}"),
+            };
+        }
+        if let Some(pod) = pods.iter().find(|pod| pod.ready_since.is_none()) {
+            return Outcome::Failed(Failure {
+                reason: Reason::PodNotReady,
+                message: format!("pod {} did not become ready in time", pod.name),
+            });
+        }
+        if let Some((pod, _)) = self.samples.iter().find(|(_, sample)| sample.is_none()) {
+            return Outcome::Failed(Failure {
+                reason: Reason::SidecarUnresponsive,
+                message: format!("daprd in pod {} does not serve its metadata", pod.name),
+            });
+        }
+        Outcome::Blocked {
+            problem: "Kubernetes did not replace all pods; check the Events of the workload".into(),
         }
     }
 }
 
-/// Returns true if the current step of a restart has made no progress within the deadline. Each new
-/// pod counts as progress, but the step gets at most one deadline for each replica.
-pub(crate) fn is_overdue(
-    restart: &Restart,
-    workload: &Workload,
-    new_pods: &[&Pod],
-    settings: &Settings,
-    now: Timestamp,
-) -> bool {
-    let soak = if restart.step == Step::Verifying {
-        settings.soak_time
-    } else {
-        SignedDuration::ZERO
-    };
-    let start = restart.since.0;
-    let deadline = settings.progress_deadline.saturating_add(soak);
-    let progress = new_pods
-        .iter()
-        .map(|pod| pod.created)
-        .fold(start, Timestamp::max);
-    let steps = i32::try_from(workload.replicas)
-        .unwrap_or(i32::MAX)
-        .saturating_add(1);
-    now.duration_since(progress) > deadline
-        || now.duration_since(start) > deadline.saturating_mul(steps)
+fn lost_connections<'a>(
+    before: &'a Baseline,
+    after: &'a Baseline,
+) -> impl Iterator<Item = &'a Connection> {
+    let connections = before.connections.iter();
+    connections.filter(|connection| !after.connections.contains(connection))
+}
+
+fn lost_features<'a>(
+    before: &'a Baseline,
+    after: &'a Baseline,
+) -> impl Iterator<Item = &'a String> {
+    let features = before.features.iter();
+    features.filter(|feature| !after.features.contains(feature))
 }

@@ -1,8 +1,12 @@
 //! The reasons why an outdated workload does not restart.
 
 use trilby_crds::sidecar_rollout::{WorkloadNote, WorkloadRef};
+use trilby_diagnostics::Reason;
 
-use crate::window::{InvalidWindow, WINDOW};
+use crate::{
+    outcome::note,
+    window::{InvalidWindow, WINDOW},
+};
 
 /// The reason why an outdated workload does not restart now.
 #[derive(Clone, Debug, PartialEq)]
@@ -55,67 +59,60 @@ impl Hold {
     pub(crate) fn note(&self, workload: &WorkloadRef) -> WorkloadNote {
         let (reason, message): (_, &str) = match self {
             Self::Excluded(note) => return (**note).clone(),
-            Self::OutsideWindow(window) => {
-                ("OutsideWindow", &format!("waits for the window {window}"))
-            }
-            Self::InvalidWindow(error) => ("InvalidWindow", &format!("{WINDOW}: {error}")),
+            Self::OutsideWindow(window) => (
+                Reason::OutsideWindow,
+                &format!("waits for the window {window}"),
+            ),
+            Self::InvalidWindow(error) => (Reason::InvalidWindow, &format!("{WINDOW}: {error}")),
             Self::DisruptionBudget(name) => (
-                "DisruptionBudget",
+                Reason::DisruptionBudgetTooStrict,
                 &format!(
                     "PodDisruptionBudget {name} allows fewer disruptions than the workload's maxUnavailable"
                 ),
             ),
-            Self::Paused => ("WorkloadPaused", "the Deployment is paused"),
+            Self::Paused => (Reason::WorkloadPaused, "the Deployment is paused"),
             Self::Rolling => (
-                "WorkloadRolling",
+                Reason::WorkloadRolling,
                 "another update of the workload is in progress",
             ),
             Self::NotReady => (
-                "WorkloadNotReady",
+                Reason::WorkloadNotReady,
                 "some pods of the workload are not ready",
             ),
-            Self::OptedOut => ("OptedOut", "the maintenance window is \"never\""),
+            Self::OptedOut => (Reason::OptedOut, "the maintenance window is \"never\""),
             Self::Pinned => (
-                "ImagePinned",
+                Reason::ImagePinned,
                 "dapr.io/sidecar-image selects the image; update or remove the annotation",
             ),
             Self::OnDelete => (
-                "OnDelete",
+                Reason::OnDeleteStrategy,
                 "the update strategy does not replace pods; delete them yourself",
             ),
             Self::Recreate => (
-                "Recreate",
+                Reason::RecreateStrategy,
                 "the update strategy stops all pods first; restart the workload yourself",
             ),
             Self::Partitioned => (
-                "Partitioned",
+                Reason::UpdatePartitioned,
                 "the update strategy replaces only some pods; remove its partition",
             ),
             Self::Downtime => (
-                "Downtime",
+                Reason::RestartCausesDowntime,
                 "an update would leave no ready pod; add a replica, or restart the workload yourself",
             ),
             Self::BarePod => (
-                "BarePod",
+                Reason::BarePod,
                 "no controller would replace the pod; recreate it yourself",
             ),
             Self::Job => (
-                "Job",
+                Reason::JobNotRestarted,
                 "a Job runs to completion; its next run gets the default image",
             ),
             Self::UnsupportedKind => (
-                "UnsupportedKind",
+                Reason::UnsupportedKind,
                 "only Deployments, StatefulSets and DaemonSets are restarted",
             ),
         };
         note(workload, reason, message)
-    }
-}
-
-pub(crate) fn note(workload: &WorkloadRef, reason: &str, message: &str) -> WorkloadNote {
-    WorkloadNote {
-        workload: workload.clone(),
-        reason: reason.to_owned(),
-        message: message.to_owned(),
     }
 }

@@ -2,17 +2,21 @@
 
 use jiff::Timestamp;
 use serde::Serialize;
-use trilby_crds::sidecar_rollout::{WorkloadNote, WorkloadRef};
+use trilby_crds::sidecar_rollout::{SidecarRolloutSpec, WorkloadNote, WorkloadRef};
 
 use crate::{
-    Cluster, Settings,
-    hold::Effect,
-    survey::{Direction, Standing, Survey},
+    attempt::Attempt,
+    census::Census,
+    cluster::Cluster,
+    hold::{Effect, Hold},
+    round::Round,
+    settings::Settings,
+    survey::Due,
     wave,
 };
 
 /// The workloads that a rollout would restart if it began now.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Serialize)]
 pub struct Plan {
     /// The workloads of each wave, in order.
     pub waves: Vec<Vec<WorkloadRef>>,
@@ -27,37 +31,39 @@ pub struct Plan {
 impl Plan {
     /// Plans the rollout of `settings.image`, assuming that every workload passes its health gates.
     pub fn new(cluster: &Cluster, settings: &Settings, now: Timestamp) -> Self {
-        let images = &cluster.images().cloned().unwrap_or_default();
-        let survey = Survey {
+        let round = Round {
             cluster,
             settings,
-            images,
-            direction: Direction::Forward,
-            excluded: &[],
+            spec: &SidecarRolloutSpec::default(),
+            images: &cluster.images().cloned().unwrap_or_default(),
             now,
         };
-        let mut plan = Self::default();
-        let mut due = Vec::new();
-        for (owner, standing) in survey.all() {
-            match standing {
-                Standing::Updated | Standing::Outdated => plan.updated += 1,
-                Standing::Held(hold) if hold.effect() == Effect::Skipped => {
-                    plan.skipped.push(hold.note(&owner));
-                }
-                Standing::Held(hold) => plan.waiting.push(hold.note(&owner)),
-                Standing::Due(restart) => due.push((owner, restart)),
-            }
+        let census = Census::take(round, &Attempt::default());
+        let (skipped, waiting): (Vec<_>, Vec<_>) = census
+            .held
+            .iter()
+            .partition(|(_, hold)| hold.effect() == Effect::Skipped);
+        let note = |(owner, hold): (&WorkloadRef, &Hold)| hold.note(owner);
+        Self {
+            waves: waves(round, census.due),
+            waiting: waiting.into_iter().map(note).collect(),
+            skipped: skipped.into_iter().map(note).collect(),
+            updated: census.updated.len() + census.outdated.len(),
         }
-        let mut verified = 0;
-        plan.waves.extend(std::iter::from_fn(|| {
-            let wave = wave::take(
-                survey,
-                &mut due,
-                wave::size(verified, settings.max_wave_size),
-            );
-            verified += wave.len();
-            (!wave.is_empty()).then(|| wave.into_iter().map(|(owner, _)| owner).collect())
-        }));
-        plan
+    }
+}
+
+fn waves(round: Round<'_>, mut due: Vec<Due<'_>>) -> Vec<Vec<WorkloadRef>> {
+    let mut attempt = Attempt::default();
+    let mut waves = Vec::new();
+    loop {
+        let next = wave::next(round, &attempt, &due);
+        let wave: Vec<_> = next.iter().map(|due| due.owner.clone()).collect();
+        if wave.is_empty() {
+            return waves;
+        }
+        due.retain(|due| !wave.contains(&due.owner));
+        attempt.verified += i32::try_from(wave.len()).unwrap_or_default();
+        waves.push(wave);
     }
 }

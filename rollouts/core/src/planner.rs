@@ -2,16 +2,28 @@
 
 use std::collections::BTreeSet;
 
-use jiff::{Timestamp, Unit};
-use trilby_crds::sidecar_rollout::{
-    Cause, SidecarRollout, SidecarRolloutStatus, Step, WorkloadRef,
-};
+use jiff::{SignedDuration, Timestamp, Unit};
+use trilby_crds::sidecar_rollout::{SidecarRollout, SidecarRolloutStatus, WorkloadRef};
 use trilby_model::rollout::Images;
 
-use crate::{Cluster, Decision, Feedback, SampleRequest, Settings, round::Round};
+use crate::{
+    attempt::{Attempt, Direction},
+    census::Census,
+    cluster::Cluster,
+    decision::{Action, Decision, Feedback},
+    images,
+    obstacle::{Obstacle, is_settling},
+    round::Round,
+    settings::Settings,
+    status::{Report, phase_notice},
+    supervision::{Supervised, advance_restarts, exclude_reverted},
+    wave,
+};
 
-/// Maximum number of new pods of a workload that are sampled.
-const MAX_SAMPLES: usize = 3;
+/// Interval between rounds while workloads restart.
+const ACTIVE_INTERVAL: SignedDuration = SignedDuration::from_secs(2);
+/// Interval between rounds while workloads wait for their window. Such a round sends no request.
+const WINDOW_INTERVAL: SignedDuration = SignedDuration::from_secs(30);
 
 /// Decides the rounds of a rollout.
 #[derive(Debug)]
@@ -30,33 +42,6 @@ impl Planner {
         }
     }
 
-    /// Returns the sidecars whose state the next round needs.
-    pub fn sample_requests(cluster: &Cluster, status: &SidecarRolloutStatus) -> Vec<SampleRequest> {
-        // The clients of API keys control the error rate and the size of the metadata, and could
-        // thereby halt the rollout of all namespaces.
-        let restarts = status.restarts.iter().filter(|restart| {
-            let workload = cluster.workload(&restart.workload);
-            workload.is_none_or(|workload| !workload.has_api_keys)
-        });
-        let requests = restarts.flat_map(|restart| {
-            let (annotation, limit) = match restart.step {
-                Step::Pending => (restart.previous_annotation.as_deref(), 1),
-                Step::Updating | Step::Verifying
-                    if restart.cause == Cause::Image && restart.baseline.is_some() =>
-                {
-                    (Some(restart.annotation.as_str()), MAX_SAMPLES)
-                }
-                _ => (None, 0),
-            };
-            let pods = cluster
-                .pods_of(&restart.workload)
-                .filter(move |pod| pod.annotation.as_deref() == annotation);
-            pods.filter_map(|pod| SampleRequest::new(&restart.workload, pod))
-                .take(limit)
-        });
-        requests.collect()
-    }
-
     /// Decides one round.
     pub fn decide(
         &mut self,
@@ -66,46 +51,94 @@ impl Planner {
         now: Timestamp,
     ) -> Decision {
         let previous = rollout.status.clone().unwrap_or_default();
-        let mut round = Round {
+        let round = Round {
             cluster,
             settings: &self.settings,
             spec: &rollout.spec,
-            feedback,
+            images: &images::desired(cluster, &self.settings, &previous),
             // The API server stores times in whole seconds.
             now: now.round(Unit::Second).unwrap_or(now),
-            images: desired_images(cluster, &self.settings, &previous),
-            status: previous.clone(),
-            actions: Vec::new(),
-            notices: Vec::new(),
         };
-        if round.begin_attempt() {
-            self.reached.clear();
+        let Supervised {
+            attempt,
+            mut actions,
+            mut notices,
+        } = self.supervise(round, &previous, feedback);
+
+        let census = Census::take(round, &attempt);
+        let obstacle = Obstacle::find(round);
+        let attempt = match obstacle {
+            None => start_restarts(round, attempt, &census),
+            Some(_) => attempt,
+        };
+        let attempt = attempt.retaining_exclusions(|note| census.needs_exclusion(cluster, note));
+        self.reached = census.reached(round);
+
+        let promoted = promoted_images(round, &attempt, &census).filter(|_| obstacle.is_none());
+        let round = Round {
+            images: promoted.as_ref().unwrap_or(round.images),
+            ..round
+        };
+        actions.extend(publication(round));
+
+        let report = Report {
+            round,
+            attempt: &attempt,
+            census: &census,
+            obstacle: obstacle.as_ref(),
+        };
+        let status = report.status(&previous, rollout.metadata.generation);
+        notices.extend(phase_notice(previous.phase, &status));
+        Decision {
+            status,
+            actions,
+            notices,
+            next_round: next_round(round, &attempt, &census),
         }
-        round.detect_reverts(&self.reached);
-        round.advance_restarts();
-        let (summary, reached) = round.survey_and_start_wave();
-        self.reached = reached;
-        round.finish(&summary, &previous, rollout.metadata.generation)
+    }
+
+    /// Resumes or begins an attempt, and follows up on the restarts of earlier rounds.
+    fn supervise(
+        &self,
+        round: Round<'_>,
+        previous: &SidecarRolloutStatus,
+        feedback: &Feedback,
+    ) -> Supervised {
+        let (attempt, mut notices) = match Attempt::resume(round, previous) {
+            Some(attempt) => exclude_reverted(round, attempt, &self.reached),
+            None => (Attempt::begin(previous), Vec::new()),
+        };
+        let advanced = advance_restarts(round, attempt, feedback);
+        notices.extend(advanced.notices);
+        Supervised {
+            notices,
+            ..advanced
+        }
     }
 }
 
-/// Returns the current images, completed by the default image and the image to roll out.
-fn desired_images(cluster: &Cluster, settings: &Settings, status: &SidecarRolloutStatus) -> Images {
-    let Some(image) = &settings.image else {
-        return Images::default();
-    };
-    let known = cluster
-        .images()
-        .filter(|images| images.default_image().is_some());
-    // If the ConfigMap is emptied during a rollout, its image must not become the default.
-    let remembered =
-        Some(&status.default_image).filter(|default| status.image == *image && *default != image);
-    let initial = || {
-        Images::only(
-            remembered
-                .or(settings.previous_image.as_ref())
-                .unwrap_or(image),
-        )
-    };
-    known.cloned().unwrap_or_else(initial).with(image)
+fn start_restarts(round: Round<'_>, attempt: Attempt, census: &Census<'_>) -> Attempt {
+    let chosen = wave::next(round, &attempt, &census.due);
+    attempt.with_wave(chosen.iter().map(|due| due.restart(round.now)).collect())
+}
+
+/// Returns the images in which the new image is the default, if the rollout is complete.
+fn promoted_images(round: Round<'_>, attempt: &Attempt, census: &Census<'_>) -> Option<Images> {
+    let image = round.settings.image.as_ref()?;
+    let is_complete = attempt.direction(round) == Direction::Forward && census.is_complete(attempt);
+    is_complete.then(|| Images::only(image))
+}
+
+/// Returns the action that updates the `ConfigMap` with the images. Only Helm creates that object.
+fn publication(round: Round<'_>) -> Option<Action> {
+    let is_outdated = round.cluster.images().is_some() && !round.are_images_published();
+    is_outdated.then(|| Action::WriteImages(round.images.clone()))
+}
+
+fn next_round(round: Round<'_>, attempt: &Attempt, census: &Census<'_>) -> Option<SignedDuration> {
+    if !attempt.restarts.is_empty() || is_settling(round) {
+        Some(ACTIVE_INTERVAL)
+    } else {
+        census.waits_for_window().then_some(WINDOW_INTERVAL)
+    }
 }

@@ -1,16 +1,24 @@
-//! Advances one restart by one step.
+//! The state machine of one restart.
+//!
+//! ```text
+//! Pending ─> Starting ─> Updating ─> Verifying ─> done
+//!                           └───────────┴─> Restoring ─> RollingBack ─> done
+//! ```
 
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use trilby_crds::sidecar_rollout::{Cause, Restart, Step, WorkloadRef};
+use trilby_crds::sidecar_rollout::{Baseline, Cause, Restart, Step};
+use trilby_model::NamespacedName;
 
 use crate::{
-    Action, Rejection, Source,
-    cluster::{Pod, Workload},
-    gates::{Gates, Verdict, is_overdue},
-    hold::note,
-    round::{REVERTED, Round},
-    survey::{Direction, Standing, selects},
+    attempt::{Attempt, Direction},
+    cluster::{Source, Workload},
+    decision::{Action, Feedback},
+    gates::Evidence,
+    outcome::Outcome,
+    replacement::Replacement,
+    round::Round,
+    survey::{Standing, Survey},
 };
 
 /// Time for which the controller retries to sample a sidecar before it continues without a baseline.
@@ -19,317 +27,312 @@ const SAMPLE_TOLERANCE: SignedDuration = SignedDuration::from_secs(15);
 const PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(30);
 /// Maximum total length of the features in a baseline, in bytes. It bounds the size of the status.
 const MAX_FEATURE_BYTES: usize = 8 << 10;
+/// Stands in for the API server's message if a patch never had a definite result.
 const NO_RESULT: &str = "the request kept failing; see the log of the rollout controller";
 
-impl<'a> Round<'a> {
-    /// Returns the restart after this round, or `None` if it is over. `others` are the other
-    /// restarts of the wave.
-    pub(crate) fn advance(&mut self, mut restart: Restart, others: &[Restart]) -> Option<Restart> {
-        let workload = self.cluster.workload(&restart.workload)?;
-        let step = match restart.step {
-            Step::Pending => self.pending(&mut restart, others)?,
-            Step::Starting => self.starting(&restart, workload)?,
-            Step::Updating | Step::Verifying => self.updating(&restart, workload)?,
-            Step::Restoring => self.restoring(&restart, workload)?,
-            Step::RollingBack => self.rolling_back(&restart, workload)?,
-        };
-        if step != restart.step {
-            restart.step = step;
-            restart.since = Time(self.now);
+/// The result of one round for one restart.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Advance {
+    /// The restart after the round, or `None` if it is over.
+    pub(crate) restart: Option<Restart>,
+    pub(crate) outcome: Option<Outcome>,
+    pub(crate) actions: Vec<Action>,
+}
+
+/// Advances one of the attempt's restarts by at most one step.
+pub(crate) fn advance(
+    round: Round<'_>,
+    attempt: &Attempt,
+    feedback: &Feedback,
+    restart: &Restart,
+) -> Advance {
+    let Some(workload) = round.cluster.workload(&restart.workload) else {
+        return Advance::default();
+    };
+    let machine = Machine {
+        round,
+        attempt,
+        feedback,
+        restart,
+        workload,
+    };
+    machine.apply(machine.transition())
+}
+
+/// A change of a restart's state.
+enum Transition {
+    Stay,
+    /// Record the baseline, and enter or stay in this step.
+    Sampled(Baseline, Step),
+    Enter(Step),
+    /// Report the outcome, which determines the next step.
+    Conclude(Outcome),
+    /// End the restart without an Event.
+    End,
+}
+
+/// A restart, with the inputs on which its next transition depends.
+struct Machine<'a> {
+    round: Round<'a>,
+    attempt: &'a Attempt,
+    feedback: &'a Feedback,
+    restart: &'a Restart,
+    workload: &'a Workload,
+}
+
+// === impl Machine: the transitions ===
+
+impl Machine<'_> {
+    fn transition(&self) -> Transition {
+        match self.restart.step {
+            Step::Pending => self.pending(),
+            Step::Starting => self.starting(),
+            Step::Updating | Step::Verifying => self.updating(),
+            Step::Restoring => self.restoring(),
+            Step::RollingBack => self.rolling_back(),
         }
-        let annotation = match step {
-            Step::Starting => Some(restart.annotation.clone()),
-            Step::Restoring => restart.previous_annotation.clone(),
-            _ => return Some(restart),
+    }
+
+    fn pending(&self) -> Transition {
+        if !self.is_still_due() {
+            return Transition::End;
+        }
+        let recorded = self.restart.baseline.as_ref();
+        let mut samples = self.feedback.samples_of(&self.restart.workload);
+        let latest = samples.find_map(|(_, sample)| sample).or(recorded);
+        let must_wait = may_host_actors(latest) && self.is_other_actor_host_restarting();
+        match latest {
+            None if must_wait || self.age() <= SAMPLE_TOLERANCE => Transition::Stay,
+            None => Transition::Enter(Step::Starting),
+            // A waiting restart keeps its first baseline, so that the status does not change each round.
+            Some(_) if must_wait && recorded.is_some() => Transition::Stay,
+            Some(sample) if must_wait => Transition::Sampled(bounded(sample), Step::Pending),
+            Some(sample) => Transition::Sampled(bounded(sample), Step::Starting),
+        }
+    }
+
+    fn starting(&self) -> Transition {
+        if self.has_annotation(Some(&self.restart.annotation)) || self.is_patch_accepted() {
+            return Transition::Conclude(Outcome::Started {
+                cause: self.restart.cause,
+                has_baseline: self.restart.baseline.is_some(),
+            });
+        }
+        if self.rejection().is_some() || self.has_given_up() {
+            let error = self.patch_error();
+            return Transition::Conclude(Outcome::Rejected { error });
+        }
+        if self.is_still_due() {
+            Transition::Stay
+        } else {
+            Transition::End
+        }
+    }
+
+    fn updating(&self) -> Transition {
+        let annotation = Some(self.restart.annotation.as_str());
+        if !self.has_annotation(annotation) {
+            let may_propagate =
+                self.restart.step == Step::Updating && self.age() < PROPAGATION_TIME;
+            return if may_propagate {
+                Transition::Stay
+            } else {
+                Transition::Conclude(Outcome::Reverted)
+            };
+        }
+        let replacement = self.replacement(annotation);
+        match self.restart.cause {
+            Cause::Image => self.upgrading(&replacement),
+            // These restarts bring no new image, so they have no health gates and no rollback.
+            Cause::Abort | Cause::TrustAnchors => {
+                if replacement.is_complete() {
+                    Transition::End
+                } else if replacement.is_overdue() {
+                    Transition::Conclude(Outcome::Stalled)
+                } else {
+                    Transition::Stay
+                }
+            }
+        }
+    }
+
+    fn upgrading(&self, replacement: &Replacement<'_>) -> Transition {
+        let annotation = Some(self.restart.annotation.as_str());
+        let is_aborted = self.attempt.direction(self.round) == Direction::Back
+            && self.round.is_image_selected_by(annotation);
+        if is_aborted {
+            return Transition::Enter(Step::Restoring);
+        }
+        match Evidence::gather(replacement, self.feedback).verdict() {
+            Some(outcome) => Transition::Conclude(outcome),
+            None if replacement.is_complete() => Transition::Enter(Step::Verifying),
+            None => Transition::Stay,
+        }
+    }
+
+    fn restoring(&self) -> Transition {
+        if self.is_restored() || self.is_patch_accepted() {
+            Transition::Enter(Step::RollingBack)
+        } else if self.has_given_up() {
+            let error = self.patch_error();
+            Transition::Conclude(Outcome::RollbackRejected { error })
+        } else {
+            Transition::Stay
+        }
+    }
+
+    fn rolling_back(&self) -> Transition {
+        let replacement = self.replacement(self.restart.previous_annotation.as_deref());
+        if self.is_restored() && replacement.is_complete() {
+            Transition::Conclude(Outcome::RolledBack)
+        } else if replacement.is_overdue() {
+            Transition::Conclude(Outcome::RollbackStalled)
+        } else {
+            Transition::Stay
+        }
+    }
+}
+
+// === impl Machine: the effects of a transition ===
+
+impl Machine<'_> {
+    fn apply(&self, transition: Transition) -> Advance {
+        let (restart, outcome) = match transition {
+            Transition::Stay => (Some(self.restart.clone()), None),
+            Transition::Enter(step) => (Some(self.at(step)), None),
+            Transition::Sampled(baseline, step) => {
+                let restart = Restart {
+                    baseline: Some(baseline),
+                    ..self.at(step)
+                };
+                (Some(restart), None)
+            }
+            Transition::Conclude(outcome) => {
+                (outcome.next_step().map(|step| self.at(step)), Some(outcome))
+            }
+            Transition::End => (None, None),
         };
-        self.actions
-            .push(Action::annotate(&restart.workload, workload, annotation));
-        Some(restart)
+        let actions = restart.as_ref().map(|next| self.actions(next.step));
+        Advance {
+            restart,
+            outcome,
+            actions: actions.unwrap_or_default(),
+        }
+    }
+
+    /// Returns the restart at `step`. Its time in the step starts anew only if the step changes.
+    fn at(&self, step: Step) -> Restart {
+        let mut restart = self.restart.clone();
+        if restart.step != step {
+            restart.step = step;
+            restart.since = Time(self.round.now);
+        }
+        restart
+    }
+
+    /// Returns the actions that are repeated in each round until the restart leaves the step `next`.
+    fn actions(&self, next: Step) -> Vec<Action> {
+        let restart = self.restart;
+        let annotate = |value| vec![Action::annotate(&restart.workload, self.workload, value)];
+        match next {
+            Step::Starting => annotate(Some(restart.annotation.as_str())),
+            Step::Restoring => annotate(restart.previous_annotation.as_deref()),
+            Step::RollingBack if restart.step == Step::RollingBack => self.stuck_pod_deletions(),
+            Step::Pending | Step::Updating | Step::Verifying | Step::RollingBack => Vec::new(),
+        }
+    }
+
+    /// A StatefulSet does not replace a pod that is not ready (kubernetes/kubernetes#67250).
+    fn stuck_pod_deletions(&self) -> Vec<Action> {
+        if self.workload.source != Source::StatefulSets || !self.is_restored() {
+            return Vec::new();
+        }
+        let owner = &self.restart.workload;
+        let annotation = Some(self.restart.annotation.as_str());
+        let pods = self.round.cluster.pods_with(owner, annotation);
+        pods.filter(|pod| pod.ready_since.is_none())
+            .map(|pod| Action::DeletePod(NamespacedName::new(&owner.namespace, &pod.name)))
+            .collect()
+    }
+}
+
+// === impl Machine: the observations ===
+
+impl<'a> Machine<'a> {
+    /// Returns the time that the restart has spent in its step.
+    fn age(&self) -> SignedDuration {
+        self.round.age(self.restart.since.0)
     }
 
     /// Returns true if the restart would be chosen again now. Its window may have closed, for example.
-    fn is_still_due(&self, restart: &Restart) -> bool {
-        let pods: Vec<_> = self.cluster.pods_of(&restart.workload).collect();
-        let standing = self.survey().standing(&restart.workload, &pods);
-        matches!(standing, Some(Standing::Due(due)) if due.annotation == restart.annotation)
+    fn is_still_due(&self) -> bool {
+        let owner = &self.restart.workload;
+        let pods: Vec<_> = self.round.cluster.pods_of(owner).collect();
+        let standing = Survey::new(self.round, self.attempt).standing(owner, &pods);
+        matches!(standing, Some(Standing::Due(due)) if due.annotation == self.restart.annotation)
     }
 
-    fn age(&self, restart: &Restart) -> SignedDuration {
-        self.now.duration_since(restart.since.0)
+    /// Returns true if the pods of another actor host in the namespace are being replaced. Each
+    /// replaced host pauses the actor calls of the namespace.
+    fn is_other_actor_host_restarting(&self) -> bool {
+        self.attempt.restarts.iter().any(|other| {
+            other.workload.namespace == self.restart.workload.namespace
+                && !matches!(other.step, Step::Pending | Step::Verifying)
+                && may_host_actors(other.baseline.as_ref())
+        })
     }
 
-    /// Returns true if the patch of a restart has failed for too long. A new controller process tries
-    /// at least once.
-    fn has_given_up(&self, restart: &Restart) -> bool {
-        self.feedback.has_acted && self.age(restart) > self.settings.progress_deadline
+    fn has_annotation(&self, annotation: Option<&str>) -> bool {
+        self.workload.annotation.as_deref() == annotation
     }
 
-    fn pending(&mut self, restart: &mut Restart, others: &[Restart]) -> Option<Step> {
-        if !self.is_still_due(restart) {
-            return None;
-        }
-        let mut samples = self
-            .feedback
-            .samples
-            .iter()
-            .filter(|(request, _)| request.workload == restart.workload);
-        let sample = samples.find_map(|(_, sample)| sample.clone());
-        let Some(mut baseline) = sample.or_else(|| restart.baseline.clone()) else {
-            let may_start =
-                self.age(restart) > SAMPLE_TOLERANCE && !is_behind_actor_host(restart, others);
-            return Some(if may_start {
-                Step::Starting
-            } else {
-                Step::Pending
-            });
-        };
-        let mut bytes = 0;
-        baseline.features.retain(|feature| {
-            bytes += feature.len();
-            bytes <= MAX_FEATURE_BYTES
-        });
-        // A waiting restart keeps its first baseline, so that the status does not change each round.
-        let had = restart.baseline.replace(baseline);
-        if is_behind_actor_host(restart, others) {
-            restart.baseline = had.or(restart.baseline.take());
-            return Some(Step::Pending);
-        }
-        Some(Step::Starting)
+    fn is_restored(&self) -> bool {
+        self.has_annotation(self.restart.previous_annotation.as_deref())
     }
 
-    fn starting(&mut self, restart: &Restart, workload: &Workload) -> Option<Step> {
-        let result = self.feedback.annotations.get(&restart.workload);
-        if has_annotation(workload, Some(&restart.annotation)) || matches!(result, Some(Ok(()))) {
-            self.announce(restart);
-            return Some(Step::Updating);
-        }
-        let is_overdue = self.has_given_up(restart);
-        if let Some(error) = rejection(result).or(is_overdue.then_some(NO_RESULT)) {
-            self.exclude(
-                &restart.workload,
-                "RestartRejected",
-                &format!("the API server rejected the restart: {error}"),
-            );
-            return None;
-        }
-        self.is_still_due(restart).then_some(Step::Starting)
-    }
-
-    fn announce(&mut self, restart: &Restart) {
-        let (reason, message) = match restart.cause {
-            Cause::Image if restart.baseline.is_none() => (
-                "SidecarUpgradeStarted",
-                "restarting with the new sidecar image; only readiness and crashes are checked, because the app has API keys or port 3501 of its pods is unreachable",
-            ),
-            Cause::Image => (
-                "SidecarUpgradeStarted",
-                "restarting with the new sidecar image",
-            ),
-            Cause::Abort => (
-                "SidecarUpgradeAborted",
-                "restarting with the previous sidecar image",
-            ),
-            Cause::TrustAnchors => (
-                "RestartedForTrustAnchors",
-                "restarting because the root certificates of the sidecars expire soon",
-            ),
-        };
-        self.inform(&restart.workload, reason, message);
-    }
-
-    fn updating(&mut self, restart: &Restart, workload: &Workload) -> Option<Step> {
-        let owner = &restart.workload;
-        if !has_annotation(workload, Some(&restart.annotation)) {
-            if restart.step == Step::Updating && self.age(restart) < PROPAGATION_TIME {
-                return Some(Step::Updating);
-            }
-            self.exclude_reverted(owner);
-            return None;
-        }
-        let new_pods = self.pods_with(owner, Some(&restart.annotation));
-        let is_replaced = self.is_replaced(owner, workload, &new_pods);
-        if restart.cause != Cause::Image {
-            let is_overdue = is_overdue(restart, workload, &new_pods, self.settings, self.now);
-            if is_overdue && !is_replaced {
-                self.warn(
-                    owner,
-                    "RestartStalled",
-                    "the new pods did not become ready in time",
-                );
-            }
-            return (!is_replaced && !is_overdue).then_some(Step::Updating);
-        }
-        if self.direction() == Direction::Back && self.is_current(restart) {
-            return Some(Step::Restoring);
-        }
-        let verdict = self.gates(restart, workload, new_pods).verdict();
-        self.conclude(restart, verdict, is_replaced)
-    }
-
-    fn gates<'b>(
-        &'b self,
-        restart: &'b Restart,
-        workload: &'b Workload,
-        new_pods: Vec<&'b Pod>,
-    ) -> Gates<'b> {
-        let samples = self
-            .feedback
-            .samples
-            .iter()
-            .filter(|(request, _)| request.workload == restart.workload);
-        let samples = samples.filter_map(|(request, sample)| {
-            Some((
-                *new_pods.iter().find(|pod| pod.name == request.pod)?,
-                sample.as_ref(),
-            ))
-        });
-        let samples = samples.collect();
-        Gates {
-            restart,
-            workload,
-            new_pods,
-            samples,
-            images: &self.images,
-            settings: self.settings,
-            now: self.now,
+    fn replacement(&self, annotation: Option<&'a str>) -> Replacement<'a> {
+        let owner = &self.restart.workload;
+        Replacement {
+            round: self.round,
+            restart: self.restart,
+            workload: self.workload,
+            pods: self.round.cluster.pods_with(owner, annotation).collect(),
         }
     }
 
-    fn conclude(&mut self, restart: &Restart, verdict: Verdict, is_replaced: bool) -> Option<Step> {
-        let owner = &restart.workload;
-        match verdict {
-            Verdict::Open if is_replaced => Some(Step::Verifying),
-            Verdict::Open => Some(restart.step),
-            Verdict::Passed => {
-                self.status.verified += i32::from(self.is_current(restart));
-                self.inform(
-                    owner,
-                    "SidecarUpgraded",
-                    "the new sidecars passed all health gates",
-                );
-                None
-            }
-            Verdict::Blocked(message) => {
-                self.exclude(
-                    owner,
-                    "WorkloadFailed",
-                    &format!("rolled back, because {message}"),
-                );
-                Some(Step::Restoring)
-            }
-            Verdict::Failed(reason, message) => {
-                self.warn(
-                    owner,
-                    "SidecarUpgradeFailed",
-                    &format!("rolling back, because {message}"),
-                );
-                // The failure of an image that a later upgrade has replaced does not halt its successor.
-                if self.is_current(restart) {
-                    self.status
-                        .failure
-                        .get_or_insert(note(owner, reason, &message));
-                }
-                Some(Step::Restoring)
-            }
-        }
+    fn is_patch_accepted(&self) -> bool {
+        let result = self.feedback.annotations.get(&self.restart.workload);
+        result.is_some_and(Result::is_ok)
     }
 
-    fn restoring(&mut self, restart: &Restart, workload: &Workload) -> Option<Step> {
-        let result = self.feedback.annotations.get(&restart.workload);
-        let is_restored = has_annotation(workload, restart.previous_annotation.as_deref());
-        if is_restored || matches!(result, Some(Ok(()))) {
-            return Some(Step::RollingBack);
-        }
-        if self.has_given_up(restart) {
-            let error = rejection(result).unwrap_or(NO_RESULT);
-            let message = format!("the API server rejected the rollback: {error}");
-            self.warn(&restart.workload, "RollbackFailed", &message);
-            return None;
-        }
-        Some(Step::Restoring)
+    /// Returns the API server's message if it has rejected the patch of the last round.
+    fn rejection(&self) -> Option<&str> {
+        let result = self.feedback.annotations.get(&self.restart.workload)?;
+        Some(&result.as_ref().err()?.0)
     }
 
-    fn rolling_back(&mut self, restart: &Restart, workload: &Workload) -> Option<Step> {
-        let owner = &restart.workload;
-        let previous = restart.previous_annotation.as_deref();
-        let is_restored = has_annotation(workload, previous);
-        let pods = self.pods_with(owner, previous);
-        if is_restored && self.is_replaced(owner, workload, &pods) {
-            self.inform(
-                owner,
-                "SidecarRolledBack",
-                "all pods run the previous template again",
-            );
-            return None;
-        }
-        if is_overdue(restart, workload, &pods, self.settings, self.now) {
-            self.warn(
-                owner,
-                "RollbackFailed",
-                "the pods of the previous template did not become ready in time",
-            );
-            return None;
-        }
-        // A StatefulSet does not replace a pod that is not ready (kubernetes/kubernetes#67250).
-        if is_restored && workload.source == Source::StatefulSets {
-            let stuck = self.pods_with(owner, Some(&restart.annotation)).into_iter();
-            let stuck = stuck.filter(|pod| pod.ready_since.is_none());
-            let delete = |pod: &Pod| Action::DeletePod {
-                namespace: owner.namespace.clone(),
-                name: pod.name.to_string(),
-            };
-            let deletions: Vec<_> = stuck.map(delete).collect();
-            self.actions.extend(deletions);
-        }
-        Some(Step::RollingBack)
+    fn patch_error(&self) -> String {
+        self.rejection().unwrap_or(NO_RESULT).to_owned()
     }
 
-    /// Returns true if the restart belongs to the image that is being rolled out now.
-    pub(crate) fn is_current(&self, restart: &Restart) -> bool {
-        selects(Some(&restart.annotation), &self.status.image)
-    }
-
-    fn pods_with<'b>(&self, owner: &'b WorkloadRef, annotation: Option<&str>) -> Vec<&'b Pod>
-    where
-        'a: 'b,
-    {
-        self.cluster
-            .pods_of(owner)
-            .filter(|pod| pod.annotation.as_deref() == annotation)
-            .collect()
-    }
-
-    /// Returns true if the workload is at rest and has no other pods than `pods`.
-    fn is_replaced(&self, owner: &WorkloadRef, workload: &Workload, pods: &[&Pod]) -> bool {
-        workload.unrest.is_none() && self.cluster.pods_of(owner).count() == pods.len()
-    }
-
-    pub(crate) fn exclude_reverted(&mut self, owner: &WorkloadRef) {
-        let message = "another client reverted trilby.dev/sidecar-revision; if it is a GitOps tool, make it ignore that annotation";
-        self.exclude(owner, REVERTED, message);
+    /// Returns true if the patch has failed for too long. A new controller process tries at least once.
+    fn has_given_up(&self) -> bool {
+        self.feedback.has_acted && self.age() > self.round.settings.progress_deadline
     }
 }
 
-fn rejection(result: Option<&Result<(), Rejection>>) -> Option<&str> {
-    Some(&result?.as_ref().err()?.0)
+/// Returns true if an app hosts actors, or if that is unknown because it has no baseline.
+fn may_host_actors(baseline: Option<&Baseline>) -> bool {
+    baseline.is_none_or(|baseline| baseline.hosts_actors)
 }
 
-fn has_annotation(workload: &Workload, annotation: Option<&str>) -> bool {
-    workload.annotation.as_deref() == annotation
-}
-
-/// Returns true if the restart must wait for another actor host in its namespace. Each replaced host
-/// pauses the actor calls of the namespace. An app without a baseline may be an actor host.
-fn is_behind_actor_host(restart: &Restart, others: &[Restart]) -> bool {
-    let hosts_actors = |restart: &Restart| {
-        restart
-            .baseline
-            .as_ref()
-            .is_none_or(|baseline| baseline.hosts_actors)
-    };
-    let replaces_pods = |other: &&Restart| !matches!(other.step, Step::Pending | Step::Verifying);
-    let mut neighbors = others
-        .iter()
-        .filter(|other| other.workload.namespace == restart.workload.namespace);
-    hosts_actors(restart) && neighbors.any(|other| replaces_pods(&other) && hosts_actors(other))
+/// Returns a sample without the features that exceed [`MAX_FEATURE_BYTES`].
+fn bounded(sample: &Baseline) -> Baseline {
+    let mut baseline = sample.clone();
+    let mut bytes = 0;
+    baseline.features.retain(|feature| {
+        bytes += feature.len();
+        bytes <= MAX_FEATURE_BYTES
+    });
+    baseline
 }

@@ -4,17 +4,20 @@
 use std::net::SocketAddr;
 
 use serde_json::Value;
-use trilby_crds::sidecar_rollout::{Baseline, WorkloadRef};
+use trilby_crds::sidecar_rollout::{
+    Baseline, Cause, Connection, Restart, SidecarRolloutStatus, Step, WorkloadRef,
+};
 use trilby_diagnostics::prometheus::series;
 use trilby_model::pod::PUBLIC_PORT;
 
 use crate::{
-    cluster::{Pod, items},
-    printable,
+    cluster::{Cluster, Pod},
+    json::items,
+    printable::printable,
 };
 
-/// Suffix of the features that are connections to the control plane.
-pub(crate) const CONNECTION: &str = " connection";
+/// Maximum number of new pods of a workload that are sampled.
+const MAX_SAMPLES: usize = 3;
 /// gRPC statuses that indicate a fault of the server instead of the request.
 const GRPC_SERVER_ERRORS: [&str; 4] = ["Unknown", "DeadlineExceeded", "Internal", "Unavailable"];
 
@@ -45,11 +48,45 @@ impl SampleRequest {
     }
 }
 
+/// Returns the sidecars whose state the next round needs.
+pub fn sample_requests(cluster: &Cluster, status: &SidecarRolloutStatus) -> Vec<SampleRequest> {
+    let restarts = status.restarts.iter();
+    restarts
+        .flat_map(|restart| requests_for(cluster, restart))
+        .collect()
+}
+
+fn requests_for(cluster: &Cluster, restart: &Restart) -> Vec<SampleRequest> {
+    let owner = &restart.workload;
+    // The clients of API keys control the error rate and the size of the metadata, and could
+    // thereby halt the rollout of all namespaces.
+    if cluster
+        .workload(owner)
+        .is_some_and(|workload| workload.has_api_keys)
+    {
+        return Vec::new();
+    }
+    let is_compared = restart.cause == Cause::Image && restart.baseline.is_some();
+    let (annotation, limit) = match restart.step {
+        Step::Pending => (restart.previous_annotation.as_deref(), 1),
+        Step::Updating | Step::Verifying if is_compared => {
+            (Some(restart.annotation.as_str()), MAX_SAMPLES)
+        }
+        _ => return Vec::new(),
+    };
+    cluster
+        .pods_with(owner, annotation)
+        .filter_map(|pod| SampleRequest::new(owner, pod))
+        .take(limit)
+        .collect()
+}
+
 /// Reads the responses of a sidecar. Returns `None` if `metadata` is not daprd's metadata.
 pub fn read_sample(metadata: &[u8], metrics: &str) -> Option<Baseline> {
     let metadata: Value = serde_json::from_slice(metadata).ok()?;
     let (calls, failed_calls) = calls(metrics);
     metadata["id"].is_string().then(|| Baseline {
+        connections: connections(&metadata),
         features: features(&metadata),
         hosts_actors: metadata["actorRuntime"]["activeActors"][0].is_object()
             || metadata["workflows"]["connectedWorkers"].as_u64() > Some(0),
@@ -58,43 +95,35 @@ pub fn read_sample(metadata: &[u8], metrics: &str) -> Option<Baseline> {
     })
 }
 
+fn connections(metadata: &Value) -> Vec<Connection> {
+    let mut connections = Vec::new();
+    if metadata["actorRuntime"]["placement"] == "placement: connected" {
+        connections.push(Connection::Placement);
+    }
+    if metadata["scheduler"]["connected_addresses"][0].is_string() {
+        connections.push(Connection::Scheduler);
+    }
+    connections
+}
+
 /// Lists the features that every pod of a workload should have. Streaming subscriptions and workflow
 /// workers are left out, because they come and go with the app's connections.
 fn features(metadata: &Value) -> Vec<String> {
     let text = |value: &Value| printable(value.as_str().unwrap_or_default());
-    let actors = &metadata["actorRuntime"];
-    let connections = [
-        ("placement", actors["placement"] == "placement: connected"),
-        (
-            "scheduler",
-            metadata["scheduler"]["connected_addresses"][0].is_string(),
-        ),
-    ];
-    let connections = connections
-        .into_iter()
-        .filter(|(_, is_connected)| *is_connected);
+    let components = items(&metadata["components"])
+        .map(|component| format!("Component {}", text(&component["name"])));
     let subscriptions = items(&metadata["subscriptions"])
-        .filter(|subscription| subscription["type"] != "STREAMING");
-    let actor_types = items(&actors["activeActors"]).map(|actor| text(&actor["type"]));
-    connections
-        .map(|(service, _)| format!("{service}{CONNECTION}"))
-        .chain(
-            items(&metadata["components"])
-                .map(|component| format!("Component {}", text(&component["name"]))),
-        )
-        .chain(subscriptions.map(|subscription| {
-            format!(
-                "subscription {}/{}",
-                text(&subscription["pubsubname"]),
-                text(&subscription["topic"])
-            )
-        }))
-        .chain(
-            actor_types
-                .filter(|name| !name.starts_with("dapr.internal."))
-                .map(|name| format!("actor type {name}")),
-        )
-        .collect()
+        .filter(|subscription| subscription["type"] != "STREAMING")
+        .map(|subscription| {
+            let pubsub = text(&subscription["pubsubname"]);
+            let topic = text(&subscription["topic"]);
+            format!("subscription {pubsub}/{topic}")
+        });
+    let actor_types = items(&metadata["actorRuntime"]["activeActors"])
+        .map(|actor| text(&actor["type"]))
+        .filter(|name| !name.starts_with("dapr.internal."))
+        .map(|name| format!("actor type {name}"));
+    components.chain(subscriptions).chain(actor_types).collect()
 }
 
 /// Returns the number of all calls and of failed calls. Health checks and the requests for this
@@ -154,14 +183,12 @@ dapr_grpc_io_server_completed_rpcs{grpc_server_status="NotFound"} 5
 dapr_grpc_io_server_completed_rpcs{grpc_server_status="Unavailable"} 1
 "#;
         let sample = read_sample(metadata.to_string().as_bytes(), metrics).unwrap();
-        let expected = [
-            "placement connection",
-            "scheduler connection",
-            "Component store",
-            "subscription bus/a",
-            "actor type Cart",
-        ];
+        let expected = ["Component store", "subscription bus/a", "actor type Cart"];
         assert_eq!(sample.features, expected);
+        assert_eq!(
+            sample.connections,
+            [Connection::Placement, Connection::Scheduler]
+        );
         assert_eq!(
             (sample.hosts_actors, sample.calls, sample.failed_calls),
             (true, 100, 5)

@@ -1,147 +1,170 @@
-//! Describes a round in the status of the `SidecarRollout`.
+//! Describes the result of a round in the status of the `SidecarRollout`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use trilby_crds::sidecar_rollout::{Counts, Phase, SidecarRolloutStatus};
+use trilby_crds::sidecar_rollout::{Counts, Phase, SidecarRolloutStatus, WorkloadNote};
+use trilby_diagnostics::Reason;
 
-use crate::{Notice, round::Round, summary::Summary, survey::Direction};
+use crate::{
+    attempt::{Attempt, Direction},
+    census::Census,
+    decision::Notice,
+    obstacle::Obstacle,
+    round::Round,
+};
 
 /// Maximum number of workloads in `status.held`.
 const MAX_HELD: usize = 100;
+/// The phases that have a condition of the same name.
+const CONDITIONS: [Phase; 3] = [Phase::Complete, Phase::Progressing, Phase::Halted];
 
-impl Round<'_> {
-    /// Completes the status, and announces a change of the phase.
-    pub(crate) fn report(
-        &mut self,
-        summary: &Summary,
+/// The results of a round's steps, from which the status follows.
+pub(crate) struct Report<'a> {
+    pub(crate) round: Round<'a>,
+    pub(crate) attempt: &'a Attempt,
+    pub(crate) census: &'a Census<'a>,
+    pub(crate) obstacle: Option<&'a Obstacle>,
+}
+
+impl Report<'_> {
+    /// Returns the status that follows `previous`. `generation` is that of the `SidecarRollout`.
+    pub(crate) fn status(
+        &self,
         previous: &SidecarRolloutStatus,
         generation: Option<i64>,
-    ) {
-        let mut held: Vec<_> = summary.held.iter().collect();
-        held.sort_by_key(|(_, hold)| hold.effect());
-        self.status.held = held
-            .iter()
-            .take(MAX_HELD)
-            .map(|(owner, hold)| hold.note(owner))
-            .collect();
-        self.status.workloads = summary.counts;
-        self.status.default_image = self.images.default_image().unwrap_or_default().to_owned();
-        self.status.max_wave_size = self.settings.max_wave_size.into();
-        self.status.default_window = self.settings.default_window.to_string();
-        self.status
-            .control_plane_revision
-            .clone_from(&self.settings.control_plane_revision);
-        (self.status.phase, self.status.message) = self.phase(summary);
-        self.status.conditions = self.conditions(previous, generation);
-        let reason = match self.status.phase {
-            phase if phase == previous.phase => return,
-            Phase::Halted => "RolloutHalted",
-            Phase::Complete => "RolloutComplete",
-            Phase::Paused => "RolloutPaused",
-            Phase::Aborted => "RolloutAborted",
-            Phase::Waiting | Phase::Progressing => return,
-        };
-        let is_warning = self.status.phase == Phase::Halted;
-        let message = self.status.message.clone();
-        self.notices.push(Notice {
-            workload: None,
-            is_warning,
-            reason,
+    ) -> SidecarRolloutStatus {
+        let Self { round, attempt, .. } = self;
+        let held = self.held();
+        let (phase, message) = self.phase(held.first());
+        SidecarRolloutStatus {
+            conditions: self.conditions(phase, &message, &previous.conditions, generation),
+            phase,
             message,
-        });
+            image: round.image().to_owned(),
+            default_image: self.default_image().to_owned(),
+            attempt: round.spec.attempt,
+            wave: attempt.wave,
+            verified: attempt.verified,
+            workloads: self.census.counts(),
+            restarts: attempt.restarts.clone(),
+            failure: attempt.failure.clone(),
+            held,
+            excluded: attempt.excluded.clone(),
+            max_wave_size: round.settings.max_wave_size.into(),
+            default_window: round.settings.default_window.to_string(),
+            control_plane_revision: round.settings.control_plane_revision.clone(),
+        }
     }
 
-    fn phase(&self, summary: &Summary) -> (Phase, String) {
-        let status = &self.status;
-        let restarting = match &status.restarts[..] {
+    fn default_image(&self) -> &str {
+        self.round.images.default_image().unwrap_or_default()
+    }
+
+    /// Lists the held workloads. Those for which the rollout waits come first.
+    fn held(&self) -> Vec<WorkloadNote> {
+        let mut held: Vec<_> = self.census.held.iter().collect();
+        held.sort_by_key(|(_, hold)| hold.effect());
+        let listed = held.into_iter().take(MAX_HELD);
+        listed.map(|(owner, hold)| hold.note(owner)).collect()
+    }
+
+    /// Returns the phase and its explanation.
+    fn phase(&self, first_held: Option<&WorkloadNote>) -> (Phase, String) {
+        let Self { round, attempt, .. } = *self;
+        if attempt.direction(round) == Direction::Back {
+            let goal = format!("updated workloads return to {}", self.default_image());
+            return match self.restarting() {
+                Some(restarting) => (Phase::Aborted, format!("{goal}; {restarting}")),
+                None => (Phase::Aborted, goal),
+            };
+        }
+        if let Some(failure) = &attempt.failure {
+            return (Phase::Halted, describe(failure));
+        }
+        if round.spec.paused {
+            let advice = "run `trilby rollout resume` to continue";
+            return (Phase::Paused, advice.to_owned());
+        }
+        if let Some(restarting) = self.restarting() {
+            return (Phase::Progressing, restarting);
+        }
+        let is_complete = self.census.is_complete(attempt);
+        // `Complete` must not be reported before the injector can know the new default.
+        if is_complete && round.is_image_default() && round.are_images_published() {
+            return (Phase::Complete, completion(self.census.counts()));
+        }
+        if let Some(obstacle) = self.obstacle {
+            return (Phase::Progressing, obstacle.message());
+        }
+        match first_held {
+            Some(note) if !is_complete => (Phase::Waiting, describe(note)),
+            _ => (Phase::Progressing, "making the image the default".into()),
+        }
+    }
+
+    fn restarting(&self) -> Option<String> {
+        match &self.attempt.restarts[..] {
             [] => None,
             [only] => Some(format!("restarting {}", only.workload)),
             all => Some(format!("restarting {} workloads", all.len())),
-        };
-        if self.direction() == Direction::Back {
-            let message = format!("updated workloads return to {}", status.default_image);
-            return (
-                Phase::Aborted,
-                restarting.map_or(message.clone(), |restarting| {
-                    format!("{message}; {restarting}")
-                }),
-            );
-        }
-        if let Some(failure) = &status.failure {
-            return (
-                Phase::Halted,
-                format!("{}: {}", failure.workload, failure.message),
-            );
-        }
-        if self.spec.paused {
-            return (
-                Phase::Paused,
-                "run `trilby rollout resume` to continue".to_owned(),
-            );
-        }
-        if let Some(restarting) = restarting {
-            return (Phase::Progressing, restarting);
-        }
-        // `Complete` must not be reported before the injector can know the new default.
-        let is_published =
-            self.settings.image.is_none() || self.cluster.images() == Some(&self.images);
-        if summary.is_complete(status.verified) && self.is_default() && is_published {
-            return (Phase::Complete, completion(summary.counts));
-        }
-        let first_held = status
-            .held
-            .first()
-            .filter(|_| !summary.is_complete(status.verified));
-        match (&summary.obstacle, first_held) {
-            (Some(obstacle), _) => (Phase::Progressing, obstacle.clone()),
-            (None, Some(note)) => (
-                Phase::Waiting,
-                format!("{}: {}", note.workload, note.message),
-            ),
-            (None, None) => (
-                Phase::Progressing,
-                "making the image the default".to_owned(),
-            ),
         }
     }
 
     fn conditions(
         &self,
-        previous: &SidecarRolloutStatus,
+        phase: Phase,
+        message: &str,
+        previous: &[Condition],
         generation: Option<i64>,
     ) -> Vec<Condition> {
-        let status = &self.status;
-        let condition = |phase: Phase| {
-            let type_ = phase.to_string();
-            let value = if status.phase == phase {
-                "True"
-            } else {
-                "False"
-            };
-            let mut earlier = previous.conditions.iter();
-            let unchanged =
-                earlier.find(|earlier| earlier.type_ == type_ && earlier.status == value);
-            let failure = status
-                .failure
-                .as_ref()
-                .filter(|_| status.phase == Phase::Halted);
+        let reason = match &self.attempt.failure {
+            Some(failure) if phase == Phase::Halted => &failure.reason,
+            _ => reason_of(phase).name(),
+        };
+        let condition = |of_phase: Phase| {
+            let type_ = of_phase.to_string();
+            let status = if of_phase == phase { "True" } else { "False" };
+            let unchanged = previous
+                .iter()
+                .find(|earlier| earlier.type_ == type_ && earlier.status == status);
             Condition {
-                last_transition_time: unchanged.map_or(Time(self.now), |earlier| {
+                last_transition_time: unchanged.map_or(Time(self.round.now), |earlier| {
                     earlier.last_transition_time.clone()
                 }),
                 type_,
-                status: value.to_owned(),
-                reason: failure.map_or_else(
-                    || status.phase.to_string(),
-                    |failure| failure.reason.clone(),
-                ),
-                message: status.message.clone(),
+                status: status.to_owned(),
+                reason: reason.to_owned(),
+                message: message.to_owned(),
                 observed_generation: generation,
             }
         };
-        [Phase::Complete, Phase::Progressing, Phase::Halted]
-            .map(condition)
-            .into()
+        CONDITIONS.map(condition).into()
     }
+}
+
+/// Returns the Event for a change of the phase. A rollout alternates between `Waiting` and
+/// `Progressing`, so these phases have no Event.
+pub(crate) fn phase_notice(previous: Phase, status: &SidecarRolloutStatus) -> Option<Notice> {
+    let is_routine = matches!(status.phase, Phase::Waiting | Phase::Progressing);
+    (status.phase != previous && !is_routine).then(|| Notice {
+        workload: None,
+        reason: reason_of(status.phase),
+        message: status.message.clone(),
+    })
+}
+
+const fn reason_of(phase: Phase) -> Reason {
+    match phase {
+        Phase::Waiting => Reason::SidecarRolloutWaiting,
+        Phase::Progressing => Reason::SidecarRolloutProgressing,
+        Phase::Paused => Reason::SidecarRolloutPaused,
+        Phase::Halted => Reason::SidecarRolloutHalted,
+        Phase::Aborted => Reason::SidecarRolloutAborted,
+        Phase::Complete => Reason::SidecarRolloutComplete,
+    }
+}
+
+fn describe(note: &WorkloadNote) -> String {
+    format!("{}: {}", note.workload, note.message)
 }
 
 fn completion(counts: Counts) -> String {

@@ -3,36 +3,24 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use kube_core::SelectorExt;
-use trilby_crds::sidecar_rollout::{Cause, WorkloadNote, WorkloadRef};
-use trilby_model::rollout::{Images, revision, selected_revision};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use trilby_crds::sidecar_rollout::{Cause, Restart, Step, WorkloadRef};
+use trilby_model::rollout::{revision, selected_revision};
 
 use crate::{
-    Cluster, Settings, Window,
-    cluster::{Pod, Workload},
+    attempt::{Attempt, Direction},
+    cluster::{Namespace, Pod, Workload},
     hold::Hold,
+    images::selects,
+    round::Round,
+    window::{InvalidWindow, Window},
 };
 
 /// The inputs from which the standing of a workload follows.
 #[derive(Clone, Copy)]
-pub(crate) struct Survey<'a> {
-    pub(crate) cluster: &'a Cluster,
-    pub(crate) settings: &'a Settings,
-    pub(crate) images: &'a Images,
-    pub(crate) direction: Direction,
-    pub(crate) excluded: &'a [WorkloadNote],
-    pub(crate) now: Timestamp,
-}
-
-/// Determines which image workloads move to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Direction {
-    /// Workloads move to the new image.
-    Forward,
-    /// Workloads keep their image, because the rollout is paused or halted.
-    Stopped,
-    /// Updated workloads return to the default image.
-    Back,
+pub(crate) struct Survey<'a, 'attempt> {
+    round: Round<'a>,
+    attempt: &'attempt Attempt,
 }
 
 /// What the rollout has to do about a workload.
@@ -48,16 +36,37 @@ pub(crate) enum Standing<'a> {
 /// A restart that may begin now.
 #[derive(Debug)]
 pub(crate) struct Due<'a> {
+    pub(crate) owner: WorkloadRef,
     pub(crate) workload: &'a Workload,
     pub(crate) cause: Cause,
+    /// New value of the revision annotation.
     pub(crate) annotation: String,
 }
 
-impl<'a> Survey<'a> {
+impl Due<'_> {
+    /// Returns the restart in its first step.
+    pub(crate) fn restart(&self, now: Timestamp) -> Restart {
+        Restart {
+            workload: self.owner.clone(),
+            cause: self.cause,
+            step: Step::Pending,
+            since: Time(now),
+            annotation: self.annotation.clone(),
+            previous_annotation: self.workload.annotation.as_deref().map(str::to_owned),
+            baseline: None,
+        }
+    }
+}
+
+impl<'a, 'attempt> Survey<'a, 'attempt> {
+    pub(crate) const fn new(round: Round<'a>, attempt: &'attempt Attempt) -> Self {
+        Self { round, attempt }
+    }
+
     /// Returns the standing of each workload that has pods with daprd, ordered by namespace.
     pub(crate) fn all(self) -> Vec<(WorkloadRef, Standing<'a>)> {
         let mut owners = BTreeMap::<_, Vec<&Pod>>::new();
-        for (namespace, pod) in self.cluster.pods(None) {
+        for (namespace, pod) in self.round.cluster.pods(None) {
             owners
                 .entry((namespace, &pod.owner_name, &pod.owner_kind))
                 .or_default()
@@ -79,15 +88,9 @@ impl<'a> Survey<'a> {
 
     /// Returns `None` if another control plane serves the workload.
     pub(crate) fn standing(self, owner: &WorkloadRef, pods: &[&Pod]) -> Option<Standing<'a>> {
-        let namespace = self.cluster.namespace(&owner.namespace)?;
-        let workload = self.cluster.workload(owner);
-        // The control plane without a revision runs the shared instances of all namespaces.
-        let is_instance = workload.is_some_and(|workload| workload.instance.is_some());
-        let served_by = namespace
-            .control_plane_revision
-            .as_deref()
-            .filter(|_| !is_instance);
-        if served_by != self.settings.control_plane_revision.as_deref() {
+        let namespace = self.round.cluster.namespace(&owner.namespace)?;
+        let workload = self.round.cluster.workload(owner);
+        if !self.serves(namespace, workload) {
             return None;
         }
         let current = workload.and_then(|workload| workload.annotation.as_deref());
@@ -100,49 +103,59 @@ impl<'a> Survey<'a> {
         let Some(workload) = workload else {
             return Some(Standing::Held(unsupported(&owner.kind)));
         };
-        let window = match &workload.instance {
-            Some(app_id) => self.cluster.window_of_app(&owner.namespace, app_id),
-            None => workload.window.as_ref(),
+        let hold = self.hold(owner, namespace, workload);
+        let Some((cause, annotation)) = restart else {
+            let hold = if is_pinned { Some(Hold::Pinned) } else { hold };
+            return Some(hold.map_or(Standing::Outdated, Standing::Held));
         };
-        let window = window.or(namespace.window.as_ref());
-        // A workload that a later image has broken must be able to return to the default image.
-        let is_retreat = restart.as_ref().is_some_and(|(cause, annotation)| {
-            let default = self.images.default_image().unwrap_or_default();
-            let runs_later_image =
-                |pod: &&Pod| pod.image != default && self.images.contains(&pod.image);
-            *cause != Cause::TrustAnchors
-                && selects(Some(annotation), default)
-                && pods.iter().any(runs_later_image)
-        });
-        let hold = self.hold(owner, workload, window.map(|text| &**text));
-        let hold =
-            hold.filter(|hold| !(is_retreat && matches!(hold, Hold::Rolling | Hold::NotReady)));
-        Some(match (restart, hold) {
-            (None, _) if is_pinned => Standing::Held(Hold::Pinned),
-            (_, Some(hold)) => Standing::Held(hold),
-            (None, None) => Standing::Outdated,
-            (Some((cause, annotation)), None) => Standing::Due(Due {
-                workload,
-                cause,
-                annotation,
-            }),
+        let due = Due {
+            owner: owner.clone(),
+            workload,
+            cause,
+            annotation,
+        };
+        Some(match hold {
+            // A workload that a later image has broken must be able to return to the default image.
+            Some(Hold::Rolling | Hold::NotReady) if self.is_retreat(&due, pods) => {
+                Standing::Due(due)
+            }
+            Some(hold) => Standing::Held(hold),
+            None => Standing::Due(due),
         })
+    }
+
+    /// Returns true if this control plane serves a workload. The control plane without a revision
+    /// runs the shared instances of all namespaces.
+    fn serves(self, namespace: &Namespace, workload: Option<&Workload>) -> bool {
+        let is_instance = workload.is_some_and(|workload| workload.instance.is_some());
+        let served_by = if is_instance {
+            None
+        } else {
+            namespace.control_plane_revision.as_deref()
+        };
+        served_by == self.round.settings.control_plane_revision.as_deref()
+    }
+
+    /// Returns true if a restart moves pods from a later image back to the default image.
+    fn is_retreat(self, due: &Due<'_>, pods: &[&Pod]) -> bool {
+        let images = self.round.images;
+        let default = images.default_image().unwrap_or_default();
+        let runs_later_image = |pod: &&Pod| pod.image != default && images.contains(&pod.image);
+        due.cause != Cause::TrustAnchors
+            && selects(Some(&due.annotation), default)
+            && pods.iter().any(runs_later_image)
     }
 
     /// Returns true if a pod runs another image than the new one. `annotation` is from its workload.
     fn is_outdated(self, pod: &Pod, annotation: Option<&str>) -> bool {
-        let Some(image) = self
-            .settings
-            .image
-            .as_deref()
-            .filter(|image| pod.image != *image)
-        else {
+        let Some(image) = self.round.settings.image.as_deref() else {
             return false;
         };
         // Another webhook may rewrite the image, for example to the address of a mirror.
-        let is_rewritten =
-            selects(annotation, image) && !pod.is_pinned && !self.images.contains(&pod.image);
-        !is_rewritten
+        let is_rewritten = || {
+            selects(annotation, image) && !pod.is_pinned && !self.round.images.contains(&pod.image)
+        };
+        pod.image != image && !is_rewritten()
     }
 
     /// Returns the cause and the new annotation of the restart that a workload needs.
@@ -152,8 +165,8 @@ impl<'a> Survey<'a> {
         current: Option<&str>,
         needs_image: bool,
     ) -> Option<(Cause, String)> {
-        let image = self.settings.image.as_deref();
-        let anchors = self.cluster.anchors();
+        let image = self.round.settings.image.as_deref();
+        let anchors = self.round.cluster.anchors();
         let is_updated = image.is_some_and(|image| selects(current, image));
         // A restart helps only if new pods get other trust anchors.
         let has_old_anchors = |pod: &&Pod| {
@@ -162,9 +175,11 @@ impl<'a> Survey<'a> {
                 .zip(anchors)
                 .is_some_and(|(old, new)| old != new)
         };
-        let (cause, selected) = match self.direction {
+        let (cause, selected) = match self.attempt.direction(self.round) {
             Direction::Forward if needs_image => (Cause::Image, revision(image?)),
-            Direction::Back if is_updated => (Cause::Abort, revision(self.images.default_image()?)),
+            Direction::Back if is_updated => {
+                (Cause::Abort, revision(self.round.images.default_image()?))
+            }
             _ if pods.iter().any(has_old_anchors) => (
                 Cause::TrustAnchors,
                 current.map_or("default", selected_revision).to_owned(),
@@ -180,51 +195,50 @@ impl<'a> Survey<'a> {
         }
     }
 
-    fn hold(self, owner: &WorkloadRef, workload: &Workload, window: Option<&str>) -> Option<Hold> {
-        let window = match window.map(str::parse::<Window>) {
-            None => self.settings.default_window.clone(),
-            Some(Ok(window)) => window,
-            Some(Err(error)) => return Some(Hold::InvalidWindow(error.into())),
+    /// Returns the first reason why a workload must not restart now.
+    fn hold(self, owner: &WorkloadRef, namespace: &Namespace, workload: &Workload) -> Option<Hold> {
+        let window = match self.window(owner, namespace, workload) {
+            Ok(window) => window,
+            Err(error) => return Some(Hold::InvalidWindow(error.into())),
         };
-        let excluded = self.excluded.iter().find(|note| note.workload == *owner);
-        let is_closed = !window.is_open(self.now);
-        window
-            .is_never()
-            .then_some(Hold::OptedOut)
-            .or_else(|| workload.obstacle.clone())
-            .or_else(|| excluded.map(|note| Hold::Excluded(note.clone().into())))
-            .or_else(|| is_closed.then(|| Hold::OutsideWindow(window.to_string().into())))
-            .or_else(|| workload.unrest.clone())
-            .or_else(|| {
-                self.exceeded_budget(&owner.namespace, &[workload])
-                    .map(|name| Hold::DisruptionBudget(name.into()))
-            })
+        if window.is_never() {
+            return Some(Hold::OptedOut);
+        }
+        if let Some(hold) = &workload.unsafe_strategy {
+            return Some(hold.clone());
+        }
+        if let Some(exclusion) = self.attempt.exclusion(owner) {
+            return Some(Hold::Excluded(exclusion.clone().into()));
+        }
+        if !window.is_open(self.round.now) {
+            return Some(Hold::OutsideWindow(window.to_string().into()));
+        }
+        if let Some(hold) = &workload.unrest {
+            return Some(hold.clone());
+        }
+        let budget = self
+            .round
+            .cluster
+            .exceeded_budget(&owner.namespace, &[workload]);
+        budget.map(|name| Hold::DisruptionBudget(name.into()))
     }
 
-    /// Returns the name of a `PodDisruptionBudget` that a concurrent restart of these workloads
-    /// could violate. Kubernetes itself ignores budgets during a rolling update.
-    pub(crate) fn exceeded_budget(
+    /// Returns the maintenance window of a workload. A shared instance follows its app.
+    fn window(
         self,
-        namespace: &str,
-        workloads: &[&Workload],
-    ) -> Option<String> {
-        let mut budgets = self.cluster.budgets(namespace);
-        let exceeded = budgets.find(|(_, budget)| {
-            let covered = workloads
-                .iter()
-                .filter(|workload| budget.selector.matches(&workload.labels));
-            let disruptions: u64 = covered
-                .map(|workload| u64::from(workload.max_unavailable))
-                .sum();
-            disruptions > budget.disruptions_allowed.into()
-        });
-        exceeded.map(|(name, _)| name.to_owned())
+        owner: &WorkloadRef,
+        namespace: &Namespace,
+        workload: &Workload,
+    ) -> Result<Window, InvalidWindow> {
+        let own = match &workload.instance {
+            Some(app_id) => self.round.cluster.window_of_app(&owner.namespace, app_id),
+            None => workload.window.as_ref(),
+        };
+        match own.or(namespace.window.as_ref()) {
+            Some(text) => text.parse(),
+            None => Ok(self.round.settings.default_window.clone()),
+        }
     }
-}
-
-/// Returns true if a value of the revision annotation selects `image`.
-pub(crate) fn selects(annotation: Option<&str>, image: &str) -> bool {
-    annotation.is_some_and(|annotation| selected_revision(annotation) == revision(image))
 }
 
 fn unsupported(kind: &str) -> Hold {

@@ -3,9 +3,11 @@
 mod failures;
 mod holds;
 mod simulation;
+mod steps;
 
 use serde_json::json;
 use trilby_crds::sidecar_rollout::{Phase, Step};
+use trilby_diagnostics::Reason;
 use trilby_model::rollout::Images;
 
 use crate::{Feedback, Plan, Source};
@@ -173,7 +175,11 @@ fn expiring_trust_anchors_cause_one_restart_if_that_helps(#[case] image: Option<
         (simulation.apps["b"].patches, simulation.tags()),
         (1, vec!["old", "old"])
     );
-    assert!(simulation.reasons.contains(&"RestartedForTrustAnchors"));
+    assert!(
+        simulation
+            .reasons
+            .contains(&Reason::RestartedForTrustAnchors)
+    );
 }
 
 #[test]

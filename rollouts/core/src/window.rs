@@ -10,6 +10,8 @@ use jiff::{
 };
 use trilby_model::quoted;
 
+use crate::printable::printable;
+
 /// Annotation that sets the window of a namespace, or of a workload's pod template.
 pub(crate) const WINDOW: &str = "trilby.dev/restart-window";
 
@@ -52,7 +54,7 @@ impl FromStr for Window {
         };
         let schedule = schedule.ok_or_else(|| InvalidWindow(quoted(text)))?;
         Ok(Self {
-            text: crate::printable(text),
+            text: printable(text),
             schedule,
         })
     }

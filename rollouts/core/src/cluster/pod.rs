@@ -12,8 +12,10 @@ use trilby_model::{
     shared::{INSTANCE, SIDECAR_INJECTED},
 };
 
-use super::{anchors_hash, controller, items, text, time};
-use crate::printable;
+use crate::{
+    json::{anchors_hash, controller, items, text, time},
+    printable::printable,
+};
 
 /// Reasons of a waiting container that is starting normally or has started before.
 const NORMAL_WAITS: [&str; 3] = ["ContainerCreating", "PodInitializing", "CrashLoopBackOff"];
@@ -144,6 +146,7 @@ fn describe(state: &Value) -> Box<str> {
         .lines()
         .last()
         .map(|line| format!(": {line}"));
-    let [code, line] = [code, line].map(Option::unwrap_or_default);
+    let code = code.unwrap_or_default();
+    let line = line.unwrap_or_default();
     printable(&format!("{reason}{code}{line}")).into()
 }

@@ -8,8 +8,17 @@ use smol_str::SmolStr;
 use trilby_model::shared::HAS_API_KEYS;
 use trilby_model::{APP_ID, ENABLED, rollout::REVISION};
 
-use super::{Source, controller, count, items, string_map, text, time};
-use crate::{hold::Hold, window::WINDOW};
+use super::source::Source;
+use crate::{
+    hold::Hold,
+    json::{controller, count, items, string_map, text, time},
+    window::WINDOW,
+};
+
+/// Pod annotation that names the control plane service that the pod runs.
+const CONTROL_PLANE: &str = "dapr.io/control-plane";
+/// Value of [`CONTROL_PLANE`] for the rollout controller.
+const ROLLOUT_CONTROLLER: &str = "rollouts";
 
 /// A workload that uses Dapr or belongs to a control plane.
 #[derive(Debug, PartialEq)]
@@ -20,7 +29,8 @@ pub(crate) struct Workload {
     pub(crate) instance: Option<SmolStr>,
     /// True if the workload is a shared instance whose app has API keys.
     pub(crate) has_api_keys: bool,
-    pub(crate) is_control_plane: bool,
+    /// Name of the control plane service that the workload runs, if any.
+    pub(crate) service: Option<SmolStr>,
     /// Time of the last change of a control plane Deployment's pods.
     pub(crate) changed: Option<Timestamp>,
     /// Value of the revision annotation in the pod template.
@@ -32,8 +42,8 @@ pub(crate) struct Workload {
     pub(crate) max_unavailable: u32,
     /// Labels of the pods, if a restart can affect their `PodDisruptionBudget`.
     pub(crate) labels: BTreeMap<String, String>,
-    /// The property of the workload's spec that prevents a safe restart.
-    pub(crate) obstacle: Option<Hold>,
+    /// The property of the workload's update strategy that prevents a safe restart.
+    pub(crate) unsafe_strategy: Option<Hold>,
     /// The reason why the workload is not at rest. `None` if all its pods are current and ready.
     pub(crate) unrest: Option<Hold>,
 }
@@ -44,10 +54,10 @@ impl Workload {
         let spec = &workload["spec"];
         let template = &spec["template"]["metadata"];
         let annotations = &template["annotations"];
-        let is_control_plane = annotations["dapr.io/control-plane"].is_string();
-        if !(is_control_plane || annotations[ENABLED].is_string())
-            || !metadata["deletionTimestamp"].is_null()
-        {
+        let service = text(&annotations[CONTROL_PLANE]);
+        let is_control_plane = service.is_some();
+        let is_relevant = is_control_plane || annotations[ENABLED].is_string();
+        if !is_relevant || !metadata["deletionTimestamp"].is_null() {
             return None;
         }
         let (replicas, strategy) = match source {
@@ -65,7 +75,7 @@ impl Workload {
             uid: text(&metadata["uid"])?,
             instance: instance.and_then(|owner| text(&owner["name"])),
             has_api_keys: metadata["labels"][HAS_API_KEYS] == "true",
-            is_control_plane,
+            service,
             changed: items(&workload["status"]["conditions"])
                 .filter(|_| is_control_plane)
                 .filter_map(|condition| time(&condition["lastUpdateTime"]))
@@ -80,9 +90,13 @@ impl Workload {
             } else {
                 BTreeMap::new()
             },
-            obstacle: obstacle(strategy, max_unavailable >= replicas),
+            unsafe_strategy: unsafe_strategy(strategy, max_unavailable >= replicas),
             unrest: unrest(source, workload, replicas),
         })
+    }
+
+    pub(crate) fn is_rollout_controller(&self) -> bool {
+        self.service.as_deref() == Some(ROLLOUT_CONTROLLER)
     }
 }
 
@@ -111,7 +125,7 @@ fn max_unavailable(source: Source, rolling_update: &Value, replicas: u32) -> u32
     }
 }
 
-fn obstacle(strategy: &Value, removes_all_pods: bool) -> Option<Hold> {
+fn unsafe_strategy(strategy: &Value, removes_all_pods: bool) -> Option<Hold> {
     match strategy["type"].as_str() {
         Some("OnDelete") => Some(Hold::OnDelete),
         Some("Recreate") => Some(Hold::Recreate),

@@ -8,7 +8,7 @@ use trilby_model::rollout::{REVISION, revision};
 use super::simulation::{NEW, OLD, Simulation};
 
 #[rstest]
-#[case("daprd:crash", "SidecarCrashed", "Error: panic", 20)]
+#[case("daprd:crash", "SidecarCrashing", "Error: panic", 20)]
 #[case("daprd:missing", "SidecarCannotStart", "ErrImagePull", 80)]
 #[case("daprd:lossy", "SidecarDegraded", "Component store", 50)]
 #[case("daprd:errors", "ErrorRateIncreased", "30% of 200 calls", 80)]

@@ -17,10 +17,10 @@ fn strategy(strategy: &Value) -> Value {
 
 #[rstest]
 #[case("OptedOut", annotated("trilby.dev/restart-window", "never"))]
-#[case("Recreate", strategy(&json!({"type": "Recreate"})))]
-#[case("OnDelete", strategy(&json!({"type": "OnDelete"})))]
-#[case("Partitioned", strategy(&json!({"rollingUpdate": {"partition": 1}})))]
-#[case("Downtime", strategy(&json!({"rollingUpdate": {"maxUnavailable": "100%"}})))]
+#[case("RecreateStrategy", strategy(&json!({"type": "Recreate"})))]
+#[case("OnDeleteStrategy", strategy(&json!({"type": "OnDelete"})))]
+#[case("UpdatePartitioned", strategy(&json!({"rollingUpdate": {"partition": 1}})))]
+#[case("RestartCausesDowntime", strategy(&json!({"rollingUpdate": {"maxUnavailable": "100%"}})))]
 #[case("WorkloadPaused", json!({"spec": {"paused": true}}))]
 #[case("WorkloadRolling", json!({"metadata": {"generation": 9}}))]
 fn rollout_completes_without_the_workload_and_lists_it(#[case] reason: &str, #[case] patch: Value) {
@@ -36,7 +36,7 @@ fn rollout_completes_without_the_workload_and_lists_it(#[case] reason: &str, #[c
 
 #[rstest]
 #[case("BarePod", json!({"metadata": {"ownerReferences": null}}))]
-#[case("Job", json!({"metadata": {"ownerReferences": [{"kind": "Job", "name": "j", "controller": true}]}}))]
+#[case("JobNotRestarted", json!({"metadata": {"ownerReferences": [{"kind": "Job", "name": "j", "controller": true}]}}))]
 #[case("UnsupportedKind", json!({"metadata": {"ownerReferences": [{"kind": "CloneSet", "name": "c", "controller": true}]}}))]
 fn pods_without_a_supported_workload_are_listed(#[case] reason: &str, #[case] patch: Value) {
     let mut simulation = Simulation::new(&["a"]);
@@ -122,7 +122,10 @@ fn wave_stays_within_a_disruption_budget() {
     // The Deployment adds a pod before it removes one, so it causes no disruption.
     assert_eq!(
         (simulation.patches(), simulation.held()),
-        (vec![1, 0, 0], vec!["DisruptionBudget".to_owned(); 2])
+        (
+            vec![1, 0, 0],
+            vec!["DisruptionBudgetTooStrict".to_owned(); 2]
+        )
     );
     simulation.others = budget(1);
     simulation.run_while(|simulation| {

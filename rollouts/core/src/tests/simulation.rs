@@ -5,9 +5,13 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use trilby_crds::sidecar_rollout::{Baseline, Phase, SidecarRollout, SidecarRolloutStatus, Step};
+use trilby_diagnostics::Reason;
 use trilby_model::rollout::{Images, REVISION};
 
-use crate::{Action, Cluster, Feedback, Planner, Rejection, SampleRequest, Settings, Source};
+use crate::{
+    Action, Cluster, Feedback, Item, Planner, Rejection, SampleRequest, Settings, Source,
+    sample_requests,
+};
 
 pub(super) const OLD: &str = "daprd:old";
 pub(super) const NEW: &str = "daprd:new";
@@ -34,7 +38,7 @@ pub(super) struct Simulation {
     /// Further objects of the cluster.
     pub(super) others: Vec<(Source, Value)>,
     pub(super) namespace: Value,
-    pub(super) reasons: Vec<&'static str>,
+    pub(super) reasons: Vec<Reason>,
     pub(super) deleted_pods: Vec<String>,
     /// If true, the actions of a round are lost.
     pub(super) drops_actions: bool,
@@ -155,7 +159,7 @@ impl Simulation {
             app.reconcile(&self.images, configured, self.anchors, self.now);
         }
         let cluster = self.cluster();
-        let requests = Planner::sample_requests(&cluster, &self.status());
+        let requests = sample_requests(&cluster, &self.status());
         self.feedback.samples = requests
             .into_iter()
             .map(|request| (request.clone(), self.sample(&request)))
@@ -181,7 +185,7 @@ impl Simulation {
 
     pub(super) fn cluster(&self) -> Cluster {
         let mut cluster = Cluster::default();
-        let mut add = |source: Source, object: &Value| cluster.apply(source.read(object));
+        let mut add = |source: Source, object: &Value| cluster.apply(Item::read(source, object));
         add(Source::Namespaces, &self.namespace);
         add(Source::Images, &json!({"data": self.images.0}));
         add(
@@ -208,6 +212,7 @@ impl Simulation {
             .find(|pod| pod["metadata"]["name"] == request.pod)?;
         let image = pod["spec"]["containers"][0]["image"].as_str()?;
         (!name.starts_with("firewalled") && image != "daprd:mute").then(|| Baseline {
+            connections: Vec::new(),
             features: if image == "daprd:lossy" {
                 Vec::new()
             } else {
@@ -222,7 +227,7 @@ impl Simulation {
     fn run(&mut self, action: Action) {
         match action {
             Action::WriteImages(images) => self.images = images,
-            Action::DeletePod { name, .. } => self.deleted_pods.push(name),
+            Action::DeletePod(pod) => self.deleted_pods.push(pod.name.into()),
             Action::Patch { workload, .. } if workload.name.starts_with("failing") => {}
             Action::Patch { workload, .. } if workload.name.starts_with("locked") => {
                 self.feedback

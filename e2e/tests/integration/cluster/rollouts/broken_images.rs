@@ -27,7 +27,7 @@ fn each_broken_image_stops_at_the_canary() {
         let urls = [format!("{DAPR}/invoke/back/method/hello")];
         for (image, reason) in [
             (UNPULLABLE, "SidecarCannotStart"),
-            (CRASHING, "SidecarCrashed"),
+            (CRASHING, "SidecarCrashing"),
             (INCOMPLETE, "SidecarDegraded"),
         ] {
             let started = Instant::now();
