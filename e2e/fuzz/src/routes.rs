@@ -2,9 +2,10 @@
 //!
 //! The input is an HTTP method, a space and a path.
 
+use http::HeaderMap;
 use trilby_proxy_core::{
     actors::Turn,
-    route::{ActorCall, ApiCall, AppCall, api_call, app_call},
+    route::{ActorCall, ApiCall, AppCall, Route, api_call, app_call},
 };
 
 pub(crate) fn check(input: &[u8]) {
@@ -73,8 +74,8 @@ fn check_deactivation(call: &ActorCall<'_>) {
 }
 
 fn actor_call<'a>(method: &str, path: &'a str) -> Option<ActorCall<'a>> {
-    match app_call(method, path, Some("/healthz"), false) {
-        AppCall::Actor(call) => Some(call),
+    match app_call(method, path, &HeaderMap::new(), Some("/healthz")) {
+        AppCall::Startup(Route::Actor(call)) | AppCall::Other(Route::Actor(call)) => Some(call),
         _ => None,
     }
 }

@@ -42,6 +42,6 @@ pub use json::{JsonScanner, tree_exceeds};
 pub use listener::{Accept, Listener};
 pub use peer::Peer;
 pub use quota::{Quota, Share};
-pub use response::{holding, streaming};
+pub use response::{hold, holding, streaming};
 pub use socket::{Call, Client, Socket};
 pub use source::SourceAddress;

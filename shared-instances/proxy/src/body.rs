@@ -15,6 +15,10 @@ use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
 use trilby_runtime::BoxError;
 
+/// Maximum size of a response that the proxy reads itself, in bytes. Such responses hold the app's
+/// configuration or its health.
+pub(crate) const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
 /// A request body that can be sent again in another attempt. If the HTTP client fails to connect,
 /// it drops the request without reading the body. A clone of this value then still has the whole
 /// body.

@@ -21,7 +21,6 @@ use trilby_proxy_core::{
     app_config_drift::Drift,
     exclusive::{self, BindingName, Bindings},
     leader::{Decision, Leadership},
-    route,
 };
 
 use crate::{body::ReplayBody, metrics::Metrics};
@@ -128,10 +127,10 @@ impl Exclusive {
         self.changes.send_replace(());
     }
 
-    /// Returns true if a request from daprd is an event of an exclusive binding.
+    /// Returns true if an event from daprd belongs to an exclusive binding.
     pub(crate) async fn is_exclusive(&self, parts: &Parts, body: &ReplayBody) -> bool {
         let path = parts.uri.path();
-        if self.state.lock().bindings.is_empty() || route::is_call(&parts.headers) {
+        if self.state.lock().bindings.is_empty() {
             return false;
         }
         if !exclusive::is_grpc_event(path) {

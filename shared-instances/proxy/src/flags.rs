@@ -5,7 +5,7 @@ use std::{net::IpAddr, path::PathBuf};
 use clap::{Args, Parser};
 use trilby_config::GoDuration;
 use trilby_model::shared::{KEY_PORT, Names, PORT_FORWARD_PORT};
-use trilby_proxy_core::source::IpRange;
+use trilby_proxy_core::source::{IpNet, parse_range};
 
 use crate::{endpoints::Host, forwarder::Protocol};
 
@@ -154,14 +154,10 @@ pub struct GuardFlags {
     /// Keep accepting an API token for this long after it is removed from --api-token-file
     #[arg(long, default_value = "10m")]
     pub api_token_grace: GoDuration,
-    /// File with the API token that the proxy sends to daprd [default: the value of
-    /// `DAPR_API_TOKEN`, if set]
-    #[arg(long)]
-    pub daprd_api_token_file: Option<PathBuf>,
     /// Accept connections only from these comma-separated IP addresses and CIDR ranges, such as
     /// 10.244.0.0/16,10.0.0.1 [default: all]
-    #[arg(long, value_delimiter = ',')]
-    pub allow_from: Vec<IpRange>,
+    #[arg(long, value_delimiter = ',', value_parser = parse_range)]
+    pub allow_from: Vec<IpNet>,
     /// Accept connections only from the pods of --app-service (ready or not) and from the addresses
     /// in --allow-from
     #[arg(long)]

@@ -1,47 +1,58 @@
 //! The listener that daprd uses as its app port. It forwards each call to one of the app's
 //! endpoints.
+//!
+//! [`Forwarder`] classifies each call, and applies the rules for the [kind of app](AppKind). The
+//! modules below it have one concern each:
+//!
+//! - `dispatcher` sends a call, and retries it if that is safe.
+//! - `balancer` tracks the endpoints and their load, and `call_permit` reserves an endpoint.
+//! - `health` checks the endpoints, and `app_config_drift` detects changes in their configuration.
+//! - `knative` and `tunnels` handle the endpoints that are not pods.
 
 mod app_config_drift;
+mod balancer;
 mod call_permit;
-mod deliver;
+mod dispatcher;
+mod failure;
 mod health;
 mod kind;
 mod knative;
 mod tunnels;
 
 use std::{
+    net::IpAddr,
     sync::{Arc, OnceLock},
     time::Duration,
 };
 
-use http::{HeaderValue, Request, Response, StatusCode, Version, request::Parts, uri::Authority};
+use http::{HeaderValue, Request, Response, StatusCode, request::Parts, uri::Authority};
 use hyper::body::Incoming;
-use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::watch, time::Instant};
+use tokio_util::sync::CancellationToken;
 use trilby_crds::shared_instance::Client;
 use trilby_net::Listener;
 use trilby_proxy_core::{
-    actors::Actors,
+    access::ActorTypes,
     endpoint::Endpoint,
-    hold_queue::{Bounds, HoldError, HoldQueue},
+    hold_queue::{Bounds, HoldError},
     pool::{Counts, Locality, Pool},
-    route::{self, AppCall, Purpose},
-    streams::Streams,
-    tunnels::{Tunnels, is_tunnel},
+    route::{self, AppCall, Route},
+    tunnels::{TooManyTunnels, is_tunnel},
 };
 
 use crate::{
-    body::{Body, GuardedBody, ReplayBody},
+    body::{Body, ReplayBody},
     exclusive::{Delivery, Exclusive},
-    headers,
     metrics::{GaugeGuard, Metrics, Side},
+    request_protocol::RequestProtocol,
     response,
     server::{App, ConnectionLifetime, IDLE_TIMEOUT, Server},
     upstream::Upstream,
 };
-use app_config_drift::AppConfigRequests;
-use call_permit::CallPermit;
-use deliver::Failure;
+use app_config_drift::AppConfig;
+use balancer::Balancer;
+use dispatcher::{Delivered, Dispatcher};
+use failure::Failure;
 
 pub use health::{Checks, Protocol};
 pub use kind::AppKind;
@@ -50,10 +61,6 @@ pub(crate) use tunnels::TunnelEndpoint;
 /// Maximum number of concurrent HTTP/2 streams per connection from daprd. daprd opens one
 /// connection per 100 concurrent gRPC calls. Calls that wait for an endpoint also occupy streams.
 const MAX_STREAMS: u32 = 1_024;
-
-/// Maximum size of a response that the proxy reads itself, in bytes. Such responses hold the app's
-/// configuration or its health.
-const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// The forwarder's settings.
 #[derive(Clone, Debug)]
@@ -81,32 +88,13 @@ pub struct Settings {
 /// Delivers daprd's calls to the app's endpoints.
 #[derive(Debug)]
 pub struct Forwarder {
-    state: Mutex<State>,
-    /// Notifies waiting calls that they should retry.
-    changes: watch::Sender<()>,
-    upstream: Upstream,
-    /// Clients for forwarded calls. Each client has its own HTTP/2 connection to every endpoint.
-    connections: Mutex<Vec<Upstream>>,
     kind: AppKind,
+    balancer: Arc<Balancer>,
+    dispatcher: Dispatcher,
+    config: AppConfig,
     checks: Option<Checks>,
     exclusive: Option<Arc<Exclusive>>,
-    config_requests: AppConfigRequests,
-    clients: watch::Sender<Vec<Client>>,
     first_startup_request: OnceLock<Instant>,
-    metrics: Metrics,
-}
-
-#[derive(Debug)]
-struct State {
-    /// The endpoints other than tunnels.
-    pods: Vec<Endpoint>,
-    tunnels: Tunnels,
-    /// The last time at which a client was known to replace the pods.
-    last_replaced: Option<Instant>,
-    pool: Pool,
-    streams: Streams,
-    actors: Actors,
-    hold_queue: HoldQueue,
 }
 
 // === impl Forwarder ===
@@ -114,38 +102,18 @@ struct State {
 impl Forwarder {
     /// Creates a forwarder without endpoints.
     pub fn new(settings: Settings, metrics: Metrics) -> Arc<Self> {
-        let Settings {
-            locality,
-            hold,
-            connect,
-            authority,
-            kind,
-            app_token,
-            checks,
-            exclusive,
-        } = settings;
-        let state = State {
-            pods: Vec::new(),
-            tunnels: Tunnels::default(),
-            last_replaced: None,
-            pool: Pool::new(locality, checks.is_some()),
-            streams: Streams::default(),
-            actors: Actors::default(),
-            hold_queue: HoldQueue::new(hold),
-        };
-        metrics.endpoints(Counts::default());
+        let pool = Pool::new(settings.locality, settings.checks.is_some());
+        let balancer = Balancer::new(pool, settings.hold, metrics);
+        let upstream =
+            Upstream::new(settings.connect, settings.authority).with_app_token(settings.app_token);
         Arc::new(Self {
-            state: Mutex::new(state),
-            changes: watch::Sender::new(()),
-            upstream: Upstream::new(connect, authority).with_app_token(app_token),
-            connections: Mutex::default(),
-            kind,
-            checks,
-            exclusive,
-            config_requests: AppConfigRequests::default(),
-            clients: watch::Sender::default(),
+            kind: settings.kind,
+            dispatcher: Dispatcher::new(balancer.clone(), upstream.clone()),
+            config: AppConfig::new(balancer.clone(), upstream),
+            balancer,
+            checks: settings.checks,
+            exclusive: settings.exclusive,
             first_startup_request: OnceLock::new(),
-            metrics,
         })
     }
 
@@ -162,41 +130,52 @@ impl Forwarder {
         server.run(listener).await;
     }
 
-    /// Replaces the app's endpoints, other than its tunnels.
-    pub fn set_endpoints(&self, endpoints: Vec<Endpoint>) {
-        let mut state = self.state.lock();
-        state.pods = endpoints;
-        self.update_pool(state);
+    /// Checks the health of the endpoints until `stopping` is canceled.
+    pub async fn check(self: Arc<Self>, stopping: CancellationToken) {
+        match &self.checks {
+            Some(checks) => {
+                checks
+                    .run(&self.balancer, self.dispatcher.upstream(), stopping)
+                    .await;
+            }
+            None => stopping.cancelled().await,
+        }
     }
 
-    fn update_pool(&self, mut state: MutexGuard<'_, State>) {
-        let State {
-            pods,
-            tunnels,
-            pool,
-            actors,
-            ..
-        } = &mut *state;
-        pool.update(tunnels.endpoints(pods));
-        actors.retain(|address| pool.knows(address));
-        self.metrics.endpoints(pool.counts());
-        drop(state);
-        self.changes.send_replace(());
+    /// Requests a restart of daprd whenever the app's configuration changes, until `stopping` is
+    /// canceled.
+    pub async fn watch_config(self: Arc<Self>, stopping: CancellationToken) {
+        match (self.kind, &self.exclusive) {
+            // The revisions of a Knative Service share one address, so polling cannot distinguish
+            // them.
+            (AppKind::Knative { .. }, _) | (_, None) => stopping.cancelled().await,
+            (_, Some(exclusive)) => self.config.watch(exclusive, stopping).await,
+        }
+    }
+
+    /// Replaces the app's endpoints, other than its tunnels.
+    pub fn set_endpoints(&self, endpoints: Vec<Endpoint>) {
+        self.balancer.set_pods(endpoints);
     }
 
     /// Returns the number of endpoints in each state.
     pub fn counts(&self) -> Counts {
-        self.state.lock().pool.counts()
+        self.balancer.lock().pool.counts()
     }
 
     /// Returns the number of calls that are waiting for an endpoint.
     pub fn pending(&self) -> usize {
-        self.state.lock().hold_queue.held()
+        self.balancer.lock().hold_queue.held()
     }
 
     /// Returns true if any endpoint has this IP address.
-    pub fn knows_ip(&self, ip: std::net::IpAddr) -> bool {
-        self.state.lock().pool.has_ip(ip)
+    pub fn knows_ip(&self, ip: IpAddr) -> bool {
+        self.balancer.lock().pool.has_ip(ip)
+    }
+
+    /// Returns the connected clients, oldest first.
+    pub fn clients(&self) -> watch::Receiver<Vec<Client>> {
+        self.balancer.clients()
     }
 
     /// Returns the state shared with the other instances, or `None` if no Lease is configured.
@@ -204,92 +183,46 @@ impl Forwarder {
         self.exclusive.as_ref()
     }
 
-    async fn respond(self: &Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    /// Adds a tunnel that is not ready yet.
+    pub(crate) fn open_tunnel(
+        &self,
+        client: Client,
+        session: &str,
+        actor_types: ActorTypes,
+    ) -> Result<TunnelEndpoint, TooManyTunnels> {
+        let upstream = self.dispatcher.upstream();
+        TunnelEndpoint::open(&self.balancer, upstream, client, session, actor_types)
+    }
+
+    async fn respond(
+        &self,
+        request: Request<Incoming>,
+        grpc: bool,
+    ) -> Result<Response<Body>, Failure> {
         let (mut parts, body) = request.into_parts();
         let body = ReplayBody::new(body);
-        let grpc = headers::is_grpc(&parts.headers);
-        let reentrant = parts.headers.contains_key(route::REENTRANCY);
         let health = self.checks.as_ref().map(|checks| &*checks.path);
-        let call = route::app_call(parts.method.as_str(), parts.uri.path(), health, reentrant);
-        if call == AppCall::Health {
-            return self.health(grpc);
-        }
-        if call == AppCall::Any
-            && let Some(response) = self.exclusive_response(&parts, &body, grpc).await
-        {
-            return response;
-        }
-        let purpose = call.purpose(parts.method.as_str(), parts.uri.path(), &parts.headers);
+        let call = route::app_call(
+            parts.method.as_str(),
+            parts.uri.path(),
+            &parts.headers,
+            health,
+        );
         parts.headers.remove(route::INVOKED);
-        let forwarded = match purpose {
-            Purpose::Startup => self.forward_startup_request(&parts, &body, &call).await,
-            Purpose::Event => self.forward_event(&parts, &body).await,
-            Purpose::Call => self.deliver(&parts, &body, &call).await.map(guarded),
-        };
-        forwarded.unwrap_or_else(|failure| {
-            self.metrics.rejected(Side::App, failure.reason());
-            failure.response(grpc)
-        })
-    }
-
-    async fn forward_startup_request(
-        self: &Arc<Self>,
-        parts: &Parts,
-        body: &ReplayBody,
-        call: &AppCall<'_>,
-    ) -> Result<Response<Body>, Failure> {
-        self.wait_for_client().await;
-        let delivered = match self.kind {
-            AppKind::Knative { startup_timeout } => {
-                self.deliver_to_knative(parts, startup_timeout).await
+        match call {
+            AppCall::Health => Ok(self.health(grpc)),
+            AppCall::Startup(route) => {
+                let delivered = self.deliver_startup_request(&parts, &body, &route).await;
+                self.config.record(&parts, delivered).await
             }
-            // daprd runs no workflows until its startup requests complete, so they must not wait for
-            // a client that may never connect.
-            AppKind::Clients { .. } if self.counts().ready == 0 => {
-                Err(HoldError::NoEndpoint.into())
-            }
-            _ => self.deliver(parts, body, call).await,
-        };
-        self.record_config(parts, delivered).await
-    }
-
-    async fn forward_event(
-        self: &Arc<Self>,
-        parts: &Parts,
-        body: &ReplayBody,
-    ) -> Result<Response<Body>, Failure> {
-        let (response, permit) = self.deliver_event(parts, body).await?;
-        // daprd discards an event after status 404 (Dapr: `pkg/runtime/subscription/postman`). The
-        // event must be delivered again if the endpoint may lack a route that another one has.
-        let may_lack_route = self.kind != AppKind::Pods || is_tunnel(permit.address);
-        if may_lack_route && knative::is_not_found(&response) {
-            return Err(Failure::NotFound);
-        }
-        Ok(guarded((response, permit)))
-    }
-
-    /// Returns the proxy's own response to an exclusive binding's event that this instance does not
-    /// deliver. Returns `None` if the request should be forwarded to the app.
-    async fn exclusive_response(
-        &self,
-        parts: &Parts,
-        body: &ReplayBody,
-        grpc: bool,
-    ) -> Option<Response<Body>> {
-        let exclusive = self.exclusive.as_ref()?;
-        if !exclusive.is_exclusive(parts, body).await {
-            return None;
-        }
-        match exclusive.delivery().await {
-            Delivery::Deliver => None,
-            Delivery::Drop if grpc => Some(response::done(true)),
-            // daprd treats any status other than 200 as a failure.
-            Delivery::Drop => Some(response::empty(StatusCode::OK)),
-            Delivery::Unknown => {
-                self.metrics.rejected(Side::App, "no_leader");
-                let message =
-                    "failed to deliver the event: the instances of this app have no leader";
-                Some(response::Rejection::Unavailable.response(grpc, message))
+            AppCall::Event => match self.delivery(&parts, &body).await {
+                Delivery::Deliver => self.forward_event(&parts, &body).await,
+                Delivery::Drop => Ok(acknowledgment(grpc)),
+                Delivery::Unknown => Err(Failure::NoLeader),
+            },
+            AppCall::Other(route) => {
+                let delivered = self.dispatcher.deliver(&parts, &body, &route).await?;
+                Ok(delivered.into_response())
             }
         }
     }
@@ -297,18 +230,82 @@ impl Forwarder {
     /// Responds to daprd's health check. The app counts as healthy if it has a healthy endpoint or
     /// is scaled to zero.
     fn health(&self, grpc: bool) -> Response<Body> {
-        if self.state.lock().pool.app_is_healthy() {
+        if self.balancer.lock().pool.app_is_healthy() {
             return response::done(grpc);
         }
         response::Rejection::Unavailable.response(grpc, "no endpoint of the app is healthy")
+    }
+
+    async fn deliver_startup_request(
+        &self,
+        parts: &Parts,
+        body: &ReplayBody,
+        route: &Route<'_>,
+    ) -> Result<Delivered, Failure> {
+        match self.kind {
+            AppKind::Pods => {}
+            AppKind::PodsWithClient { wait } => self.wait_for_client(wait).await,
+            AppKind::Clients { wait } => {
+                self.wait_for_client(wait).await;
+                // daprd runs no workflows until its startup requests complete, so they must not wait
+                // any longer for a client that may never connect.
+                if self.counts().ready == 0 {
+                    return Err(HoldError::NoEndpoint.into());
+                }
+            }
+            AppKind::Knative { startup_timeout } => {
+                return knative::deliver_startup_request(&self.dispatcher, parts, startup_timeout)
+                    .await;
+            }
+        }
+        self.dispatcher.deliver(parts, body, route).await
+    }
+
+    /// Waits until a client is ready. `wait` counts from daprd's first request, because clients
+    /// cannot reach this pod before daprd has loaded its Components.
+    async fn wait_for_client(&self, wait: Duration) {
+        let deadline = *self.first_startup_request.get_or_init(Instant::now) + wait;
+        self.balancer.wait_for_client(deadline).await;
+    }
+
+    /// Decides whether this instance delivers an event. Only the leader delivers the events of an
+    /// exclusive binding.
+    async fn delivery(&self, parts: &Parts, body: &ReplayBody) -> Delivery {
+        match &self.exclusive {
+            Some(exclusive) if exclusive.is_exclusive(parts, body).await => {
+                exclusive.delivery().await
+            }
+            _ => Delivery::Deliver,
+        }
+    }
+
+    async fn forward_event(
+        &self,
+        parts: &Parts,
+        body: &ReplayBody,
+    ) -> Result<Response<Body>, Failure> {
+        let delivered = if self.kind.expects_client() || self.balancer.has_clients() {
+            self.dispatcher.deliver_repeatedly(parts, body).await?
+        } else {
+            self.dispatcher.deliver(parts, body, &Route::Any).await?
+        };
+        // daprd discards an event after status 404 (Dapr: `pkg/runtime/subscription/postman`). The
+        // event must be delivered again if the endpoint may lack a route that another one has.
+        let may_lack_route = self.kind != AppKind::Pods || is_tunnel(delivered.permit.address);
+        if may_lack_route && delivered.is_not_found() {
+            return Err(Failure::NotFound);
+        }
+        Ok(delivered.into_response())
     }
 }
 
 impl App for Arc<Forwarder> {
     type Connection = GaugeGuard;
 
-    fn accept(&self, _client: std::net::IpAddr) -> Option<GaugeGuard> {
-        Some(GaugeGuard::new(self.metrics.connections(Side::App)))
+    fn accept(&self, _client: IpAddr) -> Option<GaugeGuard> {
+        Some(GaugeGuard::new(
+            self.balancer.metrics.connections(Side::App),
+        ))
     }
 
     async fn call(
@@ -316,24 +313,24 @@ impl App for Arc<Forwarder> {
         _connection: Arc<GaugeGuard>,
         request: Request<Incoming>,
     ) -> Response<Body> {
-        let protocol = protocol(&request);
-        let response = self.respond(request).await;
-        let status = response.status();
-        self.metrics.responded(Side::App, protocol, status);
+        let metrics = &self.balancer.metrics;
+        let protocol = RequestProtocol::of(&request);
+        let grpc = protocol.expects_grpc_status();
+        let response = self.respond(request, grpc).await.unwrap_or_else(|failure| {
+            metrics.rejected(Side::App, failure.reason());
+            failure.response(grpc)
+        });
+        metrics.responded(Side::App, protocol, response.status());
         response
     }
 }
 
-/// Keeps a call's permit until its response has ended.
-fn guarded((response, permit): (Response<Incoming>, CallPermit)) -> Response<Body> {
-    response.map(|body| GuardedBody::boxed(body, permit))
-}
-
-/// Returns the value of the `protocol` metric label for a request.
-pub(crate) fn protocol(request: &Request<Incoming>) -> &'static str {
-    match request.version() {
-        Version::HTTP_2 if headers::is_grpc(request.headers()) => "grpc",
-        Version::HTTP_2 => "http2",
-        _ => "http1",
+/// Returns the response to an event that another instance delivers.
+fn acknowledgment(grpc: bool) -> Response<Body> {
+    if grpc {
+        response::done(true)
+    } else {
+        // daprd treats any status other than 200 as a failure.
+        response::empty(StatusCode::OK)
     }
 }

@@ -1,39 +1,37 @@
 //! The listeners through which apps reach daprd's API. These listeners authenticate clients and
 //! enforce per-client limits.
 
-mod call;
 mod tokens;
 
 use std::{
     net::{IpAddr, SocketAddr},
-    sync::Arc,
-    time::Duration,
+    sync::{Arc, OnceLock},
+    time::{Duration, Instant},
 };
 
-use http::{Request, Response};
+use http::{HeaderMap, Request, Response};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio_rustls::TlsAcceptor;
 use trilby_net::Listener;
 use trilby_proxy_core::{
-    limits::{Bounds, Limits},
-    source::IpRange,
+    limits::{Bounds, LimitExceeded, Limits},
+    route::{self, ApiCall, TOKEN},
+    source::IpNet,
 };
 
 use crate::{
-    body::Body,
-    forwarder::{Forwarder, protocol},
+    body::{Body, GuardedBody, ReplayBody},
+    daprd::{self, DaprdToken},
+    forwarder::Forwarder,
     metrics::{GaugeGuard, Metrics, Side},
-    server::{App, ConnectionLifetime, Server},
-    upstream::Upstream,
+    request_protocol::RequestProtocol,
+    response::{self, Rejection},
+    server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
+    upstream::{SendError, Upstream},
 };
 
-pub(crate) use call::prepare_for_daprd;
-pub use tokens::{DaprdToken, TokenFile};
-
-/// Timeout for the first request on a connection. It is long because some clients connect well
-/// before they send a request.
-pub(crate) const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub use tokens::TokenFile;
 
 /// Settings that control access to daprd's API.
 #[derive(Debug)]
@@ -42,7 +40,7 @@ pub struct Settings {
     pub bounds: Bounds,
     /// Address ranges that may connect. If this list is empty and `app` is `None`, all addresses
     /// may connect.
-    pub sources: Vec<IpRange>,
+    pub sources: Vec<IpNet>,
     /// If set, the app's pods may also connect. This forwarder provides the addresses of these
     /// pods.
     pub app: Option<Arc<Forwarder>>,
@@ -70,11 +68,18 @@ struct GuardedPort {
 
 /// A client's connection. It counts toward the client's limit until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Client {
+struct Client {
     guard: Arc<Guard>,
     ip: IpAddr,
-    upstream: std::sync::OnceLock<Upstream>,
+    upstream: OnceLock<Upstream>,
     _open: GaugeGuard,
+}
+
+/// Counts a request as in flight until this value is dropped.
+struct Running {
+    guard: Arc<Guard>,
+    ip: IpAddr,
+    _in_flight: GaugeGuard,
 }
 
 // === impl Guard ===
@@ -116,10 +121,77 @@ impl Guard {
         let Settings { sources, app, .. } = &self.settings;
         let allows_all = sources.is_empty() && app.is_none();
         allows_all
-            || sources.iter().any(|range| range.contains(ip))
+            || sources.iter().any(|range| range.contains(&ip))
             || app.as_ref().is_some_and(|app| app.knows_ip(ip))
     }
+
+    async fn respond(
+        self: &Arc<Self>,
+        client: &Client,
+        to: SocketAddr,
+        request: Request<Incoming>,
+        grpc: bool,
+    ) -> Response<Body> {
+        let reject = |rejection: Rejection, reason: &'static str, message: &str| {
+            self.metrics.rejected(Side::Api, reason);
+            rejection.response(grpc, message)
+        };
+        let Ok(running) = Running::begin(self, client.ip) else {
+            let message = "too many concurrent requests from this client";
+            return reject(Rejection::Exhausted, "requests", message);
+        };
+        let call = route::api_call(request.method().as_str(), request.uri().path());
+        if call != ApiCall::Health && !self.is_authenticated(request.headers()) {
+            return reject(
+                Rejection::Unauthenticated,
+                "token",
+                "the API token is missing or invalid",
+            );
+        }
+        if call == ApiCall::Shutdown {
+            tracing::info!(client = %client.ip, "ignored a request to shut down the shared daprd");
+            self.metrics.rejected(Side::Api, "shutdown");
+            return response::done(grpc);
+        }
+        match self.forward(client, to, request).await {
+            Ok(response) => response.map(|body| GuardedBody::boxed(body, running)),
+            Err(error) => {
+                let (rejection, message) = daprd::rejection(&error);
+                reject(rejection, rejection.reason(), message)
+            }
+        }
+    }
+
+    async fn forward(
+        &self,
+        client: &Client,
+        to: SocketAddr,
+        request: Request<Incoming>,
+    ) -> Result<Response<Incoming>, SendError> {
+        let (mut parts, body) = request.into_parts();
+        if self.settings.tokens.is_some() {
+            // Without a token of its own, daprd would pass the client's on to the apps that it calls.
+            parts.headers.remove(TOKEN);
+        }
+        daprd::prepare(&mut parts, &self.settings.daprd_token);
+        client
+            .upstream()
+            .send(to, &parts, ReplayBody::new(body))
+            .await
+    }
+
+    fn is_authenticated(&self, headers: &HeaderMap) -> bool {
+        let Some(tokens) = &self.settings.tokens else {
+            return true;
+        };
+        let presented = headers
+            .get(TOKEN)
+            .map_or(&[][..], |presented| presented.as_bytes());
+        tokens.accepts(presented, Instant::now())
+    }
 }
+
+// === impl GuardedPort ===
 
 impl App for GuardedPort {
     type Connection = Client;
@@ -137,14 +209,15 @@ impl App for GuardedPort {
         Some(Client {
             guard: guard.clone(),
             ip,
-            upstream: std::sync::OnceLock::new(),
+            upstream: OnceLock::new(),
             _open: GaugeGuard::new(guard.metrics.connections(Side::Api)),
         })
     }
 
     async fn call(&self, client: Arc<Client>, request: Request<Incoming>) -> Response<Body> {
-        let protocol = protocol(&request);
-        let response = self.guard.respond(&client, self.to, request).await;
+        let protocol = RequestProtocol::of(&request);
+        let grpc = protocol.expects_grpc_status();
+        let response = self.guard.respond(&client, self.to, request, grpc).await;
         let status = response.status();
         self.guard.metrics.responded(Side::Api, protocol, status);
         response
@@ -165,5 +238,24 @@ impl Client {
 impl Drop for Client {
     fn drop(&mut self) {
         self.guard.limits.lock().disconnect(self.ip);
+    }
+}
+
+// === impl Running ===
+
+impl Running {
+    fn begin(guard: &Arc<Guard>, ip: IpAddr) -> Result<Self, LimitExceeded> {
+        guard.limits.lock().begin(ip)?;
+        Ok(Self {
+            guard: guard.clone(),
+            ip,
+            _in_flight: GaugeGuard::new(guard.metrics.in_flight(Side::Api)),
+        })
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.guard.limits.lock().end(self.ip);
     }
 }

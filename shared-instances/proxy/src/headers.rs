@@ -1,7 +1,7 @@
 //! Handling of hop-by-hop headers, which apply to one connection and are not forwarded.
 
 use http::{
-    HeaderMap, HeaderName, HeaderValue, Request, Version,
+    HeaderMap, HeaderName, HeaderValue,
     header::{CONNECTION, CONTENT_TYPE, TE, TRANSFER_ENCODING, UPGRADE},
 };
 use trilby_proxy_core::route::TOKEN;
@@ -67,11 +67,6 @@ fn listed<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item =
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     let kind = headers.get(CONTENT_TYPE);
     kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
-}
-
-/// Returns true if a request is for daprd's gRPC API and not for its HTTP API.
-pub(crate) fn is_grpc_call<B>(request: &Request<B>) -> bool {
-    request.version() == Version::HTTP_2 && is_grpc(request.headers())
 }
 
 /// Returns the header value for a token, or `None` if the token is empty or invalid.

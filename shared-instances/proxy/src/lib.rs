@@ -17,9 +17,9 @@
 //! The decision logic, which performs no I/O, is in `trilby-proxy-core`.
 
 mod body;
+pub mod daprd;
 pub mod endpoints;
 pub mod exclusive;
-mod files;
 pub mod flags;
 pub mod forwarder;
 pub mod guard;
@@ -27,6 +27,7 @@ mod headers;
 pub mod hosted;
 pub mod metrics;
 mod random;
+mod request_protocol;
 mod response;
 pub mod server;
 mod settings;

@@ -8,6 +8,8 @@ use prometheus_client::{
     registry::Registry,
 };
 
+use crate::{request_protocol::RequestProtocol, response::status_class};
+
 pub(crate) use keys::{Direction, KeyMeter, KeyMetrics};
 
 /// The direction of a call, reported in the `side` label.
@@ -104,11 +106,16 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn responded(&self, side: Side, protocol: &'static str, status: http::StatusCode) {
+    pub(crate) fn responded(
+        &self,
+        side: Side,
+        protocol: RequestProtocol,
+        status: http::StatusCode,
+    ) {
         let labels = ResponseLabels {
             side: side.name(),
-            protocol,
-            status: class(status),
+            protocol: protocol.label(),
+            status: status_class(status),
         };
         self.requests.get_or_create(&labels).inc();
     }
@@ -138,16 +145,6 @@ impl Metrics {
     pub(crate) fn connections(&self, side: Side) -> Gauge {
         let side = side.name();
         self.connections.get_or_create_owned(&SideLabels { side })
-    }
-}
-
-fn class(status: http::StatusCode) -> &'static str {
-    match status.as_u16() {
-        ..200 => "1xx",
-        200..300 => "2xx",
-        300..400 => "3xx",
-        400..500 => "4xx",
-        500.. => "5xx",
     }
 }
 

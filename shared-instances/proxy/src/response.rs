@@ -52,6 +52,19 @@ impl Rejection {
         }
     }
 
+    /// Returns the value of the `reason` metric label, unless a listener has a more specific one.
+    pub(crate) fn reason(self) -> &'static str {
+        match self {
+            Self::Unauthenticated => "key",
+            Self::Denied => "denied",
+            Self::Exhausted => "key_limit",
+            Self::TooLarge => "too_large",
+            Self::Invalid | Self::Duplicate => "tunnel",
+            Self::Unavailable => "unreachable",
+            Self::Broken => "broken",
+        }
+    }
+
     /// Returns the gRPC status code.
     fn grpc(self) -> u16 {
         match self {
@@ -127,4 +140,15 @@ pub(crate) fn done(grpc: bool) -> Response<Body> {
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response
+}
+
+/// Returns the class of a status as the value of a metric label, such as `2xx`.
+pub(crate) fn status_class(status: StatusCode) -> &'static str {
+    match status.as_u16() {
+        ..200 => "1xx",
+        200..300 => "2xx",
+        300..400 => "3xx",
+        400..500 => "4xx",
+        500.. => "5xx",
+    }
 }

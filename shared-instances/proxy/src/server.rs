@@ -39,6 +39,10 @@ use crate::{
 /// Timeout for a preface, and for a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Timeout for the first request on a connection. It is long because some clients connect well
+/// before they send a request.
+pub(crate) const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Maximum number of idle connections per listener. Each uses about 10 KiB.
 pub const MAX_IDLE_CONNECTIONS: usize = 4096;
 
@@ -273,8 +277,12 @@ impl<A: App> Server<A> {
             request.extensions_mut().insert(Worker(state.clone()));
         }
         // The span has no path, because paths can contain users' data, such as the keys of state.
-        let span =
-            tracing::debug_span!("request", method = %request.method(), key = Empty, api = Empty);
+        let span = tracing::debug_span!(
+            "request",
+            method = %request.method(),
+            key_name = Empty,
+            api = Empty
+        );
         let app = self.app.clone();
         let connection = connection.clone();
         let state = state.clone();

@@ -7,11 +7,12 @@ use trilby_config::GoDuration;
 use trilby_proxy_core::{app_config_drift::expects_client, hold_queue, limits, pool::Locality};
 
 use crate::{
+    daprd::DaprdToken,
     endpoints::Host,
     exclusive::{self, Exclusive},
     flags::{AppFlags, Flags, GuardFlags},
     forwarder::{self, AppKind, Checks, Forwarder},
-    guard::{self, DaprdToken, TokenFile},
+    guard::{self, TokenFile},
     headers,
     hosted::{self, HostedApp},
     metrics::Metrics,
@@ -31,14 +32,14 @@ fn unique_name() -> String {
     format!("{host}_{:x}", random::number())
 }
 
+fn daprd_token() -> DaprdToken {
+    DaprdToken::new(&env::var("DAPR_API_TOKEN").unwrap_or_default())
+}
+
 // === impl Flags ===
 
 impl Flags {
-    pub(crate) fn hosted_settings(
-        &self,
-        app_id: &str,
-        daprd_token: DaprdToken,
-    ) -> hosted::Settings {
+    pub(crate) fn hosted_settings(&self, app_id: &str) -> hosted::Settings {
         let daprd = |port| SocketAddr::new(self.guard.daprd_address, port);
         hosted::Settings {
             app_id: app_id.to_owned(),
@@ -46,7 +47,7 @@ impl Flags {
             pod: self.hosted.pod_name.clone(),
             daprd_http: daprd(self.guard.daprd_http_port),
             daprd_grpc: daprd(self.guard.daprd_grpc_port),
-            daprd_token,
+            daprd_token: daprd_token(),
             max_body: self.hosted.max_body_bytes,
             connect: positive(self.app.connect_timeout),
             app: self.app.hosted_app(),
@@ -138,11 +139,7 @@ impl AppFlags {
 // === impl GuardFlags ===
 
 impl GuardFlags {
-    pub(crate) fn settings(
-        &self,
-        forwarder: &Arc<Forwarder>,
-        daprd_token: DaprdToken,
-    ) -> guard::Settings {
+    pub(crate) fn settings(&self, forwarder: &Arc<Forwarder>) -> guard::Settings {
         guard::Settings {
             bounds: limits::Bounds {
                 connections: self.client_connections,
@@ -151,7 +148,7 @@ impl GuardFlags {
             sources: self.allow_from.clone(),
             app: self.allow_from_app.then(|| forwarder.clone()),
             tokens: self.tokens(),
-            daprd_token,
+            daprd_token: daprd_token(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 mod hosted;
 
-use std::{convert::Infallible, env, io, net::SocketAddr, process::ExitCode, sync::Arc};
+use std::{convert::Infallible, io, net::SocketAddr, process::ExitCode, sync::Arc};
 
 use axum::{Json, Router, routing::get};
 use kube::{Api, Client};
@@ -18,9 +18,10 @@ use trilby_net::Listener;
 use trilby_runtime::{Process, Service};
 
 use crate::{
-    Flags, endpoints, exclusive,
+    endpoints, exclusive,
+    flags::Flags,
     forwarder::Forwarder,
-    guard::{DaprdToken, Guard},
+    guard::Guard,
     metrics::{Metrics, Side},
     server::{ConnectionLifetime, MAX_IDLE_CONNECTIONS},
     settings::positive,
@@ -151,11 +152,9 @@ impl Proxy {
         if self.flags.app.is_configured() {
             self.start_forwarder(client.clone(), &process)?;
         }
-        let daprd_token = DaprdToken::default();
         let tls = self.tls(&process).await?;
-        self.follow_daprd_token(&daprd_token, &process).await;
-        self.start_hosted(client, daprd_token.clone(), tls.clone(), &process)?;
-        self.start_guard(daprd_token, tls, &process).await
+        self.start_hosted(client, tls.clone(), &process)?;
+        self.start_guard(tls, &process).await
     }
 
     fn start_forwarder(&self, client: Option<Client>, process: &Process) -> Result<(), StartError> {
@@ -218,12 +217,11 @@ impl Proxy {
 
     async fn start_guard(
         &self,
-        daprd_token: DaprdToken,
         tls: Option<TlsAcceptor>,
         process: &Process,
     ) -> Result<(), StartError> {
         let flags = &self.flags.guard;
-        let settings = flags.settings(&self.forwarder, daprd_token);
+        let settings = flags.settings(&self.forwarder);
         if let Some(tokens) = settings.tokens.clone() {
             tokens.read().await;
             spawn(process, "api-tokens", tokens.follow(process.stopping()));
@@ -243,17 +241,6 @@ impl Proxy {
             spawn(process, name, serving);
         }
         Ok(())
-    }
-
-    async fn follow_daprd_token(&self, daprd_token: &DaprdToken, process: &Process) {
-        match self.flags.guard.daprd_api_token_file.clone() {
-            Some(path) => {
-                daprd_token.read(path.clone()).await;
-                let following = daprd_token.clone().follow(path, process.stopping());
-                spawn(process, "daprd-token", following);
-            }
-            None => daprd_token.set(&env::var("DAPR_API_TOKEN").unwrap_or_default()),
-        }
     }
 
     async fn tls(&self, process: &Process) -> Result<Option<TlsAcceptor>, FileCertificateError> {

@@ -4,6 +4,8 @@
 //! [`table`] lacks it, or if daprd could read it in another way.
 
 mod message;
+mod operation;
+mod refusal;
 pub mod table;
 pub(crate) mod target;
 
@@ -11,9 +13,12 @@ use std::borrow::Cow;
 
 use http::{HeaderMap, Method, Uri, header::CONTENT_TYPE};
 use percent_encoding::percent_decode_str;
-use trilby_crds::api_key::{BuildingBlock, Permission};
+use trilby_crds::api_key::BuildingBlock;
 
 pub use message::{GRPC_PREFIX_BYTES, message_length};
+pub use operation::Operation;
+use operation::has_encoded_slash;
+pub use refusal::Refusal;
 use table::{Entry, INVOCATION, Rule};
 pub use target::Target;
 
@@ -38,56 +43,6 @@ pub enum Call {
     Message(Option<BuildingBlock>, Rule),
     /// A request that no key may send.
     Refused(Refusal),
-}
-
-/// What a call does, as far as the rights of a key depend on it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Operation {
-    /// Nothing that needs more than the building block.
-    Plain,
-    /// Invokes one of these targets. A request can name several, of which daprd picks one.
-    Invoke(Vec<Target>),
-    /// Something that always needs this permission.
-    Privileged(Permission),
-    /// Uses the state, timers or reminders of this actor type.
-    UseActorType(String),
-    /// Receives the calls of these actor types.
-    HostActors(Vec<String>),
-    /// Makes daprd call the app.
-    Receive,
-    /// Sends work of a workflow to these apps.
-    RouteWorkflow(Vec<Target>),
-}
-
-/// The reason why no key may send a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// The table refuses the call.
-    #[error("no API key may make this call, because it {0}")]
-    Forbidden(&'static str),
-    /// The table lacks the call, and it is not an invocation.
-    #[error(
-        "no API key may make this call, because it is not in Dapr 1.18's API and is not an invocation; to invoke an app, use /v1.0/invoke/<app ID>/method/<path>"
-    )]
-    Unknown,
-    /// A workflow request has a field or a parameter that the table lacks.
-    #[error(
-        "with an API key, a workflow request may have only the fields and parameters that SDKs send to Dapr 1.18"
-    )]
-    UnknownField,
-    /// daprd could split the path differently.
-    #[error(
-        "with an API key, a path must have no dot segments, and must be percent-encoded if it contains %2F"
-    )]
-    AmbiguousPath,
-    /// The target is neither an app nor a URL.
-    #[error(
-        "the target must be an app ID, <app ID>.<namespace>, or a URL that starts with http:// or https://"
-    )]
-    InvalidTarget,
-    /// The proxy cannot read the request's message.
-    #[error("with an API key, this method takes an uncompressed Protobuf message")]
-    Unreadable,
 }
 
 // === impl Call ===
@@ -129,36 +84,6 @@ impl Call {
         if !matches!(self, Self::Operation(_, Operation::Invoke(_))) {
             target::remove_targets(headers);
         }
-    }
-}
-
-// === impl Operation ===
-
-impl Operation {
-    fn secret_store(name: &str) -> Self {
-        // Dapr: `pkg/components/secretstores/registry.go`.
-        if name.eq_ignore_ascii_case("kubernetes") {
-            Self::Privileged(Permission::KubernetesSecrets)
-        } else {
-            Self::Plain
-        }
-    }
-
-    /// daprd builds the path `/actors/<type>/<id>/method/<method>` for the app. A slash would turn
-    /// that into the path of a reminder or a timer, also if only the app's framework decodes it.
-    fn actor_call(actor_type: &str, id: &str, method: &str) -> Result<Self, Refusal> {
-        if actor_type.to_ascii_lowercase().starts_with("dapr.internal") {
-            return Err(Refusal::Forbidden("is for an internal actor of a workflow"));
-        }
-        if [id, method]
-            .into_iter()
-            .any(|name| name.contains('/') || has_encoded_slash(name))
-        {
-            return Err(Refusal::Forbidden(
-                "has a slash in the actor's ID or method",
-            ));
-        }
-        Ok(Self::Plain)
     }
 }
 
@@ -267,10 +192,6 @@ fn segments(path: &str) -> Result<Vec<Cow<'_, str>>, Refusal> {
         return Err(Refusal::AmbiguousPath);
     }
     Ok(segments)
-}
-
-fn has_encoded_slash(text: &str) -> bool {
-    text.contains("%2F") || text.contains("%2f")
 }
 
 /// Returns true for a segment such as `v1.0-alpha1`, under which a later daprd may add routes.

@@ -9,21 +9,18 @@ use crate::{actors::Turn, api::target, rendezvous};
 
 /// Header that daprd adds to each call in a chain of reentrant actor calls
 /// (`pkg/actors/targets/app/lock/lock.go`).
-pub const REENTRANCY: &str = "dapr-reentrancy-id";
+const REENTRANCY: &str = "dapr-reentrancy-id";
 
 /// Header that carries the API token, both to and from daprd (`pkg/security/consts/consts.go`).
 pub const TOKEN: &str = "dapr-api-token";
-
-/// Header in which daprd sends the caller's app ID (`pkg/messaging/v1/util.go`).
-pub(crate) const CALLER_APP_ID: &str = "dapr-caller-app-id";
 
 /// Header that the proxy adds to service invocations. daprd forwards the header to the app. Without
 /// this header, a call from an app to itself would look like an event.
 pub const INVOKED: &str = "trilby-invoked";
 
 /// Returns true if a request from daprd to the app is a service invocation and not an event.
-pub fn is_call(headers: &HeaderMap) -> bool {
-    headers.contains_key(CALLER_APP_ID) || headers.contains_key(INVOKED)
+fn is_invoked(headers: &HeaderMap) -> bool {
+    headers.contains_key(target::CALLER_APP_ID) || headers.contains_key(INVOKED)
 }
 
 /// Returns true if a request from an app to daprd is a service invocation.
@@ -50,25 +47,25 @@ pub fn is_worker_stream(path: &str) -> bool {
 /// The kind of a request from daprd to the app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AppCall<'a> {
-    /// A request that any endpoint can handle.
-    Any,
-    /// A request that any endpoint can handle, and that daprd sends only once after it starts.
-    Once,
-    /// A health check of the app. The proxy answers this request instead of forwarding it.
+    /// A health check of the app. The proxy responds to this request instead of forwarding it.
     Health,
-    /// An actor call. It must go to the endpoint that hosts the actor.
-    Actor(ActorCall<'a>),
-}
-
-/// The reason why daprd sends a request to the app.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
     /// daprd reads the app's configuration, subscriptions or bindings.
-    Startup,
-    /// daprd delivers a message, a job or the event of a binding.
+    Startup(Route<'a>),
+    /// daprd delivers a message, a job or the event of a binding. Any endpoint can handle it.
     Event,
     /// Any other request, such as a service invocation or an actor call.
-    Call,
+    Other(Route<'a>),
+}
+
+/// The endpoints that can handle a request, and how long the request may wait for one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Route<'a> {
+    /// Any endpoint.
+    Any,
+    /// Any endpoint. The request may wait longer, because daprd sends it only once after it starts.
+    Once,
+    /// The endpoint that hosts the actor.
+    Actor(ActorCall<'a>),
 }
 
 /// An actor call over HTTP. gRPC apps do not receive such calls. They open a stream to daprd and
@@ -87,7 +84,8 @@ pub struct ActorCall<'a> {
 pub const CONFIG: &str = "/dapr/config";
 const SUBSCRIBE: &str = "/dapr/subscribe";
 const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
-const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
+/// gRPC method for app health checks (`dapr/proto/runtime/v1/appcallback.proto`).
+pub const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
 const GRPC_ON_INVOKE: &str = "/dapr.proto.runtime.v1.AppCallback/OnInvoke";
 const GRPC_SHUTDOWN: &str = "/dapr.proto.runtime.v1.Dapr/Shutdown";
 const GRPC_INVOKE: &str = "/dapr.proto.runtime.v1.Dapr/InvokeService";
@@ -96,23 +94,33 @@ const ACTORS: &str = "/actors/";
 const METHOD: &str = "/method/";
 
 /// Classifies a request from daprd to the app. `health` is the path of daprd's health checks. It is
-/// set only if the proxy answers these checks. `reentrant` is true if the request has the
-/// [`REENTRANCY`] header.
+/// set only if the proxy responds to these checks.
 pub fn app_call<'a>(
     method: &str,
     path: &'a str,
+    headers: &HeaderMap,
     health: Option<&str>,
-    reentrant: bool,
 ) -> AppCall<'a> {
-    if let Some(call) = actor_call(method, path, reentrant) {
-        return AppCall::Actor(call);
+    let route = match actor_call(method, path, headers.contains_key(REENTRANCY)) {
+        Some(call) => Route::Actor(call),
+        None if is_health_check(method, path, health) => return AppCall::Health,
+        None if is_sent_once(method, path) => Route::Once,
+        None => Route::Any,
+    };
+    // An invocation can have any method and path, so only its headers identify it.
+    if is_invoked(headers) {
+        AppCall::Other(route)
+    } else if route == Route::Once || is_binding_query(method) {
+        AppCall::Startup(route)
+    } else if route == Route::Any && method == "POST" && path != GRPC_ON_INVOKE {
+        AppCall::Event
+    } else {
+        AppCall::Other(route)
     }
-    match health {
-        Some(_) if path == GRPC_HEALTH => AppCall::Health,
-        Some(health) if path == health && method == "GET" => AppCall::Health,
-        _ if is_sent_once(method, path) => AppCall::Once,
-        _ => AppCall::Any,
-    }
+}
+
+fn is_health_check(method: &str, path: &str, health: Option<&str>) -> bool {
+    health.is_some_and(|health| path == GRPC_HEALTH || (method == "GET" && path == health))
 }
 
 fn is_sent_once(method: &str, path: &str) -> bool {
@@ -137,24 +145,6 @@ fn actor_call<'a>(method: &str, path: &'a str, reentrant: bool) -> Option<ActorC
     let path = &rest[..kind.len() + "/".len() + id.len()];
     let actor = rendezvous::hash(&[kind, id]);
     (!kind.is_empty() && !id.is_empty()).then_some(ActorCall { path, actor, turn })
-}
-
-// === impl AppCall ===
-
-impl AppCall<'_> {
-    /// Returns the purpose of this request. An invocation can have any method and path, so only its
-    /// headers tell it apart.
-    pub fn purpose(&self, method: &str, path: &str, headers: &HeaderMap) -> Purpose {
-        if is_call(headers) {
-            Purpose::Call
-        } else if *self == Self::Once || is_binding_query(method) {
-            Purpose::Startup
-        } else if *self == Self::Any && method == "POST" && path != GRPC_ON_INVOKE {
-            Purpose::Event
-        } else {
-            Purpose::Call
-        }
-    }
 }
 
 // === impl ActorCall ===

@@ -22,13 +22,12 @@ use trilby_proxy_core::{
 };
 use trilby_runtime::BoxError;
 
-use super::{
-    AppKind, Forwarder, MAX_RESPONSE_BYTES, call_permit::CallPermit, deliver::Failure,
-    knative::is_gateway_error,
-};
+use super::{balancer::Balancer, dispatcher::Delivered, failure::Failure};
 use crate::{
-    body::{Body, ReplayBody},
+    body::{Body, MAX_RESPONSE_BYTES, ReplayBody},
+    exclusive::Exclusive,
     headers,
+    upstream::Upstream,
 };
 
 /// Timeout for a configuration request to an endpoint.
@@ -40,8 +39,10 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_REQUESTS: usize = 1_024;
 
 /// daprd's requests for the app's configuration, keyed by path, and the digests of the responses.
-#[derive(Debug, Default)]
-pub(super) struct AppConfigRequests {
+#[derive(Debug)]
+pub(super) struct AppConfig {
+    balancer: Arc<Balancer>,
+    upstream: Upstream,
     requests: Mutex<BTreeMap<String, Parts>>,
     drift: Mutex<AppConfigDrift<String>>,
 }
@@ -84,22 +85,29 @@ impl FullResponse {
     }
 }
 
-// === impl Forwarder ===
+// === impl AppConfig ===
 
-impl Forwarder {
+impl AppConfig {
+    pub(super) fn new(balancer: Arc<Balancer>, upstream: Upstream) -> Self {
+        Self {
+            balancer,
+            upstream,
+            requests: Mutex::default(),
+            drift: Mutex::default(),
+        }
+    }
+
     /// Records the result of a request for the app's configuration, and returns the response for
     /// daprd. daprd does not repeat a failed request. A failure is therefore recorded too, so that
     /// daprd restarts when the app responds.
-    pub(super) async fn record_config(
+    pub(super) async fn record(
         &self,
         parts: &Parts,
-        delivered: Result<(Response<Incoming>, CallPermit), Failure>,
+        delivered: Result<Delivered, Failure>,
     ) -> Result<Response<Body>, Failure> {
-        let is_unanswered = delivered
-            .as_ref()
-            .map_or(true, |(response, _)| is_gateway_error(response));
+        let is_unanswered = delivered.as_ref().map_or(true, Delivered::is_gateway_error);
         let read = match delivered {
-            Ok((response, permit)) => self
+            Ok(Delivered { response, permit }) => self
                 .read_config(permit.address, parts, response)
                 .await
                 .map_err(Failure::Broken),
@@ -109,13 +117,12 @@ impl Forwarder {
             Ok(response) if !is_unanswered => response.digest(parts),
             _ => Some(Digest::UNANSWERED),
         };
-        let has_room = self.config_requests.requests.lock().len() < MAX_REQUESTS;
+        let has_room = self.requests.lock().len() < MAX_REQUESTS;
         if let Some(digest) = digest.filter(|_| has_room) {
             let path = parts.uri.path().to_owned();
-            let config = &self.config_requests;
-            config.requests.lock().insert(path.clone(), parts.clone());
-            config.drift.lock().record_daprd(path, digest);
-            self.changes.send_replace(());
+            self.requests.lock().insert(path.clone(), parts.clone());
+            self.drift.lock().record_daprd(path, digest);
+            self.balancer.notify();
         }
         read.map(FullResponse::into_response)
     }
@@ -128,7 +135,7 @@ impl Forwarder {
         response: Response<Incoming>,
     ) -> Result<FullResponse, BoxError> {
         let mut response = FullResponse::read(response).await?;
-        let actor_types = self.state.lock().tunnels.actor_types(endpoint);
+        let actor_types = self.balancer.lock().tunnels.actor_types(endpoint);
         if request.uri.path() != route::CONFIG || actor_types == ActorTypes::All {
             return Ok(response);
         }
@@ -147,27 +154,22 @@ impl Forwarder {
 
     /// Replays daprd's configuration requests to every endpoint until `stopping` is canceled.
     /// Requests a restart of daprd when all endpoints agree on a new configuration.
-    pub async fn watch_config(self: Arc<Self>, stopping: CancellationToken) {
-        // The revisions of a Knative Service share one address, so polling cannot tell them apart.
-        let is_knative = matches!(self.kind, AppKind::Knative { .. });
-        let Some(exclusive) = self.exclusive.clone().filter(|_| !is_knative) else {
-            return stopping.cancelled().await;
-        };
-        let mut changes = self.changes.subscribe();
+    pub(super) async fn watch(&self, exclusive: &Exclusive, stopping: CancellationToken) {
+        let mut changes = self.balancer.changes();
         loop {
-            let ready = deciding(self.state.lock().pool.ready());
+            let ready = deciding(self.balancer.lock().pool.ready());
             let polled = self.poll_all(&ready);
             let Some(is_complete) = stopping.run_until_cancelled(polled).await else {
                 return;
             };
-            let drift = self.config_requests.drift.lock().drift(&ready);
-            let is_postponed = self.expects_replacing_client();
+            let drift = self.drift.lock().drift(&ready);
+            let is_postponed = self.balancer.expects_replacing_client();
             if let Some(responses) = drift.filter(|_| !is_postponed) {
                 exclusive.request_restart(responses);
             }
             tokio::select! {
                 () = stopping.cancelled() => return,
-                // This cannot fail, because the forwarder owns the sender.
+                // This cannot fail, because the balancer owns the sender.
                 _ = changes.changed() => {}
                 () = sleep(RETRY_INTERVAL), if !is_complete || is_postponed => {}
             }
@@ -177,16 +179,16 @@ impl Forwarder {
     /// Sends the unanswered configuration requests to each endpoint in `ready`. Returns true if all
     /// of these endpoints responded.
     async fn poll_all(&self, ready: &[SocketAddr]) -> bool {
-        let missing = self.config_requests.drift.lock().missing(ready);
+        let missing = self.drift.lock().missing(ready);
         let mut is_complete = true;
         for (endpoint, path) in missing {
-            let Some(parts) = self.config_requests.requests.lock().get(&path).cloned() else {
+            let Some(parts) = self.requests.lock().get(&path).cloned() else {
                 continue;
             };
             // Send the request twice, to detect apps that respond differently each time.
             let one = self.poll(endpoint, &parts).await;
             let other = self.poll(endpoint, &parts).await;
-            let mut drift = self.config_requests.drift.lock();
+            let mut drift = self.drift.lock();
             match (one, other) {
                 (Some(one), Some(other)) if one == other => {
                     drift.record_endpoint(endpoint, path, one);

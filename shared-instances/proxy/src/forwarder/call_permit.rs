@@ -1,20 +1,28 @@
-//! Drop guards that track calls in flight, actor moves and waiting calls. The guards clean up even
-//! if the client disconnects.
+//! Reserves an endpoint for a call. Drop guards track calls in flight, actor moves and waiting
+//! calls. The guards clean up even if the client disconnects.
 
 use std::{net::SocketAddr, sync::Arc, time::Instant};
 
 use tokio::{sync::watch, time::sleep_until};
 use trilby_proxy_core::{
-    actors::Turn,
+    actors::{CallStep, Turn},
     hold_queue::{HoldError, HoldTimer, Reason},
+    route::{ActorCall, Route},
 };
 
-use super::Forwarder;
+use super::balancer::Balancer;
 use crate::metrics::{GaugeGuard, Side};
+
+/// The next step for a call.
+pub(super) enum Step<'a> {
+    Send(CallPermit),
+    /// The call's actor must first be deactivated at its old endpoint.
+    Move(&'a ActorCall<'a>, ActorMove),
+}
 
 /// Counts a call as in flight at an endpoint until this value is dropped.
 pub(super) struct CallPermit {
-    pub(super) forwarder: Arc<Forwarder>,
+    balancer: Arc<Balancer>,
     pub(super) address: SocketAddr,
     /// Index of the HTTP/2 connection that carries the call.
     pub(super) connection: usize,
@@ -24,43 +32,95 @@ pub(super) struct CallPermit {
 
 /// Marks an actor as moving to another endpoint until this value is dropped.
 pub(super) struct ActorMove {
-    pub(super) forwarder: Arc<Forwarder>,
-    pub(super) actor: u64,
-    /// The new endpoint. It is `None` until the deactivation at the old endpoint has been
-    /// attempted.
-    pub(super) to: Option<SocketAddr>,
+    balancer: Arc<Balancer>,
+    actor: u64,
+    pub(super) from: SocketAddr,
+    to: SocketAddr,
+    /// True after the deactivation at the old endpoint has been attempted.
+    is_complete: bool,
 }
 
 /// Keeps a call in the queue of waiting calls until this value is dropped.
 pub(super) struct HeldCall {
-    forwarder: Arc<Forwarder>,
+    balancer: Arc<Balancer>,
     timer: HoldTimer,
     changes: watch::Receiver<()>,
     _pending: GaugeGuard,
 }
 
+// === impl Step ===
+
+impl<'a> Step<'a> {
+    /// Chooses the next step for a call.
+    ///
+    /// # Errors
+    /// Returns the reason why the call must wait.
+    pub(super) fn next(balancer: &Arc<Balancer>, route: &'a Route<'a>) -> Result<Self, Reason> {
+        let mut state = balancer.lock();
+        let now = Instant::now();
+        let Route::Actor(call) = route else {
+            let address = state.pool.choose(now).map_err(Reason::Unavailable)?;
+            let connection = state.streams.begin(address);
+            return Ok(Self::Send(CallPermit::new(
+                balancer, address, connection, None,
+            )));
+        };
+        let actor_type = call.actor_type();
+        let may_host = |address| state.tunnels.actor_types(address).contains(&actor_type);
+        let owner = state
+            .pool
+            .owner(call.actor, may_host, now)
+            .map_err(Reason::Unavailable)?;
+        match state.actors.begin(call.actor, owner, call.turn) {
+            CallStep::Send(address) => {
+                if let Err(unavailable) = state.pool.is_open(address, now) {
+                    state.actors.done(call.actor, call.turn);
+                    return Err(Reason::Unavailable(unavailable));
+                }
+                state.pool.begin(address);
+                let connection = state.streams.begin(address);
+                let actor = Some((call.actor, call.turn));
+                Ok(Self::Send(CallPermit::new(
+                    balancer, address, connection, actor,
+                )))
+            }
+            CallStep::Move { from } => {
+                let actor_move = ActorMove {
+                    balancer: balancer.clone(),
+                    actor: call.actor,
+                    from,
+                    to: owner,
+                    is_complete: false,
+                };
+                Ok(Self::Move(call, actor_move))
+            }
+            CallStep::Wait => Err(Reason::ActorBusy),
+        }
+    }
+}
+
 // === impl CallPermit ===
 
 impl CallPermit {
-    pub(super) fn new(
-        forwarder: &Arc<Forwarder>,
+    fn new(
+        balancer: &Arc<Balancer>,
         address: SocketAddr,
         connection: usize,
         actor: Option<(u64, Turn)>,
     ) -> Self {
         Self {
-            forwarder: forwarder.clone(),
+            balancer: balancer.clone(),
             address,
             connection,
             actor,
-            _running: GaugeGuard::new(forwarder.metrics.in_flight(Side::App)),
+            _running: GaugeGuard::new(balancer.metrics.in_flight(Side::App)),
         }
     }
 }
 
 impl Drop for CallPermit {
     fn drop(&mut self) {
-        let mut state = self.forwarder.state.lock();
+        let mut state = self.balancer.lock();
         state.pool.end(self.address);
         state.streams.end(self.address, self.connection);
         let idle = self
@@ -71,21 +131,25 @@ impl Drop for CallPermit {
         let wake = idle && state.hold_queue.held() > 0;
         drop(state);
         if wake {
-            self.forwarder.changes.send_replace(());
+            self.balancer.notify();
         }
     }
 }
 
 // === impl ActorMove ===
 
+impl ActorMove {
+    /// Assigns the actor to its new endpoint. Without this call, the move must be repeated.
+    pub(super) fn complete(mut self) {
+        self.is_complete = true;
+    }
+}
+
 impl Drop for ActorMove {
     fn drop(&mut self) {
-        self.forwarder
-            .state
-            .lock()
-            .actors
-            .moved(self.actor, self.to);
-        self.forwarder.changes.send_replace(());
+        let to = self.is_complete.then_some(self.to);
+        self.balancer.lock().actors.moved(self.actor, to);
+        self.balancer.notify();
     }
 }
 
@@ -96,14 +160,14 @@ impl HeldCall {
     ///
     /// # Errors
     /// Fails if the queue is full.
-    pub(super) fn new(forwarder: &Arc<Forwarder>, once: bool) -> Result<Self, HoldError> {
-        forwarder.state.lock().hold_queue.enter(once)?;
-        forwarder.metrics.held.inc();
+    pub(super) fn new(balancer: &Arc<Balancer>, once: bool) -> Result<Self, HoldError> {
+        balancer.lock().hold_queue.enter(once)?;
+        balancer.metrics.held.inc();
         Ok(Self {
-            forwarder: forwarder.clone(),
+            balancer: balancer.clone(),
             timer: HoldTimer::new(once, Instant::now()),
-            changes: forwarder.changes.subscribe(),
-            _pending: GaugeGuard::new(forwarder.metrics.pending.clone()),
+            changes: balancer.changes(),
+            _pending: GaugeGuard::new(balancer.metrics.pending.clone()),
         })
     }
 
@@ -114,11 +178,11 @@ impl HeldCall {
     pub(super) async fn wait(&mut self, reason: Reason) -> Result<(), HoldError> {
         let now = Instant::now();
         let until = {
-            let state = self.forwarder.state.lock();
+            let state = self.balancer.lock();
             state.hold_queue.wait(&mut self.timer, reason, now)?
         };
         tokio::select! {
-            // This cannot fail, because the forwarder owns the sender.
+            // This cannot fail, because the balancer owns the sender.
             _ = self.changes.changed() => {}
             () = sleep_until(until.into()) => {}
         }
@@ -128,6 +192,6 @@ impl HeldCall {
 
 impl Drop for HeldCall {
     fn drop(&mut self) {
-        self.forwarder.state.lock().hold_queue.leave();
+        self.balancer.lock().hold_queue.leave();
     }
 }

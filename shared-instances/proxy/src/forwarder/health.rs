@@ -1,7 +1,7 @@
 //! Checks the health of each endpoint with the same rules as daprd's app health checks. An endpoint
 //! is healthy after one success, and unhealthy after a configured number of consecutive failures.
 
-use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
 use futures::future::join_all;
 use http::{
@@ -13,9 +13,13 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
+use trilby_proxy_core::route::GRPC_HEALTH;
 
-use super::{Forwarder, MAX_RESPONSE_BYTES};
-use crate::body::ReplayBody;
+use super::balancer::Balancer;
+use crate::{
+    body::{MAX_RESPONSE_BYTES, ReplayBody},
+    upstream::Upstream,
+};
 
 /// Settings for the health checks of endpoints.
 #[derive(Clone, Debug)]
@@ -43,85 +47,6 @@ pub enum Protocol {
     Grpc,
 }
 
-/// gRPC method for app health checks (`dapr/proto/runtime/v1/appcallback.proto`).
-const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
-
-// === impl Forwarder ===
-
-impl Forwarder {
-    /// Checks all endpoints periodically, and new endpoints immediately, until `stopping` is
-    /// canceled.
-    pub async fn check(self: Arc<Self>, stopping: CancellationToken) {
-        let Some(checks) = &self.checks else {
-            return stopping.cancelled().await;
-        };
-        let mut changes = self.changes.subscribe();
-        let mut failures = HashMap::new();
-        let mut known = Vec::new();
-        let mut next = Instant::now();
-        loop {
-            let endpoints = self.state.lock().pool.ready();
-            // Check new endpoints immediately, because they receive no calls until their first
-            // check.
-            if endpoints.iter().any(|endpoint| !known.contains(endpoint)) || Instant::now() >= next
-            {
-                self.check_all(checks, &endpoints, &mut failures).await;
-                next = Instant::now() + checks.interval;
-            }
-            known = endpoints;
-            tokio::select! {
-                () = stopping.cancelled() => return,
-                () = sleep_until(next) => {}
-                // This cannot fail, because the forwarder owns the sender.
-                _ = changes.changed() => {}
-            }
-        }
-    }
-
-    async fn check_all(
-        &self,
-        checks: &Checks,
-        endpoints: &[SocketAddr],
-        failures: &mut HashMap<SocketAddr, u32>,
-    ) {
-        failures.retain(|endpoint, _| endpoints.contains(endpoint));
-        let results = endpoints
-            .iter()
-            .map(|endpoint| self.is_healthy(checks, *endpoint));
-        let mut changed = false;
-        for (endpoint, healthy) in endpoints.iter().zip(join_all(results).await) {
-            let failed = failures.entry(*endpoint).or_default();
-            *failed = if healthy { 0 } else { failed.saturating_add(1) };
-            if healthy || *failed >= checks.threshold {
-                changed |= self.state.lock().pool.set_health(*endpoint, healthy);
-            }
-        }
-        if changed {
-            self.metrics.endpoints(self.counts());
-            self.changes.send_replace(());
-        }
-    }
-
-    async fn is_healthy(&self, checks: &Checks, endpoint: SocketAddr) -> bool {
-        let request = checks.request();
-        let check = async {
-            let response = self
-                .upstream
-                .send(
-                    endpoint,
-                    &request,
-                    ReplayBody::without_content(&request.headers),
-                )
-                .await;
-            match response {
-                Ok(response) => is_success(response, checks.protocol).await,
-                Err(_) => false,
-            }
-        };
-        timeout(checks.timeout, check).await.unwrap_or(false)
-    }
-}
-
 // === impl Protocol ===
 
 impl Protocol {
@@ -138,6 +63,76 @@ impl Protocol {
 // === impl Checks ===
 
 impl Checks {
+    /// Checks all endpoints periodically, and new endpoints immediately, until `stopping` is
+    /// canceled.
+    pub(super) async fn run(
+        &self,
+        balancer: &Balancer,
+        upstream: &Upstream,
+        stopping: CancellationToken,
+    ) {
+        let mut changes = balancer.changes();
+        let mut failures = HashMap::new();
+        let mut known = Vec::new();
+        let mut next = Instant::now();
+        loop {
+            let endpoints = balancer.lock().pool.ready();
+            // Check new endpoints immediately, because they receive no calls until their first
+            // check.
+            if endpoints.iter().any(|endpoint| !known.contains(endpoint)) || Instant::now() >= next
+            {
+                self.check_all(balancer, upstream, &endpoints, &mut failures)
+                    .await;
+                next = Instant::now() + self.interval;
+            }
+            known = endpoints;
+            tokio::select! {
+                () = stopping.cancelled() => return,
+                () = sleep_until(next) => {}
+                // This cannot fail, because the balancer owns the sender.
+                _ = changes.changed() => {}
+            }
+        }
+    }
+
+    async fn check_all(
+        &self,
+        balancer: &Balancer,
+        upstream: &Upstream,
+        endpoints: &[SocketAddr],
+        failures: &mut HashMap<SocketAddr, u32>,
+    ) {
+        failures.retain(|endpoint, _| endpoints.contains(endpoint));
+        let results = endpoints
+            .iter()
+            .map(|endpoint| self.is_healthy(upstream, *endpoint));
+        let mut changed = false;
+        for (endpoint, healthy) in endpoints.iter().zip(join_all(results).await) {
+            let failed = failures.entry(*endpoint).or_default();
+            *failed = if healthy { 0 } else { failed.saturating_add(1) };
+            if healthy || *failed >= self.threshold {
+                changed |= balancer.lock().pool.set_health(*endpoint, healthy);
+            }
+        }
+        if changed {
+            let counts = balancer.lock().pool.counts();
+            balancer.metrics.endpoints(counts);
+            balancer.notify();
+        }
+    }
+
+    async fn is_healthy(&self, upstream: &Upstream, endpoint: SocketAddr) -> bool {
+        let request = self.request();
+        let body = ReplayBody::without_content(&request.headers);
+        let check = async {
+            match upstream.send(endpoint, &request, body).await {
+                Ok(response) => is_success(response, self.protocol).await,
+                Err(_) => false,
+            }
+        };
+        timeout(self.timeout, check).await.unwrap_or(false)
+    }
+
     fn request(&self) -> Parts {
         let (mut request, ()) = Request::new(()).into_parts();
         let path = match self.protocol {

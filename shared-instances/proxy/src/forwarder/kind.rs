@@ -25,11 +25,8 @@ pub enum AppKind {
 }
 
 impl AppKind {
-    /// Returns how long daprd's startup requests wait for a client, if one is expected.
-    pub(super) fn client_wait(self) -> Option<Duration> {
-        match self {
-            Self::PodsWithClient { wait } | Self::Clients { wait } => Some(wait),
-            Self::Pods | Self::Knative { .. } => None,
-        }
+    /// Returns true if daprd reads the app's configuration from a client.
+    pub(super) fn expects_client(self) -> bool {
+        matches!(self, Self::PodsWithClient { .. } | Self::Clients { .. })
     }
 }

@@ -1,17 +1,20 @@
 //! Loads API tokens from mounted files.
 
 use std::{
+    io,
     path::PathBuf,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use http::HeaderValue;
 use parking_lot::RwLock;
+use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use trilby_proxy_core::token::Tokens;
+use trilby_runtime::FileWatch;
 
-use crate::{files, headers};
+/// Interval at which the files are checked for changes.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The valid API tokens, one per line in each file. Clones share the same tokens.
 #[derive(Clone, Debug)]
@@ -19,12 +22,6 @@ pub struct TokenFile {
     paths: Vec<PathBuf>,
     tokens: Arc<RwLock<Tokens>>,
 }
-
-/// The API token that daprd requires, if any. Clones share the same token.
-#[derive(Clone, Debug, Default)]
-pub struct DaprdToken(Arc<RwLock<Option<HeaderValue>>>);
-
-// === impl TokenFile ===
 
 impl TokenFile {
     /// Creates a token set that is empty until the files are read. If a token is removed from the
@@ -36,27 +33,35 @@ impl TokenFile {
 
     /// Reads the files once. If that fails, requests are rejected until the files can be read.
     pub async fn read(&self) {
-        match files::read(&self.paths).await {
-            Ok(contents) => self.update(&contents),
-            Err(error) => {
-                tracing::warn!(%error, paths = ?self.paths, "failed to read API token files; rejecting requests");
+        if let Err(error) = self.load().await {
+            tracing::warn!(%error, paths = ?self.paths, "failed to read API token files; rejecting requests");
+        }
+    }
+
+    /// Loads the files initially and after each change, until `stopping` is canceled.
+    pub async fn follow(self, stopping: CancellationToken) {
+        let mut watch = FileWatch::new(self.paths.clone()).await;
+        let mut is_new = true;
+        let mut ticks = interval(POLL_INTERVAL);
+        // Do not catch up on missed ticks, for example after the host was suspended.
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while stopping.run_until_cancelled(ticks.tick()).await.is_some() {
+            if !std::mem::take(&mut is_new) && !watch.changed().await {
+                continue;
+            }
+            if let Err(error) = self.load().await {
+                tracing::warn!(%error, paths = ?self.paths, "failed to reload API token files");
             }
         }
     }
 
-    /// Reloads the files when they change, until `stopping` is canceled.
-    pub async fn follow(self, stopping: CancellationToken) {
-        files::follow(self.paths.clone(), stopping, |contents| {
-            self.update(contents);
-        })
-        .await;
-    }
-
-    fn update(&self, contents: &[Vec<u8>]) {
-        let texts: Vec<_> = contents
-            .iter()
-            .map(|bytes| String::from_utf8_lossy(bytes))
-            .collect();
+    /// Replaces the tokens, unless any of the files cannot be read.
+    async fn load(&self) -> io::Result<()> {
+        let mut texts = Vec::with_capacity(self.paths.len());
+        for path in &self.paths {
+            let bytes = trilby_runtime::monitored(tokio::fs::read(path)).await?;
+            texts.push(String::from_utf8_lossy(&bytes).into_owned());
+        }
         let mut tokens = self.tokens.write();
         tokens.replace(&texts.join("\n"), Instant::now());
         if tokens.is_empty() {
@@ -65,40 +70,10 @@ impl TokenFile {
                  grace period expires"
             );
         }
+        Ok(())
     }
 
     pub(super) fn accepts(&self, presented: &[u8], now: Instant) -> bool {
         self.tokens.read().accepts(presented, now)
-    }
-}
-
-// === impl DaprdToken ===
-
-impl DaprdToken {
-    /// Sets the token. Clears it if `token` is empty or is not a valid header value.
-    pub fn set(&self, token: &str) {
-        *self.0.write() = headers::token(token);
-    }
-
-    /// Reads the token from a file once.
-    pub async fn read(&self, path: PathBuf) {
-        match files::read(&[path]).await {
-            Ok(contents) => self.update(&contents),
-            Err(error) => tracing::warn!(%error, "failed to read daprd's API token file"),
-        }
-    }
-
-    /// Reloads the token when the file changes, until `stopping` is canceled.
-    pub async fn follow(self, path: PathBuf, stopping: CancellationToken) {
-        files::follow(vec![path], stopping, |contents| self.update(contents)).await;
-    }
-
-    fn update(&self, contents: &[Vec<u8>]) {
-        let text = contents.first().map(|bytes| String::from_utf8_lossy(bytes));
-        self.set(&text.unwrap_or_default());
-    }
-
-    pub(crate) fn header(&self) -> Option<HeaderValue> {
-        self.0.read().clone()
     }
 }

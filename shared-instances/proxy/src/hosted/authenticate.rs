@@ -3,39 +3,40 @@
 use std::sync::Arc;
 
 use http::{HeaderValue, Request};
+use hyper::body::Incoming;
 use tower::ServiceExt;
 use tracing::Span;
 use trilby_model::shared::key::TokenDigest;
 use trilby_proxy_core::{api::Call, route::TOKEN};
 
 use super::{
-    Hosted,
-    connect::is_tunnel,
     keys::Key,
     rejected::Rejected,
-    stack::{Outcome, Stack},
+    service::{ClientRequest, Outcome, Stack},
+    state::Hosted,
 };
-use crate::{body::Body, headers, response::Rejection};
+use crate::{request_protocol::RequestProtocol, response::Rejection};
 
 /// A request with a valid API key. The later layers act on `call`, and never interpret the path or
 /// the headers again.
 pub(super) struct KeyRequest {
     pub(super) key: Arc<Key>,
     pub(super) call: Call,
-    pub(super) http: Request<Body>,
+    pub(super) protocol: RequestProtocol,
+    pub(super) http: Request<Incoming>,
 }
 
 /// Requires an API key that has not expired, and classifies the request.
 pub(super) async fn authenticate(
     hosted: Arc<Hosted>,
-    http: Request<Body>,
+    request: ClientRequest,
     inner: Stack<KeyRequest>,
 ) -> Outcome {
-    let key = hosted.keys.find(http.headers())?;
-    let call = classify(&http);
+    let key = hosted.keys.find(request.http.headers())?;
+    let call = classify(&request);
     let grant = key.grant();
     Span::current()
-        .record("key", &*grant.name)
+        .record("key_name", &*grant.name)
         .record("api", call.label());
     let has_expired = grant.is_expired(trilby_runtime::now());
     if let Some(expiry) = grant.expires_at.filter(|_| has_expired) {
@@ -44,29 +45,36 @@ pub(super) async fn authenticate(
         let message = format!("the API key expired at {expiry}; create a new key");
         return Err(Rejected::new(Rejection::Unauthenticated, message));
     }
-    inner.oneshot(KeyRequest { key, call, http }).await
+    let request = KeyRequest {
+        key,
+        call,
+        protocol: request.protocol,
+        http: request.http,
+    };
+    inner.oneshot(request).await
 }
 
 /// Requires the token that the connection's preface named.
 pub(super) async fn require_preface_token(
     _: Arc<Hosted>,
-    request: Request<Body>,
-    inner: Stack<Request<Body>>,
+    request: ClientRequest,
+    inner: Stack<ClientRequest>,
 ) -> Outcome {
-    let token = request.headers().get(TOKEN).map(HeaderValue::as_bytes);
-    if request.extensions().get() != Some(&TokenDigest::of(token.unwrap_or_default())) {
+    let token = request.http.headers().get(TOKEN).map(HeaderValue::as_bytes);
+    if request.preface_token != Some(TokenDigest::of(token.unwrap_or_default())) {
         let message = "send the value of DAPR_API_TOKEN in the dapr-api-token header";
         return Err(Rejected::new(Rejection::Unauthenticated, message));
     }
     inner.oneshot(request).await
 }
 
-fn classify(request: &Request<Body>) -> Call {
-    if is_tunnel(request) {
+fn classify(request: &ClientRequest) -> Call {
+    let http = &request.http;
+    if request.asks_for_tunnel() {
         Call::Tunnel
-    } else if headers::is_grpc_call(request) {
-        Call::of_grpc(request.uri(), request.headers())
+    } else if request.protocol == RequestProtocol::Grpc {
+        Call::of_grpc(http.uri(), http.headers())
     } else {
-        Call::of_http(request.method(), request.uri(), request.headers())
+        Call::of_http(http.method(), http.uri(), http.headers())
     }
 }

@@ -8,40 +8,29 @@ use http::header::CONTENT_LENGTH;
 use http_body_util::BodyExt;
 use tokio::time::timeout;
 use tower::ServiceExt;
-use trilby_net::Share;
 use trilby_proxy_core::{
     access::Access,
     api::{Call, GRPC_PREFIX_BYTES, Refusal, message_length},
 };
 
 use super::{
-    Hosted,
     limit::Admitted,
     rejected::Rejected,
-    stack::{Outcome, Stack},
+    service::{Outcome, Stack},
+    state::Hosted,
 };
 use crate::{body::Body, response::Rejection};
 
 /// Timeout for receiving a message that the proxy must check before it forwards the message.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The start of a gRPC request, up to at least the end of its first message. It counts toward its
-/// key's buffers until it has been sent to daprd.
-struct Received {
-    bytes: BytesMut,
-    /// Offset of the end of the first message.
-    end: usize,
-    _share: Share<Arc<str>>,
-}
-
 /// Checks the call, and its first message if the call's meaning depends on that.
 pub(super) async fn authorize(
     hosted: Arc<Hosted>,
-    mut admitted: Admitted,
+    mut request: Admitted,
     inner: Stack<Admitted>,
 ) -> Outcome {
-    let request = &mut admitted.request;
-    let grant = request.key.grant();
+    let grant = request.permit.key.grant();
     let access = Access {
         app_id: &hosted.settings.app_id,
         namespace: &hosted.settings.namespace,
@@ -51,27 +40,30 @@ pub(super) async fn authorize(
     if let Call::Message(_, rule) = request.call {
         let body = request.http.body_mut();
         let receiving = receive(&hosted, grant.name.clone(), body, rule.is_client_stream());
-        let received = timeout(MESSAGE_TIMEOUT, receiving)
+        let (received, end) = timeout(MESSAGE_TIMEOUT, receiving)
             .await
             .map_err(|_| too_slow())??;
-        access.check_operation(&rule.read(&received.bytes[GRPC_PREFIX_BYTES..received.end])?)?;
-        let checked = stream::iter([Ok(Bytes::from_owner(received))]);
+        access.check_operation(&rule.read(&received[GRPC_PREFIX_BYTES..end])?)?;
+        let checked = stream::iter([Ok(received)]);
         // The body must have no known length. daprd would pass a `content-length` on to an HTTP app,
         // together with a shorter body.
         *body = Body::from_stream(checked.chain(std::mem::take(body).into_data_stream()));
         request.http.headers_mut().remove(CONTENT_LENGTH);
     }
     request.call.sanitize(request.http.headers_mut());
-    inner.oneshot(admitted).await
+    inner.oneshot(request).await
 }
 
 /// Reads the first message. Unless `is_stream` is true, the body must end after that message.
+///
+/// Returns the bytes that were read, and the offset at which the message ends. The bytes count
+/// toward the buffers of `key` until they have been sent to daprd.
 async fn receive(
     hosted: &Hosted,
     key: Arc<str>,
     body: &mut Body,
     is_stream: bool,
-) -> Result<Received, Rejected> {
+) -> Result<(Bytes, usize), Rejected> {
     let mut bytes = BytesMut::new();
     read_up_to(GRPC_PREFIX_BYTES, body, &mut bytes).await?;
     let length = message_length(*bytes.first_chunk().ok_or(Refusal::Unreadable)?)? as usize;
@@ -85,11 +77,7 @@ async fn receive(
     if bytes.len() < end || (bytes.len() > end && !is_stream) {
         return Err(Refusal::Unreadable.into());
     }
-    Ok(Received {
-        bytes,
-        end,
-        _share: share,
-    })
+    Ok((trilby_net::hold(bytes.freeze(), share), end))
 }
 
 /// Reads until `bytes` has at least `length` bytes, or until the body ends.
@@ -110,10 +98,4 @@ fn too_slow() -> Rejected {
     let seconds = MESSAGE_TIMEOUT.as_secs();
     let message = format!("the request's message did not arrive within {seconds} seconds");
     Rejected::new(Rejection::Unavailable, message)
-}
-
-impl AsRef<[u8]> for Received {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
 }

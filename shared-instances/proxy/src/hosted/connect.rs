@@ -13,12 +13,18 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
+use tracing::Instrument;
 use trilby_crds::shared_instance::Client;
 use trilby_proxy_core::access::ActorTypes;
 use trilby_runtime::{BoxError, chain};
 use trilby_tunnel::{ClientState, Hello, Link, Welcome};
 
-use super::{Hosted, HostedApp, keys::KeyPermit, rejected::Rejected};
+use super::{
+    keys::KeyPermit,
+    rejected::{REVOKED, Rejected},
+    settings::HostedApp,
+    state::Hosted,
+};
 use crate::{body::Body, forwarder::TunnelEndpoint, response::Rejection};
 
 /// Timeout for sending the response that upgrades the connection.
@@ -41,7 +47,7 @@ impl Hosted {
     ) -> Result<Response<Body>, Rejected> {
         let invalid = |error| Rejected::new(Rejection::Invalid, error);
         let hello = Hello::read(request.headers()).map_err(invalid)?;
-        let grant = permit.as_ref().map(|permit| permit.0.grant());
+        let grant = permit.as_ref().map(|permit| permit.key.grant());
         let key = grant.as_ref().map(|grant| grant.name.to_string());
         let actor_types = grant.map_or(ActorTypes::All, |grant| {
             ActorTypes::Only(grant.actor_types.clone())
@@ -60,14 +66,15 @@ impl Hosted {
         let name = endpoint.name.clone();
         let response = trilby_tunnel::accept(request.headers(), &Welcome { name, ..welcome });
         let response = response.map_err(invalid)?;
+        let span = tracing::debug_span!("tunnel", client = endpoint.name);
+        let running = self
+            .clone()
+            .run(upgrade::on(&mut request), endpoint, permit);
         #[expect(
             clippy::disallowed_methods,
             reason = "a tunnel must stay open until the process exits, because daprd stops first"
         )]
-        tokio::spawn(
-            self.clone()
-                .run(upgrade::on(&mut request), endpoint, permit),
-        );
+        tokio::spawn(running.instrument(span));
         Ok(response.map(|()| Body::empty()))
     }
 
@@ -107,8 +114,10 @@ impl Hosted {
         endpoint: TunnelEndpoint,
         permit: Option<Arc<KeyPermit>>,
     ) {
-        let revoked = permit.as_ref().map(|permit| permit.0.revoked.clone());
-        let key = permit.as_ref().map(|permit| permit.0.grant().name.clone());
+        let revoked = permit.as_ref().map(|permit| permit.key.revoked.clone());
+        let key = permit
+            .as_ref()
+            .map(|permit| permit.key.grant().name.clone());
         let client = &endpoint.name;
         let key = key.as_deref();
         tracing::info!(client, key, "a client opened a tunnel");
@@ -119,7 +128,7 @@ impl Hosted {
         {
             Some(Ok(())) => "the client reconnected or stopped serving".to_owned(),
             Some(Err(error)) => chain(&*error),
-            None => super::metered::REVOKED.to_owned(),
+            None => REVOKED.to_owned(),
         };
         tracing::info!(client, key, reason, "a tunnel closed");
     }
@@ -135,11 +144,6 @@ impl Hosted {
             () = endpoint.replaced() => Ok(()),
         }
     }
-}
-
-/// Returns true if the request asks for a tunnel.
-pub(super) fn is_tunnel(request: &Request<Body>) -> bool {
-    request.uri().path() == trilby_tunnel::PATH
 }
 
 /// Runs the HTTP/2 connection in a tunnel, and follows the client's readiness.

@@ -25,7 +25,7 @@ use trilby_proxy_core::{
     route::TOKEN,
 };
 
-use super::{metered::Revocable, rejected::Rejected};
+use super::rejected::Rejected;
 use crate::{
     body::Body,
     metrics::{KeyMeter, KeyMetrics},
@@ -39,6 +39,10 @@ const HOUR_SECONDS: i64 = 3_600;
 
 /// The rights of the app's issued keys, by the UID of their `ApiKey`.
 type Grants = BTreeMap<String, Grant>;
+
+/// A body that a revocation can drop from outside. hyper does not poll a body while its reader is
+/// stalled, so a client could otherwise keep its stream to daprd open.
+pub(super) type Revocable = Mutex<Option<Body>>;
 
 /// The keys that the proxy accepts.
 #[derive(Debug)]
@@ -68,7 +72,9 @@ pub(super) struct Key {
 
 /// Counts a request toward its key's concurrency limit until this value is dropped.
 #[derive(Debug)]
-pub(super) struct KeyPermit(pub(super) Arc<Key>);
+pub(super) struct KeyPermit {
+    pub(super) key: Arc<Key>,
+}
 
 // === impl Keys ===
 
@@ -191,11 +197,11 @@ impl Keys {
     }
 
     /// Admits a request of a key that is within its limits.
-    pub(super) fn begin(&self, key: &Arc<Key>) -> Result<KeyPermit, Rejected> {
+    pub(super) fn begin(&self, key: Arc<Key>) -> Result<KeyPermit, Rejected> {
         let admitted = key.budget.lock().begin(key.grant().limits, Instant::now());
         admitted.map_err(|limit| Rejected::new(Rejection::Exhausted, limit))?;
         self.record_use(&key.uid, trilby_runtime::now());
-        Ok(KeyPermit(key.clone()))
+        Ok(KeyPermit { key })
     }
 
     fn record_use(&self, uid: &str, now: Timestamp) {
@@ -254,6 +260,6 @@ impl Key {
 
 impl Drop for KeyPermit {
     fn drop(&mut self) {
-        self.0.budget.lock().end();
+        self.key.budget.lock().end();
     }
 }

@@ -2,67 +2,77 @@
 
 use std::sync::Arc;
 
+use http::Request;
 use http_body_util::Limited;
 use hyper::body::Body as _;
 use tower::ServiceExt;
+use trilby_proxy_core::api::Call;
 
 use super::{
-    Hosted,
     authenticate::KeyRequest,
     keys::KeyPermit,
     metered::Metered,
     rejected::Rejected,
-    stack::{Outcome, Stack},
+    service::{Outcome, Stack},
+    state::Hosted,
 };
 use crate::{
     body::{Body, GuardedBody},
-    headers,
     metrics::Direction,
+    request_protocol::RequestProtocol,
 };
 
 /// A request that is within its key's limits.
 pub(super) struct Admitted {
-    pub(super) request: KeyRequest,
-    /// A tunnel keeps the permit after its response has ended.
+    /// The permit must live until the response has ended, or until the tunnel has closed.
     pub(super) permit: Arc<KeyPermit>,
+    pub(super) call: Call,
+    pub(super) protocol: RequestProtocol,
+    pub(super) http: Request<Body>,
 }
 
 /// Applies the key's limits, and the limit on the size of an HTTP body.
 pub(super) async fn limit(
     hosted: Arc<Hosted>,
-    mut request: KeyRequest,
+    request: KeyRequest,
     inner: Stack<Admitted>,
 ) -> Outcome {
-    let permit = Arc::new(hosted.keys.begin(&request.key)?);
-    if !headers::is_grpc_call(&request.http) {
-        let max = hosted.settings.max_body;
-        if request.http.body().size_hint().lower() > max as u64 {
-            return Err(Rejected::too_large(max));
-        }
-        request.http = request.http.map(|body| Body::new(Limited::new(body, max)));
-    }
-    let admitted = Admitted {
-        request,
-        permit: permit.clone(),
+    let KeyRequest {
+        key,
+        call,
+        protocol,
+        http,
+    } = request;
+    let permit = Arc::new(hosted.keys.begin(key)?);
+    let max = hosted.settings.max_body;
+    let http = match protocol {
+        RequestProtocol::Grpc => http.map(Body::new),
+        _ if http.body().size_hint().lower() > max as u64 => return Err(Rejected::too_large(max)),
+        _ => http.map(|body| Body::new(Limited::new(body, max))),
     };
-    let response = inner.oneshot(admitted).await?;
-    Ok(response.map(|body| GuardedBody::boxed(body, permit)))
+    inner
+        .oneshot(Admitted {
+            permit,
+            call,
+            protocol,
+            http,
+        })
+        .await
 }
 
-/// Ends a request and both of its bodies when the key is revoked.
+/// Meters both bodies of a request, and terminates them and the request when the key is revoked.
+/// The body of the response keeps the request's permit.
 pub(super) async fn end_on_revocation(
     _: Arc<Hosted>,
     mut admitted: Admitted,
     inner: Stack<Admitted>,
 ) -> Outcome {
-    let key = admitted.request.key.clone();
-    let is_grpc = headers::is_grpc_call(&admitted.request.http);
-    let metered =
-        |body, direction, has_status| Body::new(Metered::new(body, &key, direction, has_status));
-    admitted.request.http = admitted
-        .request
+    let permit = admitted.permit.clone();
+    let key = &permit.key;
+    let is_grpc = admitted.protocol == RequestProtocol::Grpc;
+    admitted.http = admitted
         .http
-        .map(|body| metered(body, Direction::Received, false));
+        .map(|body| Body::new(Metered::new(body, key, Direction::Received, false)));
     let outcome = key
         .revoked
         .run_until_cancelled(inner.oneshot(admitted))
@@ -70,5 +80,6 @@ pub(super) async fn end_on_revocation(
     // A revocation also aborts the request's body, which would look like a failure of daprd.
     let outcome = outcome.filter(|outcome| outcome.is_ok() || !key.revoked.is_cancelled());
     let response = outcome.ok_or_else(Rejected::revoked)??;
-    Ok(response.map(|body| metered(body, Direction::Sent, is_grpc)))
+    let response = response.map(|body| Metered::new(body, key, Direction::Sent, is_grpc));
+    Ok(response.map(|body| GuardedBody::boxed(body, permit)))
 }

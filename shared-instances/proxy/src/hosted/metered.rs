@@ -8,20 +8,15 @@ use std::{
 
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
-use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use trilby_runtime::BoxError;
 
-use super::keys::Key;
+use super::{
+    keys::{Key, Revocable},
+    rejected::REVOKED,
+};
 use crate::{body::Body, metrics::Direction, response::Rejection};
-
-/// The error message for a request or stream whose key is no longer valid.
-pub(super) const REVOKED: &str = "the API key was deleted, has expired, or has lost a permission";
-
-/// A body that a revocation can drop from outside. hyper does not poll a body while its reader is
-/// stalled, so a client could otherwise keep its stream to daprd open.
-pub(super) type Revocable = Mutex<Option<Body>>;
 
 pub(super) struct Metered {
     body: Arc<Revocable>,

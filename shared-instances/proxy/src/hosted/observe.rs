@@ -2,29 +2,30 @@
 
 use std::sync::Arc;
 
-use http::Request;
 use tower::ServiceExt;
 
 use super::{
-    Hosted,
     authenticate::KeyRequest,
-    stack::{Outcome, Stack},
+    service::{ClientRequest, Outcome, Stack},
+    state::Hosted,
 };
 use crate::{
-    body::{Body, GuardedBody},
+    body::GuardedBody,
     metrics::{GaugeGuard, Side},
 };
 
 /// Counts the requests in flight, and the rejections.
 pub(super) async fn count_requests(
     hosted: Arc<Hosted>,
-    request: Request<Body>,
-    inner: Stack<Request<Body>>,
+    request: ClientRequest,
+    inner: Stack<ClientRequest>,
 ) -> Outcome {
     let in_flight = GaugeGuard::new(hosted.metrics.in_flight(Side::Api));
     let response = inner.oneshot(request).await.inspect_err(|rejected| {
         tracing::debug!(reason = rejected.message, "rejected a request");
-        hosted.metrics.rejected(Side::Api, rejected.reason());
+        hosted
+            .metrics
+            .rejected(Side::Api, rejected.rejection.reason());
     })?;
     Ok(response.map(|body| GuardedBody::boxed(body, in_flight)))
 }

@@ -6,6 +6,9 @@ use trilby_tunnel::Refusal;
 
 use crate::{body::Body, response::Rejection};
 
+/// The error message for a request or stream whose key is no longer valid.
+pub(super) const REVOKED: &str = "the API key was deleted, has expired, or has lost a permission";
+
 /// An error that the proxy returns to a client.
 #[derive(Debug)]
 pub(super) struct Rejected {
@@ -21,25 +24,12 @@ impl Rejected {
     }
 
     pub(super) fn revoked() -> Self {
-        Self::new(Rejection::Unauthenticated, super::metered::REVOKED)
+        Self::new(Rejection::Unauthenticated, REVOKED)
     }
 
     pub(super) fn too_large(max: usize) -> Self {
         let message = format!("the request is larger than {max} bytes (dapr.io/max-body-size)");
         Self::new(Rejection::TooLarge, message)
-    }
-
-    /// Returns the value of the `reason` metric label.
-    pub(super) fn reason(&self) -> &'static str {
-        match self.rejection {
-            Rejection::Unauthenticated => "key",
-            Rejection::Denied => "denied",
-            Rejection::Exhausted => "key_limit",
-            Rejection::TooLarge => "too_large",
-            Rejection::Invalid | Rejection::Duplicate => "tunnel",
-            Rejection::Unavailable => "unreachable",
-            Rejection::Broken => "broken",
-        }
     }
 
     pub(super) fn response(&self, grpc: bool) -> Response<Body> {

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use trilby_model::shared::key::{MAX_KEYS, UsageReport};
 use trilby_runtime::{Backoff, BoxError, chain};
 
-use super::Hosted;
+use super::state::Hosted;
 
 /// Minimum time between two reports. It bounds the writes that a reconnecting client can cause.
 const MIN_INTERVAL: Duration = Duration::from_secs(2);

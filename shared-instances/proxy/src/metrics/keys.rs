@@ -10,8 +10,7 @@ use prometheus_client::{
 };
 use trilby_proxy_core::api::Call;
 
-use super::class;
-use crate::response::GRPC_STATUS;
+use crate::response::{GRPC_STATUS, status_class};
 
 /// Statuses of the proxy's own rejections that have their own value of the `code` label.
 const REJECTIONS: [&str; 4] = ["401", "403", "413", "429"];
@@ -87,14 +86,14 @@ impl KeyMeter {
     pub(crate) fn responded<B>(&self, api: &'static str, response: &Response<B>) {
         match response.headers().get(GRPC_STATUS) {
             Some(status) if status != "0" => self.count(api, GRPC_ERROR),
-            _ => self.count(api, class(response.status())),
+            _ => self.count(api, status_class(response.status())),
         }
     }
 
     /// Counts a request that the proxy rejected. `status` is the HTTP status, also for gRPC.
     pub(crate) fn rejected(&self, api: &'static str, status: StatusCode) {
         let exact = REJECTIONS.into_iter().find(|code| *code == status.as_str());
-        self.count(api, exact.unwrap_or_else(|| class(status)));
+        self.count(api, exact.unwrap_or_else(|| status_class(status)));
     }
 
     pub(crate) fn bytes(&self, direction: Direction) -> Counter {

@@ -8,17 +8,13 @@ use trilby_model::shared::Names;
 use trilby_runtime::Process;
 
 use super::{Proxy, StartError, listen, spawn};
-use crate::{
-    guard::DaprdToken,
-    hosted::{Authorization, Hosted, report_usage},
-};
+use crate::hosted::{Authorization, Hosted, report_usage};
 
 impl Proxy {
     /// Starts the listeners, and the watches that they need. Does nothing without `--instance`.
     pub(super) fn start_hosted(
         &self,
         client: Option<Client>,
-        daprd_token: DaprdToken,
         tls: Option<TlsAcceptor>,
         process: &Process,
     ) -> Result<(), StartError> {
@@ -26,7 +22,7 @@ impl Proxy {
         let (Some(client), Some(names)) = (client, &flags.instance) else {
             return Ok(());
         };
-        let settings = self.flags.hosted_settings(names.app_id(), daprd_token);
+        let settings = self.flags.hosted_settings(names.app_id());
         let hosted = Hosted::new(settings, self.forwarder.clone(), self.metrics.clone());
         let pod_ip = self.flags.guard.guard_listen_address.as_str();
         let ports = [

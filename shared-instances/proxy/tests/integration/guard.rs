@@ -2,7 +2,10 @@ use std::time::Duration;
 
 use rstest::rstest;
 use tokio_util::sync::CancellationToken;
-use trilby_proxy::guard::{self, DaprdToken, TokenFile};
+use trilby_proxy::{
+    daprd::DaprdToken,
+    guard::{self, TokenFile},
+};
 
 use crate::{
     backend::{Backend, unused_address},
@@ -22,10 +25,9 @@ async fn tokens(text: &str, daprd_token: &str) -> (Backend, Caller, tempfile::Na
     tokio::spawn(tokens.clone().follow(CancellationToken::new()));
     let settings = guard::Settings {
         tokens: Some(tokens),
-        daprd_token: DaprdToken::default(),
+        daprd_token: DaprdToken::new(daprd_token),
         ..open_guard()
     };
-    settings.daprd_token.set(daprd_token);
     let daprd = Backend::echo().await;
     let address = guarding(settings, daprd.address, no_max_age()).await;
     let caller = Caller::new(address, Http::Two);
@@ -111,8 +113,10 @@ async fn forwards_client_token_when_authentication_is_disabled() {
 #[tokio::test]
 async fn connection_header_cannot_strip_token(#[case] daprd_token: &str, #[case] seen: &str) {
     let daprd = Backend::echo().await;
-    let settings = open_guard();
-    settings.daprd_token.set(daprd_token);
+    let settings = guard::Settings {
+        daprd_token: DaprdToken::new(daprd_token),
+        ..open_guard()
+    };
     let address = guarding(settings, daprd.address, no_max_age()).await;
     let headers = [
         ("connection", "dapr-api-token, trilby-invoked"),

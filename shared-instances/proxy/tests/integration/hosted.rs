@@ -9,7 +9,7 @@ use trilby_crds::api_key::{BuildingBlock, Limits};
 use trilby_k8s::Event;
 use trilby_model::shared::key::TokenDigest;
 use trilby_proxy::{
-    guard::DaprdToken,
+    daprd::DaprdToken,
     hosted::{Authorization, Hosted, HostedApp, Settings},
     metrics::Metrics,
 };

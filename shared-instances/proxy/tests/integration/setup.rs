@@ -11,10 +11,11 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use trilby_net::Listener;
 use trilby_proxy::{
+    daprd::DaprdToken,
     endpoints::Host,
     exclusive::Exclusive,
     forwarder::{AppKind, Checks, Forwarder, Settings},
-    guard::{self, DaprdToken, Guard},
+    guard::{self, Guard},
     metrics::Metrics,
     server::ConnectionLifetime,
 };

@@ -11,7 +11,12 @@ use prost::{
     encoding::{DecodeContext, WireType, decode_key, skip_field},
 };
 
-use super::{Operation, Refusal, Target, table::Rule, target};
+use super::{
+    operation::Operation,
+    refusal::Refusal,
+    table::Rule,
+    target::{self, Target},
+};
 
 /// Size of the compression flag and the length that precede a gRPC message, in bytes.
 pub const GRPC_PREFIX_BYTES: usize = 5;

@@ -10,8 +10,7 @@ use base64::{
 use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
 use percent_encoding::percent_decode_str;
 
-use super::Refusal;
-use crate::route::CALLER_APP_ID;
+use super::refusal::Refusal;
 
 /// Header in which an app can specify the app ID to invoke (Dapr:
 /// `pkg/api/http/directmessaging.go`).
@@ -19,6 +18,8 @@ const TARGET_APP_ID: &str = "dapr-app-id";
 /// Header that names the target of a proxied gRPC call. It takes precedence over [`TARGET_APP_ID`]
 /// (Dapr: `pkg/messaging/grpc_proxy.go`).
 const CALLEE_APP_ID: &str = "dapr-callee-app-id";
+/// Header in which daprd sends the caller's app ID (Dapr: `pkg/messaging/v1/util.go`).
+pub(crate) const CALLER_APP_ID: &str = "dapr-caller-app-id";
 /// Header in which daprd sends the caller's namespace (Dapr: `pkg/messaging/v1/util.go`).
 const CALLER_NAMESPACE: &str = "dapr-caller-namespace";
 

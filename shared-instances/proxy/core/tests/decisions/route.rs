@@ -1,30 +1,41 @@
+use http::{HeaderMap, HeaderName, HeaderValue};
 use rstest::rstest;
 use trilby_proxy_core::{
     actors::Turn,
-    route::{ApiCall, AppCall, api_call, app_call},
+    route::{ApiCall, AppCall, Route, api_call, app_call},
 };
 
 const HEALTH: Option<&str> = Some("/healthz");
 
+fn header(name: &'static str) -> HeaderMap {
+    HeaderMap::from_iter([(HeaderName::from_static(name), HeaderValue::from_static("1"))])
+}
+
 #[rstest]
-#[case::event("POST", "/orders", AppCall::Any)]
-#[case::subscriptions("GET", "/dapr/subscribe", AppCall::Once)]
-#[case::config("GET", "/dapr/config", AppCall::Once)]
-#[case::posted_config("POST", "/dapr/config", AppCall::Any)]
+#[case::event("POST", "/orders", AppCall::Event)]
+#[case::subscriptions("GET", "/dapr/subscribe", AppCall::Startup(Route::Once))]
+#[case::config("GET", "/dapr/config", AppCall::Startup(Route::Once))]
+#[case::posted_config("POST", "/dapr/config", AppCall::Event)]
 #[case::topics(
     "POST",
     "/dapr.proto.runtime.v1.AppCallback/ListTopicSubscriptions",
-    AppCall::Once
+    AppCall::Startup(Route::Once)
 )]
 #[case::bindings(
     "POST",
     "/dapr.proto.runtime.v1.AppCallback/ListInputBindings",
-    AppCall::Once
+    AppCall::Startup(Route::Once)
 )]
 #[case::grpc(
     "POST",
     "/dapr.proto.runtime.v1.AppCallback/OnTopicEvent",
-    AppCall::Any
+    AppCall::Event
+)]
+#[case::binding_query("OPTIONS", "/cron", AppCall::Startup(Route::Any))]
+#[case::grpc_invocation(
+    "POST",
+    "/dapr.proto.runtime.v1.AppCallback/OnInvoke",
+    AppCall::Other(Route::Any)
 )]
 #[case::health("GET", "/healthz", AppCall::Health)]
 #[case::grpc_health(
@@ -32,20 +43,32 @@ const HEALTH: Option<&str> = Some("/healthz");
     "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck",
     AppCall::Health
 )]
-#[case::no_actor("GET", "/actors/Counter/1", AppCall::Any)]
-#[case::no_id("DELETE", "/actors/Counter", AppCall::Any)]
-#[case::empty_id("DELETE", "/actors/Counter/", AppCall::Any)]
+#[case::no_actor("GET", "/actors/Counter/1", AppCall::Other(Route::Any))]
+#[case::no_id("DELETE", "/actors/Counter", AppCall::Other(Route::Any))]
+#[case::empty_id("DELETE", "/actors/Counter/", AppCall::Other(Route::Any))]
 fn classifies_requests_from_daprd(
     #[case] method: &str,
     #[case] path: &str,
     #[case] expected: AppCall<'_>,
 ) {
-    assert_eq!(app_call(method, path, HEALTH, false), expected);
+    assert_eq!(app_call(method, path, &HeaderMap::new(), HEALTH), expected);
+}
+
+#[rstest]
+fn invocation_is_neither_an_event_nor_a_startup_request(
+    #[values("dapr-caller-app-id", "trilby-invoked")] name: &'static str,
+    #[values("POST", "OPTIONS")] method: &str,
+) {
+    let call = app_call(method, "/orders", &header(name), HEALTH);
+    assert_eq!(call, AppCall::Other(Route::Any));
 }
 
 #[test]
 fn forwards_health_checks_unless_proxy_handles_them() {
-    assert_eq!(app_call("GET", "/healthz", None, false), AppCall::Any);
+    assert_eq!(
+        app_call("GET", "/healthz", &HeaderMap::new(), None),
+        AppCall::Other(Route::Any)
+    );
 }
 
 #[rstest]
@@ -93,7 +116,12 @@ fn parses_actor_calls(
     #[case] actor: &str,
     #[case] turn: Turn,
 ) {
-    let AppCall::Actor(call) = app_call(method, path, HEALTH, reentrant) else {
+    let headers = if reentrant {
+        header("dapr-reentrancy-id")
+    } else {
+        HeaderMap::new()
+    };
+    let AppCall::Other(Route::Actor(call)) = app_call(method, path, &headers, HEALTH) else {
         panic!("{path} is not an actor call");
     };
     assert_eq!((call.path, call.turn), (actor, turn));

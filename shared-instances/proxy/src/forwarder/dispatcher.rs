@@ -1,0 +1,218 @@
+//! Sends a call to an endpoint, and retries the call if the connection cannot be established.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use http::{Method, Request, Response, StatusCode, header::CONTENT_TYPE, request::Parts};
+use hyper::body::Incoming;
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use trilby_proxy_core::{
+    actors::Turn,
+    hold_queue::HoldError,
+    route::{ActorCall, Route, TOKEN},
+    tunnels::is_tunnel,
+};
+
+use super::{
+    balancer::Balancer,
+    call_permit::{ActorMove, CallPermit, HeldCall, Step},
+    failure::Failure,
+};
+use crate::{
+    body::{Body, GuardedBody, ReplayBody},
+    headers,
+    response::GRPC_STATUS,
+    upstream::{SendError, Upstream},
+};
+
+/// Timeout for deactivating a moving actor at its old endpoint.
+const DEACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Maximum size of an event that is sent again after a tunnel broke, in bytes.
+const MAX_REPEATED_BYTES: usize = 1 << 20;
+/// Maximum number of times that an event is sent again after a tunnel broke.
+const MAX_REPETITIONS: usize = 3;
+
+const GRPC_UNIMPLEMENTED: &str = "12";
+const GRPC_UNAVAILABLE: &str = "14";
+
+/// Sends calls to the endpoints that the balancer chooses.
+#[derive(Debug)]
+pub(super) struct Dispatcher {
+    balancer: Arc<Balancer>,
+    upstream: Upstream,
+    /// Clients for forwarded calls. Each client has its own HTTP/2 connection to every endpoint.
+    connections: Mutex<Vec<Upstream>>,
+}
+
+/// An endpoint's response to a call that still counts as in flight.
+pub(super) struct Delivered {
+    pub(super) response: Response<Incoming>,
+    pub(super) permit: CallPermit,
+}
+
+// === impl Dispatcher ===
+
+impl Dispatcher {
+    pub(super) fn new(balancer: Arc<Balancer>, upstream: Upstream) -> Self {
+        Self {
+            balancer,
+            upstream,
+            connections: Mutex::default(),
+        }
+    }
+
+    /// Returns the clients for requests that the proxy itself makes to a given endpoint.
+    pub(super) fn upstream(&self) -> &Upstream {
+        &self.upstream
+    }
+
+    /// Sends an event to the app, and sends it again if a tunnel breaks before the response.
+    ///
+    /// The failure is not left to the broker, because some Components discard a message whose
+    /// delivery failed (components-contrib: `pubsub/redis`). Events may arrive more than once anyway.
+    pub(super) async fn deliver_repeatedly(
+        &self,
+        parts: &Parts,
+        body: &ReplayBody,
+    ) -> Result<Delivered, Failure> {
+        let read = body.repeatable(MAX_REPEATED_BYTES).await;
+        let Some(body) = read.map_err(|error| Failure::Broken(error.into()))? else {
+            return self.deliver(parts, body, &Route::Any).await;
+        };
+        for _ in 0..MAX_REPETITIONS {
+            match self.deliver(parts, &body, &Route::Any).await {
+                Err(Failure::TunnelBroken) => self.balancer.metrics.retries.inc(),
+                delivered => return delivered,
+            };
+        }
+        self.deliver(parts, &body, &Route::Any).await
+    }
+
+    /// Sends a call to the app. Retries only if the request was not sent. If no endpoint is
+    /// available, waits for one until the call's timeout expires.
+    pub(super) async fn deliver(
+        &self,
+        parts: &Parts,
+        body: &ReplayBody,
+        route: &Route<'_>,
+    ) -> Result<Delivered, Failure> {
+        let mut held: Option<HeldCall> = None;
+        loop {
+            match (Step::next(&self.balancer, route), &mut held) {
+                (Ok(Step::Send(permit)), _) => {
+                    let upstream = self.connection(permit.connection);
+                    match upstream.send(permit.address, parts, body.clone()).await {
+                        Ok(response) => return Ok(Delivered { response, permit }),
+                        Err(SendError::NotSent) => self.refused(&permit)?,
+                        Err(SendError::Broken(_)) if is_tunnel(permit.address) => {
+                            return Err(Failure::TunnelBroken);
+                        }
+                        Err(SendError::Broken(error)) => return Err(Failure::Broken(error)),
+                    }
+                }
+                (Ok(Step::Move(call, actor_move)), _) => {
+                    self.move_actor(parts, call, actor_move).await;
+                }
+                (Err(reason), Some(held)) => held.wait(reason).await?,
+                // Enter the hold queue and retry immediately, so that no change in between is
+                // missed.
+                (Err(_), None) => {
+                    held = Some(HeldCall::new(&self.balancer, *route == Route::Once)?);
+                }
+            }
+        }
+    }
+
+    fn connection(&self, number: usize) -> Upstream {
+        let mut connections = self.connections.lock();
+        if connections.len() <= number {
+            connections.resize_with(number + 1, || self.upstream.with_own_http2());
+        }
+        connections[number].clone()
+    }
+
+    /// Records a refused connection.
+    ///
+    /// # Errors
+    /// Fails if the call continues an actor's turn at an endpoint that is no longer listed. That
+    /// endpoint will not come back, and no other endpoint can continue the turn.
+    fn refused(&self, permit: &CallPermit) -> Result<(), HoldError> {
+        self.balancer.metrics.retries.inc();
+        let mut state = self.balancer.lock();
+        state.pool.refused(permit.address, Instant::now());
+        let is_bound = permit.actor.is_some_and(|(_, turn)| turn != Turn::New);
+        if is_bound && !state.pool.knows(permit.address) {
+            return Err(HoldError::ActorGone);
+        }
+        Ok(())
+    }
+
+    /// Deactivates the actor at its old endpoint, then moves the actor. The actor moves even if the
+    /// deactivation fails. Such a failure means that the old endpoint has terminated or is about to
+    /// terminate.
+    async fn move_actor(&self, parts: &Parts, call: &ActorCall<'_>, actor_move: ActorMove) {
+        let from = actor_move.from;
+        let request = deactivation(parts, call);
+        let deactivated = timeout(
+            DEACTIVATION_TIMEOUT,
+            self.upstream.send(from, &request, ReplayBody::empty()),
+        )
+        .await;
+        if !deactivated
+            .is_ok_and(|result| result.is_ok_and(|response| response.status().is_success()))
+        {
+            tracing::debug!(%from, "failed to deactivate actor at its previous endpoint");
+        }
+        self.balancer.metrics.actor_moves.inc();
+        actor_move.complete();
+    }
+}
+
+// === impl Delivered ===
+
+impl Delivered {
+    /// Returns the response for daprd. The call counts as in flight until the body has ended.
+    pub(super) fn into_response(self) -> Response<Body> {
+        self.response
+            .map(|body| GuardedBody::boxed(body, self.permit))
+    }
+
+    /// Returns true if the responding server has no route for the request.
+    pub(super) fn is_not_found(&self) -> bool {
+        self.response.status() == StatusCode::NOT_FOUND || self.has_grpc_status(GRPC_UNIMPLEMENTED)
+    }
+
+    /// Returns true if the response comes from a proxy that could not reach the app.
+    pub(super) fn is_gateway_error(&self) -> bool {
+        matches!(self.response.status().as_u16(), 502..=504)
+            || self.has_grpc_status(GRPC_UNAVAILABLE)
+    }
+
+    fn has_grpc_status(&self, code: &str) -> bool {
+        let headers = self.response.headers();
+        headers::is_grpc(headers)
+            && headers
+                .get(GRPC_STATUS)
+                .is_some_and(|status| status == code)
+    }
+}
+
+/// Builds the deactivation request that daprd would send, including the app's API token.
+fn deactivation(parts: &Parts, call: &ActorCall<'_>) -> Parts {
+    let (mut request, ()) = Request::new(()).into_parts();
+    request.method = Method::DELETE;
+    request.version = parts.version;
+    // Parsing cannot fail, because this is a prefix of a path that was already parsed.
+    request.uri = call.deactivation().parse().unwrap_or_default();
+    for name in [TOKEN, CONTENT_TYPE.as_str()] {
+        if let (Some(value), Ok(name)) = (parts.headers.get(name), name.parse::<http::HeaderName>())
+        {
+            request.headers.insert(name, value.clone());
+        }
+    }
+    request
+}

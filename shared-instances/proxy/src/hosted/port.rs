@@ -1,0 +1,127 @@
+//! Accepts the connections of a listener, and passes their requests to its stack.
+
+use std::{net::IpAddr, sync::Arc};
+
+use http::{Request, Response};
+use hyper::body::Incoming;
+use tokio::io::AsyncReadExt;
+use tokio_rustls::TlsAcceptor;
+use tower::ServiceExt;
+use trilby_model::shared::{key::TokenDigest, preface};
+use trilby_net::{Listener, Socket};
+
+use super::{
+    service::{ClientRequest, Stack},
+    settings::Authorization,
+    stack,
+    state::{BOUNDS, Hosted},
+};
+use crate::{
+    body::Body,
+    metrics::{GaugeGuard, Side},
+    request_protocol::RequestProtocol,
+    server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
+};
+
+#[derive(Clone, Debug)]
+struct HostedPort {
+    hosted: Arc<Hosted>,
+    authorization: Authorization,
+    stack: Stack<ClientRequest>,
+}
+
+/// A client's connection. It counts toward the limit of the client's address until it is dropped.
+#[derive(Debug)]
+struct Connection {
+    hosted: Arc<Hosted>,
+    ip: IpAddr,
+    /// The token that the connection's preface named.
+    token: Option<TokenDigest>,
+    _open: GaugeGuard,
+}
+
+// === impl Hosted ===
+
+impl Hosted {
+    /// Serves clients on `listener` until shutdown.
+    pub async fn serve(
+        self: Arc<Self>,
+        listener: Listener,
+        authorization: Authorization,
+        tls: Option<TlsAcceptor>,
+        lifetime: ConnectionLifetime,
+    ) {
+        let server = Server {
+            app: HostedPort {
+                stack: stack::build(&self, authorization),
+                hosted: self,
+                authorization,
+            },
+            tls,
+            streams: BOUNDS.requests,
+            first_call: FIRST_CALL_TIMEOUT,
+            lifetime,
+        };
+        server.run(listener).await;
+    }
+}
+
+// === impl HostedPort ===
+
+impl App for HostedPort {
+    type Connection = Connection;
+
+    const IS_MULTIPLEXED: bool = true;
+
+    fn accept(&self, ip: IpAddr) -> Option<Connection> {
+        let hosted = &self.hosted;
+        if hosted.limits.lock().connect(ip).is_err() {
+            hosted.metrics.rejected(Side::Api, "connections");
+            return None;
+        }
+        Some(Connection {
+            hosted: hosted.clone(),
+            ip,
+            token: None,
+            _open: GaugeGuard::new(hosted.metrics.connections(Side::Api)),
+        })
+    }
+
+    async fn read_preface(&self, connection: &mut Connection, socket: &mut Socket) -> bool {
+        if self.authorization == Authorization::Key {
+            return true;
+        }
+        let mut bytes = [0; preface::LEN];
+        let read = socket.read_exact(&mut bytes).await;
+        connection.token = read.ok().and_then(|_| preface::parse(&bytes));
+        connection.token.is_some()
+    }
+
+    async fn call(
+        &self,
+        connection: Arc<Connection>,
+        request: Request<Incoming>,
+    ) -> Response<Body> {
+        let protocol = RequestProtocol::of(&request);
+        let request = ClientRequest {
+            http: request,
+            protocol,
+            preface_token: connection.token,
+        };
+        let outcome = self.stack.clone().oneshot(request).await;
+        let grpc = protocol.expects_grpc_status();
+        let response = outcome.unwrap_or_else(|rejected| rejected.response(grpc));
+        self.hosted
+            .metrics
+            .responded(Side::Api, protocol, response.status());
+        response
+    }
+}
+
+// === impl Connection ===
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.hosted.limits.lock().disconnect(self.ip);
+    }
+}

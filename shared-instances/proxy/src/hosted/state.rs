@@ -1,0 +1,58 @@
+//! The state that the listeners and all layers of their stacks share.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use trilby_net::Quota;
+use trilby_proxy_core::limits::{Bounds, Limits};
+
+use super::{keys::Keys, peers::Peers, settings::Settings};
+use crate::{forwarder::Forwarder, metrics::Metrics, upstream::Upstream};
+
+/// Limits for each client address. They are high, because all clients behind a Gateway share its
+/// address. The limits of each key apply in addition.
+pub(super) const BOUNDS: Bounds = Bounds {
+    connections: 4_096,
+    requests: 250,
+};
+
+/// Serves clients that use API keys or port forwarding.
+#[derive(Debug)]
+pub struct Hosted {
+    pub(super) settings: Settings,
+    pub(super) keys: Arc<Keys>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) forwarder: Arc<Forwarder>,
+    pub(super) limits: Mutex<Limits>,
+    /// Bytes of the messages that are held for a check, by the name of their key.
+    pub(super) buffers: Quota<Arc<str>>,
+    pub(super) upstream: Upstream,
+    pub(super) metrics: Metrics,
+}
+
+impl Hosted {
+    /// Creates the server. It rejects all keys until [`Self::keys`] has been loaded.
+    pub fn new(settings: Settings, forwarder: Arc<Forwarder>, metrics: Metrics) -> Arc<Self> {
+        let upstream = Upstream::new(settings.connect, None);
+        Arc::new(Self {
+            keys: Keys::new(upstream.clone(), metrics.keys.clone()),
+            peers: Arc::default(),
+            limits: Mutex::new(Limits::new(BOUNDS)),
+            buffers: Quota::new(settings.max_body.min(1 << 30) * 2),
+            settings,
+            forwarder,
+            upstream,
+            metrics,
+        })
+    }
+
+    /// Returns the keys that the server accepts.
+    pub fn keys(&self) -> &Arc<Keys> {
+        &self.keys
+    }
+
+    /// Returns the instance's pods, as the server reports them to connected clients.
+    pub fn peers(&self) -> &Arc<Peers> {
+        &self.peers
+    }
+}
