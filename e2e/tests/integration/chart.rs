@@ -4,6 +4,7 @@ mod alerts;
 mod compatibility;
 mod dashboard;
 mod dry_run;
+mod effects;
 mod injection;
 mod key_policies;
 mod known_values;
@@ -39,6 +40,11 @@ fn render(args: &[&str]) -> Result<String> {
         .arg(workspace().join("charts/dapr"));
     helm.args(["--namespace", "dapr-system", "--kube-version", "1.36.0"]);
     output(helm.args(args))
+}
+
+/// Runs `helm template` on the control plane chart with a values file.
+fn render_file(values: &Path) -> Result<String> {
+    render(&["--values", values.to_str().unwrap()])
 }
 
 /// Returns the objects that the chart renders for these values, given in `--set` syntax.

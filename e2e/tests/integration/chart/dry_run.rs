@@ -1,13 +1,10 @@
 //! Checks that a real API server accepts the rendered charts.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::PathBuf};
 
 use trilby_cluster::ApiServer;
 
-use crate::chart::{dashboard, render, workspace};
+use crate::chart::{dashboard, render, render_file, workspace};
 
 /// Minimum number of values files that the test must find.
 const MIN_VALUES_FILES: usize = 20;
@@ -27,19 +24,20 @@ fn api_server_accepts_every_values_file() {
     let api = ApiServer::start(&workspace(), folder.path()).unwrap();
     api.apply("namespaces", NAMESPACES).unwrap();
     api.apply("kinds-of-others", THIRD_PARTY_CRDS).unwrap();
-    for crd in files(&workspace().join("charts/dapr/crds")) {
+    for crd in files("charts/dapr/crds") {
         api.apply("definition", &fs::read_to_string(crd).unwrap())
             .unwrap();
     }
     api.await_crds().unwrap();
-    let values_files = values_files();
+    api.dry_run("default", &render(&[]).unwrap()).unwrap();
+    let values_files = files("charts/tests/accepted");
     assert!(
         values_files.len() >= MIN_VALUES_FILES,
         "found only {} values files",
         values_files.len()
     );
     for values in values_files {
-        let manifest = render(&["--values", values.to_str().unwrap()]).unwrap();
+        let manifest = render_file(&values).unwrap();
         let applied = api.dry_run("rendered", &manifest);
         let applied = applied.unwrap_or_else(|error| panic!("{}: {error:#}", values.display()));
         println!("{}: {} objects", values.display(), applied.lines().count());
@@ -53,24 +51,10 @@ fn api_server_accepts_every_values_file() {
     api.dry_run("dashboard", &dashboard).unwrap();
 }
 
-/// Returns the Helm values files to test. These are the files in `charts/tests/accepted`, plus
-/// every values file that has its rendered output in the repository.
-fn values_files() -> Vec<PathBuf> {
-    let tests = workspace().join("charts/tests");
-    let with_rendering = files(&tests)
-        .into_iter()
-        .filter(|case| case.join("rendered.yaml").exists())
-        .map(|case| case.join("values.yaml"));
-    with_rendering
-        .chain(files(&tests.join("accepted")))
-        .collect()
-}
-
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let mut files: Vec<PathBuf> = fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .collect();
+/// Returns the sorted paths of the entries in a folder of the workspace.
+fn files(folder: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(workspace().join(folder)).unwrap();
+    let mut files: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
     files.sort();
     files
 }

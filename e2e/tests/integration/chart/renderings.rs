@@ -6,50 +6,39 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::chart::{render, workspace};
+use rstest::rstest;
+use serde::Deserialize;
+use serde_json::Value;
 
-fn cases(file: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(workspace().join("charts/tests")).unwrap();
-    let cases: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
-    let found: Vec<_> = cases
-        .into_iter()
-        .filter(|case| case.join(file).exists())
-        .collect();
-    assert!(!found.is_empty(), "no test case has a {file}");
-    found
+use crate::chart::{render, render_file, workspace};
+
+/// An entry of `charts/tests/rejected.yaml`.
+#[derive(Deserialize)]
+struct Rejection {
+    values: Value,
+    /// A part of Helm's error message.
+    error: String,
 }
 
-fn rendered(case: &Path) -> anyhow::Result<String> {
-    render(&["--values", case.join("values.yaml").to_str().unwrap()])
-}
-
-/// Checks that the chart's output matches the committed `rendered.yaml` files. Set
-/// `UPDATE_EXPECT=1` to regenerate these files.
+/// Set `UPDATE_EXPECT=1` to regenerate the file.
 #[test]
-fn output_matches_committed_renderings() {
-    for case in cases("rendered.yaml") {
-        let file = case.join("rendered.yaml");
-        let rendered = rendered(&case).unwrap();
-        if std::env::var_os("UPDATE_EXPECT").is_some() {
-            fs::write(&file, &rendered).unwrap();
-        }
-        let committed = fs::read_to_string(&file).unwrap();
-        assert!(rendered == committed, "{} is stale", file.display());
-    }
+fn default_output_matches_committed_rendering() {
+    let file = workspace().join("charts/tests/default/rendered.yaml");
+    expect_test::expect_file![file].assert_eq(&render(&[]).unwrap());
 }
 
 #[test]
-fn errors_match_committed_messages() {
-    for case in cases("error.txt") {
-        let expected = fs::read_to_string(case.join("error.txt")).unwrap();
-        let error = rendered(&case)
-            .expect_err("rendering should fail")
-            .to_string();
-        assert!(
-            error.contains(expected.trim()),
-            "{}: {error}",
-            case.display()
-        );
+fn invalid_values_are_rejected_with_their_message() {
+    let text = fs::read_to_string(workspace().join("charts/tests/rejected.yaml")).unwrap();
+    let cases: Vec<Rejection> = trilby_config::yaml::from_str(&text).unwrap();
+    assert!(!cases.is_empty());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for Rejection { values, error } in cases {
+        fs::write(&file, values.to_string()).unwrap();
+        let Err(printed) = render_file(file.path()) else {
+            panic!("the chart accepts {values}");
+        };
+        assert!(printed.to_string().contains(&error), "{values}: {printed}");
     }
 }
 
@@ -92,15 +81,25 @@ fn templates_use_no_lookup_time_or_randomness() {
     }
 }
 
-#[test]
-fn renders_the_same_bytes_twice() {
-    for case in cases("rendered.yaml") {
-        assert!(
-            rendered(&case).unwrap() == rendered(&case).unwrap(),
-            "two renderings of {} differ",
-            case.display()
-        );
-    }
+#[rstest]
+fn renders_the_same_bytes_twice(
+    #[values(
+        "full",
+        "ha",
+        "minimal",
+        "namespaced",
+        "openshift",
+        "shared-instances",
+        "supplied-bundle",
+        "switched-over"
+    )]
+    name: &str,
+) {
+    let values = workspace().join(format!("charts/tests/accepted/{name}.yaml"));
+    assert!(
+        render_file(&values).unwrap() == render_file(&values).unwrap(),
+        "two renderings differ"
+    );
 }
 
 /// Returns the files in all `templates` folders under `folder`.

@@ -35,8 +35,6 @@ dapr_operator:
   resources: {requests: {cpu: 100m}, limits: {memory: 256Mi}}
   topologySpreadConstraints:
     - {maxSkew: 1, topologyKey: zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: dapr-operator}}}
-dapr_scheduler:
-  groupCommit: false
 dapr_placement:
   metadataEnabled: true
   scaleZero: true

@@ -1,1 +1,0 @@
-global: {ha: {podAntiAffinityPolicy: sometimes}}

@@ -1,1 +1,0 @@
-global: {registry: ghcr.io/dapr, tag: 1.14.4}

@@ -1,1 +1,0 @@
-dapr_sidecar_injector: {sidecarDefaults: {dapr.io/app-id: shop}}

@@ -1,1 +1,0 @@
-dapr_placement: {replicaCount: 2}

@@ -1,1 +1,0 @@
-global: {actors: {serviceName: other}}

@@ -1,1 +1,0 @@
-global: {reminders: {serviceName: other}}

@@ -1,1 +1,0 @@
-dapr_sentry: {tls: {root: {certPEM: "-----BEGIN CERTIFICATE-----"}}}

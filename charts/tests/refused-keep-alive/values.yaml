@@ -1,1 +1,0 @@
-dapr_placement: {keepAliveTime: 20s}

@@ -1,1 +1,0 @@
-dapr_sidecar_injector: {sidecarDefaults: {trilby.dev/mode: shared-deployment}}

@@ -1,1 +1,0 @@
-global: {scheduler: {enabled: true, placement: {enabled: true}}}

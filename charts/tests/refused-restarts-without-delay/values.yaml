@@ -1,1 +1,0 @@
-global: {sidecarRollouts: {enabled: true}}

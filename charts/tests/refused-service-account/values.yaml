@@ -1,1 +1,0 @@
-dapr_sidecar_injector: {allowedServiceAccounts: deployer}

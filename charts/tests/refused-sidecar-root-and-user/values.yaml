@@ -1,1 +1,0 @@
-dapr_sidecar_injector: {sidecarRunAsNonRoot: false, sidecarRunAsUser: 1000}

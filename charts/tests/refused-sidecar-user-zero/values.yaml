@@ -1,1 +1,0 @@
-dapr_sidecar_injector: {sidecarRunAsUser: 0}

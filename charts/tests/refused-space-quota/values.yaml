@@ -1,1 +1,0 @@
-dapr_scheduler: {etcdSpaceQuota: lots}

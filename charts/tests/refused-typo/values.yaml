@@ -1,2 +1,0 @@
-global: {strictValues: true}
-dapr_operator: {watchIntervall: 1m}

@@ -1,1 +1,0 @@
-dapr_operator: {watchInterval: sometimes}

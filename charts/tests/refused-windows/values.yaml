@@ -1,1 +1,0 @@
-global: {daprControlPlaneOs: windows}

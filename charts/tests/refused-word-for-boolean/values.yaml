@@ -1,1 +1,0 @@
-global: {mtls: {enabled: "yes"}}

@@ -1,1 +1,0 @@
-global: {ha: {replicaCount: three}}
