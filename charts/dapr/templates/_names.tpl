@@ -66,17 +66,10 @@ ipFamilies: {{ toJson . }}
 {{- end }}
 {{- end }}
 
-{{- /* Returns global.sharedInstances with defaults applied. The values are missing after
-`helm upgrade --reuse-values` from an older release. */}}
-{{- define "trilby.sharedInstances" -}}
-{{- merge (dict) (.Values.global.sharedInstances | default dict) (dict "enabled" false "defaultMode" "sidecar") | toYaml }}
-{{- end }}
-
 {{- /* Returns "true" if this release runs the shared instances controller, and an empty string
 otherwise. The control plane without a revision runs it for the whole cluster. */}}
 {{- define "trilby.runsSharedInstances" -}}
-{{- $shared := include "trilby.sharedInstances" . | fromYaml }}
-{{- if and $shared.enabled (not .Values.global.revision) }}true{{ end }}
+{{- if and .Values.global.sharedInstances.enabled (not .Values.global.revision) }}true{{ end }}
 {{- end }}
 
 {{- /* Returns the sidecar image that the injector is configured with. Takes the parent chart. */}}

@@ -3,16 +3,15 @@ of ports for each kind of client: sidecars, controlPlane, webhook, replicas, mon
 public. */}}
 {{- define "trilby.networkPolicy" -}}
 {{- $global := .root.Values.global }}
-{{- /* This value is missing after `helm upgrade --reuse-values` from an older release. */}}
-{{- $policy := $global.networkPolicy | default dict }}
+{{- $policy := $global.networkPolicy }}
 {{- if $policy.enabled }}
 {{- $metrics := ternary (list $global.prometheus.port) list $global.prometheus.enabled }}
 {{- $console := dict "podSelector" (dict "matchLabels" (dict "app" "dapr-dashboard")) }}
 {{- $replicas := dict "podSelector" (dict "matchLabels" (dict "app" .app)) }}
 {{- $services := list "dapr-operator" "dapr-sidecar-injector" "dapr-placement-server" "dapr-scheduler-server" }}
 {{- $controlPlane := dict "podSelector" (dict "matchExpressions" (list (dict "key" "app" "operator" "In" "values" $services))) }}
-{{- $apiServer := $policy.apiServer | default list }}
-{{- $monitoring := $policy.monitoring | default list }}
+{{- $apiServer := $policy.apiServer }}
+{{- $monitoring := $policy.monitoring }}
 {{- $rules := list
   (dict "ports" .sidecars "from" $policy.sidecars)
   (dict "ports" .controlPlane "from" (list $controlPlane))

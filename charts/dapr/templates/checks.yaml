@@ -20,8 +20,7 @@
 {{- if and .Values.global.reminders.serviceName (not .Values.global.reminders.serviceAddress) }}
 {{- fail (printf "global.reminders.serviceName is %q: set global.reminders.serviceAddress to that service's name:port" .Values.global.reminders.serviceName) }}
 {{- end }}
-{{- /* This value is missing after `helm upgrade --reuse-values` from an older release. */}}
-{{- if dig "scheduler" "placement" "enabled" false .Values.global }}
+{{- if .Values.global.scheduler.placement.enabled }}
 {{- fail "global.scheduler.placement.enabled is true, but this chart runs a separate placement service, which sidecars would use instead of the scheduler: set it to false (see docs/guides/migrate.md for the order of steps)" }}
 {{- end }}
 {{- if hasKey $sidecar.sidecarDefaults "trilby.dev/mode" }}

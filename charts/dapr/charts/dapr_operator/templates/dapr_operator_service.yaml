@@ -21,7 +21,7 @@ spec:
       targetPort: {{ .Values.ports.targetPort }}
       protocol: {{ .Values.ports.protocol }}
       appProtocol: tls
-    {{- /* Sidecars injected by very old releases still connect to port 80. */}}
+    {{- /* Sidecars injected by old Dapr releases still connect to port 80. */}}
     {{- if ne (int64 .Values.ports.port) 80 }}
     - name: legacy
       port: 80

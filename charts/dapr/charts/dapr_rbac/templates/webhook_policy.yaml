@@ -2,7 +2,7 @@
 {{- /* RBAC cannot limit a patch to one field. Without this policy, an attacker with the injector's
 token could redirect every new pod to another webhook. With the operator's token, the attacker could
 do the same for every Secret. ValidatingAdmissionPolicy requires Kubernetes 1.30. */}}
-{{- if and (dig "webhookPolicy" "enabled" true .Values.AsMap) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+{{- if and .Values.webhookPolicy.enabled (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
 {{- $name := include "trilby.clusterScopedName" (list . "dapr-webhook-configurations") }}
 {{- $account := printf "system:serviceaccount:%s" .Release.Namespace }}
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,14 +1,8 @@
-{{- /* Returns the number of scheduler replicas. The value is missing after
-`helm upgrade --reuse-values` from an older release. */}}
-{{- define "scheduler.replicas" -}}
-{{- .Values.replicaCount | default 3 }}
-{{- end }}
-
 {{- /* Returns the members of the embedded etcd cluster as a comma-separated list of name=URL. The
 peer port is always 2380. */}}
 {{- define "scheduler.peers" -}}
 {{- $peers := list }}
-{{- range $number := until (include "scheduler.replicas" . | int) }}
+{{- range $number := until (int .Values.replicaCount) }}
 {{- $name := printf "dapr-scheduler-server-%d" $number }}
 {{- $peers = append $peers (printf "%s=https://%s.dapr-scheduler-server.%s.svc%s:2380" $name $name $.Release.Namespace $.Values.global.dnsSuffix) }}
 {{- end }}

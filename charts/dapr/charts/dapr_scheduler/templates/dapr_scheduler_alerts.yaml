@@ -7,7 +7,7 @@ spec:
       rules:
         {{- include "trilby.serviceDownAlert" (dict "root" . "app" "dapr-scheduler-server") | nindent 8 }}
         - alert: DaprSchedulerHasNoQuorum
-          expr: sum(etcd_server_has_leader and on (instance) dapr_scheduler_sidecars_connected) < {{ div (include "scheduler.replicas" .) 2 | add1 }} or absent(dapr_scheduler_sidecars_connected)
+          expr: sum(etcd_server_has_leader and on (instance) dapr_scheduler_sidecars_connected) < {{ div (int .Values.replicaCount) 2 | add1 }} or absent(dapr_scheduler_sidecars_connected)
           for: 1m
           labels: {severity: critical}
           annotations:

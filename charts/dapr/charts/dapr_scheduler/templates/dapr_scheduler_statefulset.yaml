@@ -9,7 +9,7 @@ metadata:
     app: dapr-scheduler-server
     {{- include "trilby.labels" . | nindent 4 }}
 spec:
-  replicas: {{ include "scheduler.replicas" . }}
+  replicas: {{ int .Values.replicaCount }}
   serviceName: dapr-scheduler-server
   podManagementPolicy: Parallel
   selector:

@@ -29,7 +29,7 @@ NATIVE_SIDECAR_IN_JOBS: {{ .Values.nativeSidecarInJobs | quote }}
 SHUTDOWN_DELAY_SECONDS: {{ .Values.shutdownDelaySeconds | int64 | quote }}
 {{- end }}
 ACTORS_ENABLED: {{ .Values.global.actors.enabled | quote }}
-{{- $shared := include "trilby.sharedInstances" . | fromYaml }}
+{{- $shared := .Values.global.sharedInstances }}
 SHARED_INSTANCES_ENABLED: {{ $shared.enabled | quote }}
 {{- $defaults := .Values.sidecarDefaults }}
 {{- if and $shared.enabled (ne $shared.defaultMode "sidecar") }}

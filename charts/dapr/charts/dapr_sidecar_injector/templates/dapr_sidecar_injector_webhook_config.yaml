@@ -35,7 +35,7 @@ webhooks:
         apiVersions: [v1]
         resources: [pods]
         operations: [CREATE]
-      {{- if (include "trilby.sharedInstances" . | fromYaml).enabled }}
+      {{- if .Values.global.sharedInstances.enabled }}
       # The injector annotates OpenFunction Functions, so that OpenFunction does not run its own
       # Dapr proxy for them.
       - apiGroups: [core.openfunction.io]

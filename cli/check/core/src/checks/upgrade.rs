@@ -87,9 +87,8 @@ fn scheduler(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
     }
 }
 
-/// Reports an upgrade that would resize the scheduler's embedded etcd cluster when resizing is not
-/// supported. The scheduler's replica count can change only if both the current release and the
-/// target release manage etcd membership.
+/// Reports a migration from or to Dapr that would resize the scheduler's embedded etcd cluster. Only
+/// Trilby's scheduler manages etcd membership.
 fn scheduler_replicas(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
     let count = target.parsed::<i64>("/dapr_scheduler/replicaCount");
     let desired = count

@@ -170,7 +170,7 @@ pub(super) fn service_names(facts: &Facts, findings: &mut Findings) {
     }
     for service in index.keys() {
         for warning in index.warnings(&service) {
-            if warning.reason != ServiceNameTaken.name() {
+            if warning.reason != ServiceNameTaken {
                 continue;
             }
             let owner = warning.workload;

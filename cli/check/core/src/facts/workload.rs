@@ -63,7 +63,7 @@ impl ServiceOwner {
         let kind = kinds.find(|kind| kind.resource_type().kind == key.kind)?;
         let workload = service::Workload::read(kind, object)?;
         Some(Self {
-            name: workload.service_key()?.name.into(),
+            name: workload.service_key()?.name,
             kind,
             uid: workload.uid().into(),
         })

@@ -516,7 +516,7 @@ fn severity_increases_as_root_expiry_approaches(
 #[case::both_can_scale(3, "--etcd-stateful-set=s", "1.19.0-trilby.1", 1, false)]
 #[case::dapr_ignores_the_value(3, "--etcd-embed=true", "1.19.0", 1, false)]
 #[case::back_to_dapr(1, "--etcd-stateful-set=s", "1.19.0", 1, true)]
-fn scheduler_scales_only_if_both_releases_support_it(
+fn reports_scaling_during_a_migration_from_or_to_dapr(
     #[case] replicas: i64,
     #[case] argument: &str,
     #[case] version: &str,
