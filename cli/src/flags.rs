@@ -33,15 +33,15 @@ pub(crate) enum Command {
     /// process also receives the app's invocations, messages, binding events, jobs and actor calls.
     /// No inbound port is needed. Uses an API key, or port forwarding with your kubeconfig.
     ///
-    /// daprd reads the app's subscriptions, bindings and actor types only at startup. If those of the
-    /// local process differ, and the app has no pods or --replace is set, the app's shared instance
-    /// is restarted once.
+    /// If the app has no pods, or with --replace, the command may restart the app's shared instance
+    /// once. The restart makes daprd load the subscriptions, bindings and actor types of the local
+    /// process.
     Connect(trilby_connect::ConnectFlags),
     /// Print the calls and events of an app as lines of JSON
     ///
     /// Each printed event is acknowledged, so no other process of the same app ID receives it.
     Listen(trilby_connect::ListenFlags),
-    /// Create, list or revoke API keys, with which clients without a sidecar use Dapr
+    /// Manage API keys for clients that have no sidecar
     Key(trilby_key_cli::Flags),
     #[cfg(target_os = "linux")]
     #[command(flatten)]
@@ -53,8 +53,8 @@ pub(crate) enum Command {
     },
     /// Print a man page
     Man {
-        /// Subcommand to print the man page for, such as `check`. Defaults to `trilby` itself
-        command: Option<String>,
+        /// Subcommand to print the man page for, such as `server join` [default: `trilby` itself]
+        command: Vec<String>,
     },
 }
 

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser};
-use trilby_check::{EXIT_ERROR, ignore_closed_pipe};
+use trilby_cli_support::{EXIT_ERROR, ignore_closed_pipe};
 
 use flags::{Command, Flags};
 
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
             clap_complete::generate(shell, &mut Flags::command(), "trilby", &mut io::stdout());
             Ok(ExitCode::SUCCESS)
         }
-        Command::Man { command } => manual(command.as_deref()).map(ExitCode::from),
+        Command::Man { command } => manual(&command).map(ExitCode::from),
     };
     code.unwrap_or_else(|error| {
         // Ignore a failed write to standard error, because there is nowhere left to report it.
@@ -45,14 +45,14 @@ fn main() -> ExitCode {
 }
 
 /// Prints the man page of `trilby` or of one of its subcommands.
-fn manual(command: Option<&str>) -> Result<u8> {
+fn manual(command: &[String]) -> Result<u8> {
     let mut program = Flags::command();
     program.build();
-    let page = match command {
-        Some(name) => program
-            .find_subcommand(name)
-            .context("unknown subcommand")?,
-        None => &program,
-    };
+    let mut page = &program;
+    for name in command {
+        page = page.find_subcommand(name).with_context(|| {
+            format!("failed to find the command {name}; `trilby help` lists the commands")
+        })?;
+    }
     ignore_closed_pipe(clap_mangen::Man::new(page.clone()).render(&mut io::stdout()))
 }

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Subcommand;
-use trilby_check::EXIT_ERROR;
-use trilby_standalone::{dev, server, status};
+use trilby_cli_support::EXIT_ERROR;
+use trilby_standalone::{dev, server};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -16,35 +16,19 @@ pub(crate) enum Command {
     /// local connections. Press Ctrl-C to stop. Jobs, reminders and workflows resume on the next
     /// start.
     Dev(Box<dev::Flags>),
-    /// Run a self-hosted control plane with mTLS for apps on one or more hosts
-    Server(server::Flags),
-    /// Create the credentials with which an app's daprd connects to `trilby server`
-    Token(Box<server::TokenFlags>),
-    /// Revoke an app's existing tokens. Run this on every `trilby server` host
-    RevokeTokens(server::RevokeFlags),
-    /// Print a single-use token, valid for one day, that lets another host join this one
-    JoinToken(server::Flags),
-    /// Add this host to an existing control plane, using a token from `join-token`
+    /// Run or manage a self-hosted control plane with mTLS
     ///
-    /// Reads the token from standard input, and copies the keys from the other host.
-    Join(server::JoinFlags),
-    /// Show the status of the local control plane (`trilby dev` or `trilby server`)
-    Status(status::Flags),
+    /// Without a subcommand, runs the control plane for apps on one or more hosts.
+    Server(Box<server::Flags>),
 }
 
 // === impl Command ===
 
 impl Command {
     pub(crate) fn run(self) -> Result<ExitCode> {
-        let succeeded = |()| ExitCode::SUCCESS;
         match self {
             Self::Dev(flags) => dev::run(*flags),
             Self::Server(flags) => server::run(&flags),
-            Self::Token(flags) => server::token(&flags).map(succeeded),
-            Self::RevokeTokens(flags) => server::revoke_tokens(&flags).map(succeeded),
-            Self::JoinToken(flags) => server::join_token(&flags).map(succeeded),
-            Self::Join(flags) => server::join(&flags).map(succeeded),
-            Self::Status(flags) => status::run(&flags),
         }
     }
 }

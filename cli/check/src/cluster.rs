@@ -1,45 +1,24 @@
 //! Reads facts from clusters, using the credentials of the current user.
 
 use std::cell::RefCell;
-use std::path::{Path, PathBuf};
 use std::pin::pin;
 
-use anyhow::{Context, Result};
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
 use http::Request;
 use indicatif::{ProgressBar, ProgressStyle};
 use kube::api::{ApiResource, DynamicObject, ListParams};
-use kube::config::Kubeconfig;
 use kube::core::GroupVersionKind;
 use kube::{Api, Client, Error};
 use serde_json::Value;
 use tokio::time::timeout;
 use trilby_check_core::{FactSource, Facts};
-use trilby_k8s::{client, context_client, is_forbidden, is_missing, list};
+use trilby_cli_support::Cluster;
+use trilby_k8s::{is_forbidden, is_missing, list};
 use trilby_runtime::chain;
 
 use crate::flags::Flags;
 use crate::pods::{PodAccess, Pods};
-
-/// A cluster to read from, usually selected by a kubeconfig context.
-pub struct Cluster {
-    /// The name of the kubeconfig context, or `cluster` if there is no context.
-    pub name: String,
-    /// The API client, or the error that occurred while creating it.
-    pub client: Result<Client, String>,
-}
-
-/// The arguments that select one cluster.
-#[derive(Debug, clap::Args)]
-pub struct KubeconfigFlags {
-    /// Kubeconfig context to use [default: the current context]
-    #[arg(long, global = true)]
-    context: Option<String>,
-    /// Path of the kubeconfig file
-    #[arg(long, global = true)]
-    kubeconfig: Option<PathBuf>,
-}
 
 /// Creates a spinner that counts the objects read. The spinner is drawn on standard error, and only
 /// if standard error is a terminal.
@@ -47,40 +26,6 @@ pub(crate) fn progress() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {pos} objects read");
     ProgressBar::new_spinner()
         .with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
-}
-
-/// Returns the cluster of each kubeconfig context, or of the current context if `contexts` is
-/// empty.
-///
-/// # Errors
-/// Fails if the kubeconfig cannot be read, or if there is neither a context nor an in-cluster
-/// service account.
-pub async fn clusters(path: Option<&Path>, contexts: &[String]) -> Result<Vec<Cluster>> {
-    let kubeconfig = path.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
-    let mut contexts = contexts.to_vec();
-    if let Ok(kubeconfig) = &kubeconfig
-        && contexts.is_empty()
-    {
-        contexts.extend(kubeconfig.current_context.clone());
-    }
-    if contexts.is_empty() {
-        // Without a context, fall back to the in-cluster service account.
-        let client = client(path).await;
-        let client = client.context("failed to find a cluster (use --kubeconfig or --context)")?;
-        let name = "cluster".to_owned();
-        return Ok(vec![Cluster {
-            name,
-            client: Ok(client),
-        }]);
-    }
-    let kubeconfig = kubeconfig.context("failed to read the kubeconfig")?;
-    let mut clusters = Vec::new();
-    for name in contexts {
-        let client = context_client(kubeconfig.clone(), &name).await;
-        let client = client.map_err(|error| chain(&error));
-        clusters.push(Cluster { name, client });
-    }
-    Ok(clusters)
 }
 
 /// Returns an API handle for the objects of `source`, limited to `namespace` if one is given.
@@ -94,85 +39,62 @@ pub fn objects(client: Client, source: FactSource, namespace: Option<&str>) -> A
     }
 }
 
-// === impl KubeconfigFlags ===
-
-impl KubeconfigFlags {
-    /// Returns true if the user selected a context or a kubeconfig.
-    pub fn is_set(&self) -> bool {
-        self.context.is_some() || self.kubeconfig.is_some()
-    }
-
-    /// Returns a client for the selected cluster.
-    ///
-    /// # Errors
-    /// Fails if the kubeconfig cannot be read, or if it lacks the context.
-    pub async fn client(&self) -> Result<Client> {
-        let mut clusters = clusters(self.kubeconfig.as_deref(), self.context.as_slice()).await?;
-        let cluster = clusters.pop().context("failed to find a cluster")?;
-        cluster.client.map_err(anyhow::Error::msg)
-    }
-}
-
-// === impl Cluster ===
-
-impl Cluster {
-    /// Reads the facts of the whole cluster, or of one namespace if `--namespace` is set.
-    ///
-    /// Sources that cannot be read are recorded in the facts. Returns an error if no source can be
-    /// read or the namespace does not exist.
-    pub(crate) async fn read(
-        &self,
-        flags: &Flags,
-        progress: &ProgressBar,
-    ) -> Result<Facts, String> {
-        let client = self.client.as_ref().map_err(Clone::clone)?;
-        let mut facts = Facts::new(trilby_runtime::now());
-        let version = version(client, flags).await?;
-        let number = |field: &str| version[field].as_str().unwrap_or_default();
-        facts.set_kubernetes(number("major"), number("minor"));
-        let sources: Vec<FactSource> = if let Some(name) = &flags.namespace {
-            // Read the Namespace for its ignore annotation. A user who is not allowed to read it
-            // sees more findings.
-            let api = objects(client.clone(), FactSource::Namespaces, None);
-            match with_timeout(flags, api.get_opt(name)).await {
-                Ok(Some(namespace)) => drop(facts.apply(FactSource::Namespaces, value(namespace))),
-                // When files are checked, their namespace may not have been created yet.
-                Ok(None) if flags.filename.is_empty() => {
-                    return Err(format!("namespace {name} not found"));
-                }
-                _ => {}
+/// Reads the facts of the whole cluster, or of one namespace if `--namespace` is set.
+///
+/// Sources that cannot be read are recorded in the facts. Returns an error if no source can be
+/// read or the namespace does not exist.
+pub(crate) async fn facts(
+    cluster: &Cluster,
+    flags: &Flags,
+    progress: &ProgressBar,
+) -> Result<Facts, String> {
+    let client = cluster.client.as_ref().map_err(Clone::clone)?;
+    let mut facts = Facts::new(trilby_runtime::now());
+    let version = version(client, flags).await?;
+    let number = |field: &str| version[field].as_str().unwrap_or_default();
+    facts.set_kubernetes(number("major"), number("minor"));
+    let sources: Vec<FactSource> = if let Some(name) = &flags.namespace {
+        // Read the Namespace for its ignore annotation. A user who is not allowed to read it
+        // sees more findings.
+        let api = objects(client.clone(), FactSource::Namespaces, None);
+        match with_timeout(flags, api.get_opt(name)).await {
+            Ok(Some(namespace)) => drop(facts.apply(FactSource::Namespaces, value(namespace))),
+            // When files are checked, their namespace may not have been created yet.
+            Ok(None) if flags.filename.is_empty() => {
+                return Err(format!("namespace {name} not found"));
             }
-            FactSource::of_apps().collect()
-        } else {
-            FactSource::all().collect()
-        };
-        let facts = RefCell::new(facts);
-        let reads = sources.into_iter().map(async |source| {
-            let read = read(client, source, flags, |object| {
-                progress.inc(1);
-                facts.borrow_mut().apply(source, object);
-            });
-            let result = read.await;
-            let mut facts = facts.borrow_mut();
-            match result {
-                Ok(()) => facts.complete(source),
-                // The cluster does not serve this kind, so it has no such objects.
-                Err(error) if is_missing(&error) => facts.complete(source),
-                Err(error) => facts.fail(source, cause(&error)),
-            }
+            _ => {}
+        }
+        FactSource::of_apps().collect()
+    } else {
+        FactSource::all().collect()
+    };
+    let facts = RefCell::new(facts);
+    let reads = sources.into_iter().map(async |source| {
+        let read = read(client, source, flags, |object| {
+            progress.inc(1);
+            facts.borrow_mut().apply(source, object);
         });
-        // Read all sources concurrently, so that their timeouts do not add up.
-        join_all(reads).await;
-        let mut facts = facts.into_inner();
-        if let Some(cause) = facts.unread() {
-            return Err(cause.to_owned());
+        let result = read.await;
+        let mut facts = facts.borrow_mut();
+        match result {
+            Ok(()) => facts.complete(source),
+            // The cluster does not serve this kind, so it has no such objects.
+            Err(error) if is_missing(&error) => facts.complete(source),
+            Err(error) => facts.fail(source, cause(&error)),
         }
-        // Skip the probes when files are checked, because their objects are not running yet.
-        if flags.filename.is_empty() {
-            probe(client, flags, &mut facts).await;
-        }
-        Ok(facts)
+    });
+    // Read all sources concurrently, so that their timeouts do not add up.
+    join_all(reads).await;
+    let mut facts = facts.into_inner();
+    if let Some(cause) = facts.unread() {
+        return Err(cause.to_owned());
     }
+    // Skip the probes when files are checked, because their objects are not running yet.
+    if flags.filename.is_empty() {
+        probe(client, flags, &mut facts).await;
+    }
+    Ok(facts)
 }
 
 /// Requests sidecar metadata and control plane metrics from pods, and records the responses.

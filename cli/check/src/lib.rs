@@ -13,7 +13,6 @@ mod output;
 mod pods;
 
 use std::fs;
-use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -21,10 +20,11 @@ use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use trilby_check_core::{Facts, Report, check};
+use trilby_cli_support::{Cluster, EXIT_ERROR, clusters, ignore_closed_pipe};
 
 use crate::manifests::Manifests;
 
-pub use crate::cluster::{Cluster, KubeconfigFlags, clusters, objects};
+pub use crate::cluster::objects;
 pub use crate::flags::Flags;
 pub use crate::pods::{MAX_TOTAL_RESPONSE_BYTES, PodAccess, Pods, max_bytes};
 
@@ -36,9 +36,6 @@ const WAIT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Exit code for a report with a finding at or above the `--fail-on` severity.
 const EXIT_FINDINGS: u8 = 1;
-
-/// Exit code for a command that failed to run or to read its input.
-pub const EXIT_ERROR: u8 = 2;
 
 /// Checks the clusters or files that `flags` selects and prints the report. Returns the exit code.
 ///
@@ -96,15 +93,14 @@ async fn reports(flags: &Flags, files: &Manifests) -> Result<Vec<Report>> {
         let facts = Facts::new(trilby_runtime::now());
         return Ok(vec![report("files", facts, files, flags)?]);
     }
-    let clusters = cluster::clusters(flags.kubeconfig.as_deref(), &flags.context).await?;
+    let clusters = clusters(flags.kubeconfig.as_deref(), &flags.context).await?;
     let progress = cluster::progress();
-    let reads =
-        clusters.iter().map(
-            async |cluster: &Cluster| match cluster.read(flags, &progress).await {
-                Ok(facts) => report(&cluster.name, facts, files, flags),
-                Err(cause) => Ok(Report::unreachable(&cluster.name, &cause)),
-            },
-        );
+    let reads = clusters.iter().map(async |cluster: &Cluster| {
+        match cluster::facts(cluster, flags, &progress).await {
+            Ok(facts) => report(&cluster.name, facts, files, flags),
+            Err(cause) => Ok(Report::unreachable(&cluster.name, &cause)),
+        }
+    });
     let reports: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
     progress.finish_and_clear();
     reports.into_iter().collect()
@@ -137,16 +133,4 @@ fn values(flags: &Flags) -> Result<Value> {
         json_patch::merge(&mut values, &more);
     }
     Ok(values)
-}
-
-/// Returns exit code 0 if the output was written successfully. A broken pipe counts as success,
-/// because a reader such as `head` may exit early.
-///
-/// # Errors
-/// Fails if the write failed with any error other than a broken pipe.
-pub fn ignore_closed_pipe(written: io::Result<()>) -> Result<u8> {
-    match written {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(0),
-    }
 }

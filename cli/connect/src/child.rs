@@ -7,7 +7,10 @@ use tokio::{process::Command, time::timeout};
 use trilby_model::shared::key::app_of_token;
 use trilby_runtime::request_exit;
 
-use crate::{APP_API_TOKEN, report, route::Environment};
+use crate::{
+    environment::{APP_API_TOKEN, Environment},
+    report::report,
+};
 
 /// Time for calls in flight before the command is asked to exit. After Ctrl-C, the command has its
 /// own signal from the terminal, and usually exits within this time.

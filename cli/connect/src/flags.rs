@@ -4,16 +4,19 @@ use std::{ffi::OsString, path::PathBuf};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use trilby_check::KubeconfigFlags;
+use trilby_cli_support::KubeconfigFlags;
 use trilby_model::shared::Names;
 use trilby_tunnel::Hello;
+
+use crate::random::random_id;
 
 /// The arguments of `trilby connect`.
 #[derive(Debug, Args)]
 pub struct ConnectFlags {
     #[command(flatten)]
     pub(crate) client: ClientFlags,
-    /// Local port to which the app's calls are delivered [default: the process only calls Dapr]
+    /// Port that the local process listens on. Without this flag, the process can call Dapr but
+    /// receives no calls
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     #[arg(required_if_eq("replace", "true"))]
     pub(crate) app_port: Option<u16>,
@@ -35,7 +38,7 @@ pub struct ListenFlags {
 /// The arguments that select the app and describe the client.
 #[derive(Debug, Args)]
 pub(crate) struct ClientFlags {
-    /// App ID whose calls to receive
+    /// App ID to connect as
     #[arg(value_parser = Names::of)]
     pub(crate) app: Names,
     /// Namespace of the app [default: the namespace of the API key or of the kubeconfig context]
@@ -48,7 +51,7 @@ pub(crate) struct ClientFlags {
     /// Receive all of the app's calls, instead of sharing them with the app's pods
     #[arg(long)]
     pub(crate) replace: bool,
-    /// Name under which the cluster lists this client [default: the name of this host]
+    /// Display name of this client [default: the name of this host]
     #[arg(long)]
     name: Option<String>,
     #[command(flatten)]
@@ -59,7 +62,7 @@ impl ClientFlags {
     pub(crate) fn hello(&self) -> Result<Hello> {
         let hello = Hello {
             name: self.name.clone().unwrap_or_else(trilby_runtime::hostname),
-            session: crate::random_id(),
+            session: random_id(),
             replace: self.replace,
             ..Hello::default()
         };

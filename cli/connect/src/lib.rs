@@ -11,26 +11,27 @@
 //! - [`LocalApp`] passes the calls from the tunnels to the local process.
 
 mod child;
+mod environment;
 mod flags;
 mod listen;
 mod local_app;
 mod port_forward;
+mod random;
+mod reconnection;
+mod report;
 mod route;
 mod session;
-
-use std::io::{self, Write};
 
 use anyhow::{Context, Result};
 use trilby_runtime::Signals;
 
 use child::Child;
+use environment::APP_API_TOKEN;
 pub use flags::{ConnectFlags, ListenFlags};
 pub use local_app::LocalApp;
+use random::random_id;
 pub use route::Route;
 pub use session::Session;
-
-/// Name of the variable that holds the token with which daprd authenticates to the app.
-const APP_API_TOKEN: &str = "APP_API_TOKEN";
 
 /// Runs `trilby connect`, and returns the exit code of the command that it started.
 ///
@@ -94,15 +95,4 @@ pub async fn listen(flags: &ListenFlags) -> Result<u8> {
         result = printing => result.map(|()| 0),
         () = signals.next() => Ok(0),
     }
-}
-
-/// Returns 128 random bits in hexadecimal.
-fn random_id() -> String {
-    format!("{:032x}", rand::random::<u128>())
-}
-
-/// Prints a progress message to standard error.
-fn report(message: impl std::fmt::Display) {
-    // Ignore a failed write, because there is nowhere left to report it.
-    let _ = writeln!(io::stderr(), "trilby: {message}");
 }

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tokio::{net::TcpListener, sync::Notify};
 use trilby_tunnel::{Hello, Welcome};
 
-use crate::{ListenFlags, LocalApp};
+use crate::{flags::ListenFlags, local_app::LocalApp};
 
 /// Maximum size of a printed call, in bytes. daprd's default limit is 4 MiB.
 const MAX_BODY_BYTES: usize = 64 << 20;

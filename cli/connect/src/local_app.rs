@@ -34,7 +34,7 @@ use tokio::{
 use trilby_runtime::chain;
 use trilby_tunnel::ClientState;
 
-use crate::report;
+use crate::report::report;
 
 /// Interval at which the app's port is checked.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);

@@ -21,7 +21,7 @@ use trilby_model::shared::{
 use trilby_runtime::chain;
 use trilby_tunnel::Stream;
 
-use crate::{flags::ClientFlags, report, route::Environment};
+use crate::{environment::Environment, flags::ClientFlags, random::random_id, report::report};
 
 /// Opens connections to the port-forward port of a shared instance's pods.
 pub(crate) struct PortForward {
@@ -49,7 +49,7 @@ impl PortForward {
         let forward = Self {
             pods: Api::namespaced(client.clone(), namespace),
             app_id: app_id.to_owned(),
-            token: crate::random_id(),
+            token: random_id(),
         };
         ensure!(
             !forward.list().await?.is_empty(),

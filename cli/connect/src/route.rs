@@ -8,10 +8,7 @@ use http::{HeaderMap, HeaderValue, Uri};
 use trilby_model::shared::key::{API_TOKEN, GRPC_ENDPOINT, HTTP_ENDPOINT, app_of_token};
 use trilby_tunnel::{Hello, Link, Stream, Welcome};
 
-use crate::{flags::ClientFlags, port_forward::PortForward};
-
-/// Environment variables for the local process.
-pub(crate) type Environment = Vec<(&'static str, String)>;
+use crate::{environment::Environment, flags::ClientFlags, port_forward::PortForward};
 
 /// The way to an app's shared instance. The type does not implement `Debug`, because it may hold a
 /// token.

@@ -14,19 +14,13 @@ use tokio::{
     time::{sleep, timeout},
 };
 use trilby_model::printable;
-use trilby_runtime::{Backoff, chain};
+use trilby_runtime::chain;
 use trilby_tunnel::{Hello, InstanceState, Link, Refusal, Welcome};
 
-use crate::{LocalApp, Route, report};
+use crate::{local_app::LocalApp, reconnection::Reconnection, report::report, route::Route};
 
 /// Timeout for opening a tunnel.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
-/// Shortest and longest delay between two failed attempts.
-const BACKOFF: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(30)];
-/// Delay after an attempt that reached a pod that already has a tunnel.
-const NEXT_POD_DELAY: Duration = Duration::from_millis(100);
-/// Number of such attempts in a row after which they count as failures.
-const MAX_DUPLICATES: u32 = 50;
 /// Maximum length of a printed message, in characters. A message can contain a server's text.
 const MAX_MESSAGE_CHARS: usize = 500;
 
@@ -40,12 +34,7 @@ pub struct Session<'a> {
     hello: Hello,
     check: Check,
     instance: watch::Sender<InstanceState>,
-    backoff: Backoff,
-    /// Delay before the next attempt.
-    delay: Duration,
-    duplicates: u32,
-    /// The last failure that was printed. A repeated failure is printed only once.
-    last_failure: String,
+    reconnection: Reconnection,
 }
 
 impl<'a> Session<'a> {
@@ -57,10 +46,7 @@ impl<'a> Session<'a> {
             hello,
             check: |_, _| Ok(()),
             instance: watch::Sender::default(),
-            backoff: Backoff::new(BACKOFF[0], BACKOFF[1]),
-            delay: Duration::ZERO,
-            duplicates: 0,
-            last_failure: String::new(),
+            reconnection: Reconnection::new(),
         }
     }
 
@@ -103,7 +89,7 @@ impl<'a> Session<'a> {
     fn open(&self) -> LocalBoxFuture<'a, Result<(Link, Welcome)>> {
         let route = self.route;
         let hello = self.hello.clone();
-        let delay = self.delay;
+        let delay = self.reconnection.delay();
         Box::pin(async move {
             sleep(delay).await;
             let opened = timeout(OPEN_TIMEOUT, route.open(&hello)).await;
@@ -120,10 +106,7 @@ impl<'a> Session<'a> {
         (self.check)(&self.hello, &welcome)?;
         self.announce(&welcome);
         self.hello.connected.insert(welcome.pod.clone());
-        self.backoff.reset();
-        self.delay = NEXT_POD_DELAY;
-        self.duplicates = 0;
-        self.last_failure.clear();
+        self.reconnection.opened();
         let app = self.app;
         let instance = self.instance.clone();
         Ok(Box::pin(async move {
@@ -155,7 +138,7 @@ impl<'a> Session<'a> {
 
     fn closed(&mut self, pod: &str, cause: &str) {
         self.hello.connected.remove(pod);
-        self.delay = self.backoff.next_wait();
+        self.reconnection.closed();
         let message = format!("disconnected from pod {pod}: {cause}");
         report(printable(&message, MAX_MESSAGE_CHARS));
     }
@@ -165,21 +148,15 @@ impl<'a> Session<'a> {
             Some(StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
                 return Err(error);
             }
-            Some(StatusCode::CONFLICT) if self.duplicates < MAX_DUPLICATES => {
-                self.delay = NEXT_POD_DELAY;
-                self.duplicates += 1;
-                return Ok(());
+            Some(StatusCode::CONFLICT) => self.reconnection.duplicate(),
+            _ => {
+                let cause = printable(&chain(&*error), MAX_MESSAGE_CHARS);
+                self.reconnection.failed(&cause)
             }
-            Some(StatusCode::CONFLICT) => "the load balancer does not lead to every pod of the \
-                 shared instance, so some calls cannot arrive"
-                .to_owned(),
-            _ => printable(&chain(&*error), MAX_MESSAGE_CHARS),
         };
-        if failure != self.last_failure {
+        if let Some(failure) = failure {
             report(format_args!("{failure}; retrying"));
         }
-        self.delay = self.backoff.next_wait();
-        self.last_failure = failure;
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use clap::{
     Args, Subcommand, ValueEnum,
     builder::{PossibleValuesParser, TypedValueParser},
 };
-use trilby_check::KubeconfigFlags;
+use trilby_cli_support::KubeconfigFlags;
 use trilby_crds::api_key::{
     ApiKeySpec, BuildingBlock, Limits, Permission, Receive, ReceiveProtocol,
 };
@@ -48,9 +48,9 @@ pub(crate) enum Command {
 
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    /// Name of the key and of its Secret. Create one key for each person or machine
+    /// Name of the key and of its Secret. Create one key for each person or host
     pub(crate) name: String,
-    /// App ID as which the key's clients use Dapr
+    /// App ID that the key authenticates as
     #[arg(long)]
     app_id: String,
     /// Lifetime of the key, such as 720h, or `never` [default: 2160h]

@@ -1,24 +1,26 @@
 //! `trilby key`: creates, lists and revokes API keys.
 
 mod create;
+mod error;
 mod flags;
 mod text;
 
 use std::io::{self, Write};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, Client,
     api::{DeleteParams, ListParams},
 };
-use trilby_check::ignore_closed_pipe;
+use trilby_cli_support::ignore_closed_pipe;
 use trilby_crds::{
     api_key::{ApiKey, READY},
     shared_instance::SharedInstance,
 };
-use trilby_k8s::{is_missing, scoped_api};
+use trilby_k8s::scoped_api;
 
+use error::failed;
 pub use flags::Flags;
 use flags::{Command, Format};
 
@@ -95,17 +97,4 @@ async fn environment(
     let secret = secrets.get(name).await;
     let secret = secret.with_context(|| format!("failed to read Secret {name}"))?;
     text::variables(&secret, format)
-}
-
-/// Describes a failed request with the API server's message alone.
-fn failed(operation: &str, error: kube::Error) -> anyhow::Error {
-    let is_not_installed = |message: &str| is_missing(&error) && !message.contains("\" not found");
-    match &error {
-        kube::Error::Api(status) if is_not_installed(&status.message) => anyhow!(
-            "failed to {operation}: the cluster has no ApiKey CRD; install or upgrade Trilby with \
-             the Helm value global.sharedInstances.enabled=true"
-        ),
-        kube::Error::Api(status) => anyhow!("failed to {operation}: {}", status.message),
-        _ => anyhow!(error).context(format!("failed to {operation}")),
-    }
 }

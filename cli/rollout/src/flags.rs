@@ -1,7 +1,7 @@
 //! The arguments of `trilby rollout`.
 
 use clap::{Args, Subcommand, ValueEnum};
-use trilby_check::KubeconfigFlags;
+use trilby_cli_support::KubeconfigFlags;
 
 /// The arguments of `trilby rollout`.
 #[derive(Debug, Args)]
@@ -32,7 +32,7 @@ pub(crate) enum Command {
         #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         wait: Option<bool>,
     },
-    /// Give no further workload the new image
+    /// Pause the rollout
     Pause,
     /// Continue a paused rollout, or start a halted or aborted rollout again
     Resume,

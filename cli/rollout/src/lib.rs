@@ -1,25 +1,24 @@
 //! `trilby rollout`: plans, shows and controls sidecar rollouts.
 
 mod flags;
+mod output;
 mod plan;
+mod read;
 mod status;
 mod text;
-
-use std::io::{self, Write};
 
 use anyhow::{Context, Result, ensure};
 use kube::{
     Api,
     api::{Patch, PatchParams},
 };
-use serde::Serialize;
 use serde_json::{Value, json};
-use trilby_check::ignore_closed_pipe;
 use trilby_crds::sidecar_rollout::{NAME, Phase, SidecarRollout};
-use trilby_k8s::is_missing;
 
+use flags::Command;
 pub use flags::Flags;
-use flags::{Command, Output};
+use output::print;
+use read::{find, get};
 
 /// Runs a subcommand, and returns the exit code.
 ///
@@ -42,25 +41,6 @@ pub async fn run(flags: &Flags) -> Result<u8> {
         Command::Resume => control(&api, flags, resume).await,
         Command::Abort => control(&api, flags, abort).await,
     }
-}
-
-/// Returns the rollout, or `None` if it or its CRD does not exist.
-async fn find(api: &Api<SidecarRollout>) -> Result<Option<SidecarRollout>> {
-    match api.get(NAME).await {
-        Err(error) if is_missing(&error) => Ok(None),
-        found => found.map(Some).context("failed to read the SidecarRollout"),
-    }
-}
-
-async fn get(api: &Api<SidecarRollout>, flags: &Flags) -> Result<SidecarRollout> {
-    find(api).await?.with_context(|| {
-        format!(
-            "namespace {} has no SidecarRollout; if it was just deleted, try again. Otherwise, set the \
-             Helm value global.sidecarRollouts.enabled, or select \
-             the control plane's namespace with --namespace",
-            flags.namespace
-        )
-    })
 }
 
 /// A change of the rollout's spec, and a sentence that describes its effect.
@@ -123,15 +103,6 @@ fn abort(rollout: &SidecarRollout) -> Result<Change> {
         status.default_image
     );
     Ok((json!({"abortedImage": status.image}), effect))
-}
-
-/// Prints `value` or `text`, depending on the output format. Returns exit code 0.
-fn print(flags: &Flags, value: &impl Serialize, text: &str) -> Result<u8> {
-    let printed = match flags.output {
-        Output::Text => text.to_owned(),
-        Output::Json => serde_json::to_string_pretty(value)? + "\n",
-    };
-    ignore_closed_pipe(io::stdout().write_all(printed.as_bytes()))
 }
 
 #[cfg(test)]

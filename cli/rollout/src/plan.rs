@@ -6,9 +6,9 @@ use jiff::SignedDuration;
 use kube::{Api, Client, api::ListParams};
 use trilby_crds::sidecar_rollout::SidecarRollout;
 use trilby_k8s::{Object, list};
-use trilby_rollouts_core::{Cluster, Plan, Settings, Source};
+use trilby_rollouts_core::{Cluster, Item, Plan, Settings, Source};
 
-use crate::{Flags, print, text};
+use crate::{flags::Flags, output::print, text};
 
 /// The chart's defaults, which apply if rollouts are not enabled yet.
 const DEFAULT_WINDOW: &str = "always";
@@ -72,7 +72,7 @@ async fn read(client: &Client, namespace: &str) -> Result<Cluster> {
             },
         );
         let items: Result<Vec<_>, _> = objects
-            .map_ok(|object| source.read(&object.content))
+            .map_ok(|object| Item::read(source, &object.content))
             .try_collect()
             .await;
         cluster.reset(

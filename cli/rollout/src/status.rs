@@ -11,7 +11,12 @@ use kube::Api;
 use tokio::time::sleep;
 use trilby_crds::sidecar_rollout::{Phase, SidecarRollout, SidecarRolloutStatus};
 
-use crate::{Flags, flags::Output, get, print, text};
+use crate::{
+    flags::{Flags, Output},
+    output::print,
+    read::get,
+    text,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const TEMPLATE: &str = "{prefix} {bar:30} {pos}/{len} workloads, {elapsed}\n{msg}";

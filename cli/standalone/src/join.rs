@@ -73,7 +73,7 @@ pub(crate) fn routes(data: PathBuf) -> Router {
 pub(crate) async fn join(data: &Path, host: &str, port: u16, token: &str) -> Result<()> {
     let token = Token::decode(token);
     let token = token.context(
-        "standard input does not contain a valid join token; create one with `trilby join-token`",
+        "standard input does not contain a valid join token; create one with `trilby server join-token`",
     )?;
     let client = Client::new(&token)?;
     let request = URL_SAFE_NO_PAD.encode(client.request());
@@ -81,7 +81,7 @@ pub(crate) async fn join(data: &Path, host: &str, port: u16, token: &str) -> Res
     ensure!(
         response.status().is_success(),
         "{host} rejected the token: it is unknown, already used or older than a day, or the hosts \
-         run different versions; run `trilby join-token` on {host} for a new one"
+         run different versions; run `trilby server join-token` on {host} for a new one"
     );
     let keys = client.finish(response.body());
     let keys = keys.with_context(|| format!("failed to authenticate the response of {host}"))?;

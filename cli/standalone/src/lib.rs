@@ -19,7 +19,7 @@ mod peers;
 mod private;
 mod probe;
 pub mod server;
-pub mod status;
+mod status;
 mod systemd;
 mod tokens;
 

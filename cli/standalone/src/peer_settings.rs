@@ -86,7 +86,7 @@ impl PeerSettings {
             .filter_map(|(name, here)| Some((name, here, other.0.get(name)?)));
         let (name, here, there) = both.find(|(_, here, there)| here != there)?;
         let remedy = match &**name {
-            CA => "run `trilby join` on the newer host",
+            CA => "run `trilby server join` on the newer host",
             _ => "use the same config.yaml on all hosts",
         };
         Some(format!(

@@ -1,4 +1,4 @@
-//! `trilby status`: reports the status of the control plane on this host and its peers.
+//! `trilby server status`: reports the status of the control plane on this host and its peers.
 
 use std::{
     io::{Write, stdout},
@@ -55,9 +55,9 @@ const HEALTH_CHECKS: [(&str, &str); 2] = [
 ];
 const ETCD_LEADER: &str = "an etcd leader (is a majority of hosts down, or is port 2380 blocked?)";
 
-/// Flags of `trilby status`.
+/// Flags of `trilby server status`.
 #[derive(Args, Clone, Debug)]
-pub struct Flags {
+pub(crate) struct Flags {
     /// Wait up to this duration for all control plane hosts to become ready (2m if no value is
     /// given)
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "2m")]
@@ -85,7 +85,7 @@ struct HostStatus {
 ///
 /// # Errors
 /// Fails if the metrics endpoint at `--host` does not respond.
-pub fn run(flags: &Flags) -> Result<ExitCode> {
+pub(crate) fn run(flags: &Flags) -> Result<ExitCode> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let started = Instant::now();
     let wait = flags.wait.and_then(GoDuration::as_std);

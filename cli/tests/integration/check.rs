@@ -506,6 +506,7 @@ async fn names_unreachable_proxy_without_its_password() {
 #[rstest]
 #[case(&["completion", "bash"], "complete -F")]
 #[case(&["man", "check"], ".TH ")]
+#[case(&["man", "key", "create"], ".TH trilby-key-create ")]
 fn prints_completion_script_and_man_page(#[case] args: &[&str], #[case] expected: &str) {
     let output = trilby(args, "");
     assert!(

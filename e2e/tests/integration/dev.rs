@@ -154,7 +154,7 @@ fn server_requires_a_token_to_issue_certificates() {
     let _server = host.server();
     host.enable_mtls();
     let token = "mkdir -p travel
-        bundle/trilby token --config config.yaml --app-id travel --folder travel
+        bundle/trilby server token --config config.yaml --app-id travel --folder travel
         set -a; . travel/environment";
     let without = format!("{token}; unset DAPR_SENTRY_TOKEN_FILE");
     host.app(&without, "validator name must be specified")
@@ -177,8 +177,8 @@ fn a_revoked_token_gets_no_certificate_and_a_renewed_one_does() {
         "--folder=travel",
         "--environment-file=env/travel",
     ];
-    host.trilby(&renew);
-    host.trilby(&["revoke-tokens", "--app-id=travel"]);
+    host.manage_server(&renew);
+    host.manage_server(&["revoke-tokens", "--app-id=travel"]);
     // Sentry polls for revocations, so the first sidecars may still get a certificate.
     let start = || host.app("set -a; . env/travel", "Fetching initial identity");
     let is_rejected = || {
@@ -188,7 +188,7 @@ fn a_revoked_token_gets_no_certificate_and_a_renewed_one_does() {
         Ok(log.contains("the token was revoked").then_some(()))
     };
     until("the token is rejected", DEADLINE, is_rejected).unwrap();
-    host.trilby(&renew);
+    host.manage_server(&renew);
     start().wait_for_output(APP_STARTED);
 }
 

@@ -104,9 +104,10 @@ impl Change {
         }
     }
 
-    /// Returns true if the change must be sent as a deletion followed by a creation. Always false
-    /// if changes to this resource kind restart sidecars. Sending both events would be unnecessary,
-    /// because a sidecar reads the current state when it restarts.
+    /// Returns true if the change must be sent as a deletion followed by a creation.
+    ///
+    /// A kind that restarts sidecars never needs both events, because a restarted sidecar reads the
+    /// current state.
     pub(crate) fn is_replacement(&self) -> bool {
         match (&self.old, &self.new) {
             (Some(old), Some(new)) => !new.kind().restarts_sidecars() && old.is_replaced_by(new),

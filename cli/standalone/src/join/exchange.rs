@@ -26,9 +26,9 @@ const TOKEN_SIZE: usize = 32;
 const PUBLIC_KEY_SIZE: usize = 32;
 /// Domain separation labels, one for each use of a token: the token ID, the request and the
 /// response.
-const ID_LABEL: &[u8] = b"trilby join v2 id";
-const REQUEST_LABEL: &[u8] = b"trilby join v2 request";
-const RESPONSE_LABEL: &[u8] = b"trilby join v2 response";
+const ID_LABEL: &[u8] = b"trilby-join id";
+const REQUEST_LABEL: &[u8] = b"trilby-join request";
+const RESPONSE_LABEL: &[u8] = b"trilby-join response";
 
 /// The secret that authenticates both hosts to each other.
 pub(super) struct Token(Zeroizing<[u8; TOKEN_SIZE]>);

@@ -67,7 +67,7 @@ fn deactivated(index: u8) -> (u64, Event) {
 }
 
 #[test]
-fn ticks_that_catch_up_are_late_but_valid() {
+fn late_ticks_are_reported_but_are_not_violations() {
     let report = job(Some(10), [10, 37, 37, 40].map(delivered));
     assert_eq!(rules(&report), []);
     assert_eq!(report.repeating_lateness, Duration::from_secs(17));

@@ -108,10 +108,11 @@ impl Host {
         output(self.command(&self.dapr).args(args)).unwrap()
     }
 
-    /// Runs a `trilby` command with the same configuration file that [`Self::server`] uses.
-    pub(crate) fn trilby(&self, args: &[&str]) {
+    /// Runs a subcommand of `trilby server` with the configuration file of [`Self::server`].
+    pub(crate) fn manage_server(&self, args: &[&str]) {
         let mut trilby = self.command(&self.bundle().join("trilby"));
-        output(trilby.args(args).args(["--config", "config.yaml"])).unwrap();
+        trilby.arg("server").args(args);
+        output(trilby.args(["--config", "config.yaml"])).unwrap();
     }
 
     /// Starts `trilby dev` and waits until it reports that it is ready.

@@ -34,7 +34,7 @@ done
 PATH=../bundle:../.dapr/bin:$PATH
 while :; do trilby server --config config.yaml; sleep 1; done &
 if [ -e ../extra.sh ]; then . ../extra.sh; fi
-until trilby token --config config.yaml --app-id travel --folder . 2>/dev/null; do sleep 0.5; done
+until trilby server token --config config.yaml --app-id travel --folder . 2>/dev/null; do sleep 0.5; done
 . ./environment
 export NAMESPACE DAPR_CONTROLPLANE_TRUST_DOMAIN DAPR_SENTRY_TOKEN_FILE DAPR_TRUST_ANCHORS
 testapp --host-workflows=true --dapr-grpc-port=3501 --ledger=http://10.7.0.254:3000 &
@@ -47,8 +47,8 @@ done
 
 const JOIN: &str = "
 for name in vm2 vm3; do
-    token=$(cd vm1; ../bundle/trilby join-token --config config.yaml)
-    (cd $name; echo $token | ../bundle/trilby join 10.7.0.1 --config config.yaml)
+    token=$(cd vm1; ../bundle/trilby server join-token --config config.yaml)
+    (cd $name; echo $token | ../bundle/trilby server join 10.7.0.1 --config config.yaml)
 done
 ";
 
@@ -230,11 +230,11 @@ impl<'m> ThreeHosts<'m> {
         ip("link set machines up");
     }
 
-    /// Returns the output of `trilby status` on a host.
+    /// Returns the output of `trilby server status` on a host.
     fn status(&self, index: usize) -> String {
         let mut status = self.enter(index);
         status.arg(self.host.home().join("bundle/trilby"));
-        String::from_utf8(status.arg("status").output().unwrap().stdout).unwrap()
+        String::from_utf8(status.args(["server", "status"]).output().unwrap().stdout).unwrap()
     }
 
     /// Returns the index of the most recently elected placement leader. This method finds the

@@ -14,7 +14,7 @@ pub struct Modes {
 // === impl Modes ===
 
 impl Modes {
-    /// Creates a set of default modes that contains only the cluster-wide mode.
+    /// Creates the defaults from the cluster-wide mode. No namespace has its own default yet.
     pub fn new(cluster: Option<String>) -> Self {
         Self {
             cluster,

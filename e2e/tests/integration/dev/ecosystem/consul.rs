@@ -30,7 +30,7 @@ export HOSTNAME="$0"
 DAPRD_FLAGS="--config ../consul.yaml"
 mkdir -p shop
 (
-    until trilby token --config config.yaml --app-id shop --folder shop 2>/dev/null; do sleep 0.5; done
+    until trilby server token --config config.yaml --app-id shop --folder shop 2>/dev/null; do sleep 0.5; done
     . shop/environment
     export NAMESPACE DAPR_CONTROLPLANE_TRUST_DOMAIN DAPR_SENTRY_TOKEN_FILE DAPR_TRUST_ANCHORS
     while :; do

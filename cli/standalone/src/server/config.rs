@@ -1,0 +1,246 @@
+//! The configuration file of `trilby server`.
+
+use std::{
+    ffi::OsString,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use clap::{Args, Parser, error::ContextKind};
+use serde_json::{Map, Value};
+use trilby_config::GoDuration;
+use trilby_scheduler::LimitFlags;
+
+use crate::{
+    command_lines::{Certificates, Ports, Settings, trust_anchors},
+    peers::Peers,
+};
+
+/// Default path of the configuration file. The file is optional at this path, but must exist at any
+/// other path.
+const DEFAULT_CONFIG: &str = "/etc/trilby/config.yaml";
+
+/// The flag that selects the configuration file.
+#[derive(Args, Clone, Debug)]
+pub(super) struct ConfigFlag {
+    /// Read the server settings from this file (see docs/guides/self-hosted.md). If the default
+    /// file does not exist, default settings apply
+    #[arg(long, default_value = DEFAULT_CONFIG, value_name = "FILE")]
+    config: PathBuf,
+}
+
+/// The configuration file of `trilby server`. Each key is parsed as the flag of the same name, for
+/// example `trust-domain: example.com`.
+#[derive(Debug, Parser)]
+#[command(disable_help_flag = true)]
+pub(super) struct Config {
+    /// Listen on this address, or on all addresses if empty
+    #[arg(long, default_value = "")]
+    listen: String,
+    /// Store jobs and certificates in this directory
+    #[arg(long, default_value = "/var/lib/trilby")]
+    pub(super) data_dir: PathBuf,
+    /// Names and addresses of an odd number of control plane hosts: `{vm1: 10.0.0.1, vm2: …}`
+    #[arg(long, value_delimiter = ',')]
+    pub(super) peers: Vec<String>,
+    /// Name of this host in `peers` [default: the hostname]
+    #[arg(long)]
+    name: Option<String>,
+    /// Maximum time for which actors stay assigned to an unreachable sidecar [default: 0s]
+    #[arg(long)]
+    unreachable_host_timeout: Option<GoDuration>,
+    /// Trust domain of the control plane
+    #[arg(long, default_value = "localhost")]
+    pub(super) trust_domain: String,
+    /// Issue certificates for any app to any client, without requiring a token
+    #[arg(long)]
+    pub(super) insecure_any_identity: bool,
+    #[command(flatten)]
+    pub(super) ports: Ports,
+    #[command(flatten)]
+    limits: LimitFlags,
+    /// Log messages of this level or higher to standard error
+    #[arg(long, default_value = "info")]
+    log_level: String,
+}
+
+// === impl ConfigFlag ===
+
+impl ConfigFlag {
+    /// Reads the configuration file that the flag selects.
+    pub(super) fn read(&self) -> Result<Config> {
+        Config::read(&self.config)
+    }
+}
+
+// === impl Config ===
+
+impl Config {
+    /// Reads the configuration file. If the default file does not exist, returns the default
+    /// settings.
+    fn read(file: &Path) -> Result<Self> {
+        let text = match fs::read_to_string(file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && file == DEFAULT_CONFIG => {
+                String::new()
+            }
+            read => read.with_context(|| format!("failed to read {}", file.display()))?,
+        };
+        let config = Self::parse_file(&text)
+            .with_context(|| format!("invalid configuration file {}", file.display()))?;
+        let data_dir = std::path::absolute(&config.data_dir)?;
+        Ok(Self { data_dir, ..config })
+    }
+
+    fn parse_file(text: &str) -> Result<Self> {
+        let documents: Vec<Map<String, Value>> = trilby_config::yaml::documents(text)?;
+        let words = documents.into_iter().flatten().map(|(name, value)| {
+            let entries = value.as_object().into_iter().flatten();
+            let entries = entries.map(|(name, value)| format!("{name}={}", text_of(value)));
+            let value = if value.is_object() {
+                entries.collect::<Vec<_>>().join(",")
+            } else {
+                text_of(&value)
+            };
+            format!("--{name}={value}")
+        });
+        let words = std::iter::once(String::new()).chain(words);
+        trilby_config::args::parse_from(words.map(OsString::from))
+            .map_err(|error| setting_error(&error, text))
+    }
+
+    pub(super) fn read_trust_anchors(&self) -> Result<String> {
+        let file = trust_anchors(&self.data_dir);
+        let anchors = fs::read_to_string(&file).with_context(|| {
+            format!(
+                "failed to read {}; start trilby server to create it",
+                file.display()
+            )
+        })?;
+        // The server's user owns this file. A quote would let it add variables such as LD_PRELOAD
+        // to the environment file, which daprd@ also loads for a command that runs as root.
+        ensure!(
+            !anchors.contains('\''),
+            "{} contains a single quote; remove all text outside of the certificates",
+            file.display()
+        );
+        Ok(anchors)
+    }
+
+    /// Returns the hosts of the control plane, or `None` if `peers` is not set.
+    pub(super) fn peers(&self) -> Result<Option<Peers>> {
+        Peers::parse(self.name.as_deref(), &self.peers)
+    }
+
+    pub(super) fn settings<'s>(&'s self, peers: Option<&'s Peers>) -> Settings<'s> {
+        Settings {
+            listen: &self.listen,
+            ports: self.ports,
+            data: &self.data_dir,
+            log_level: &self.log_level,
+            certificates: Some(Certificates {
+                trust_domain: &self.trust_domain,
+                needs_token: !self.insecure_any_identity,
+            }),
+            peers,
+            unreachable_host_timeout: self.unreachable_host_timeout,
+            limits: Some(&self.limits),
+        }
+    }
+}
+
+/// Converts a flag parsing error into an error that names the setting and its line in the file.
+fn setting_error(error: &clap::Error, text: &str) -> anyhow::Error {
+    let key = |kind| {
+        let flag = error.get(kind)?.to_string();
+        Some(
+            flag.trim_start_matches('-')
+                .split([' ', '=', '['])
+                .next()?
+                .to_owned(),
+        )
+    };
+    let name = key(ContextKind::InvalidArg).unwrap_or_default();
+    let line = text
+        .lines()
+        .position(|line| line.trim_start().starts_with(&format!("{name}:")));
+    let line = line
+        .map(|at| format!("line {}: ", at + 1))
+        .unwrap_or_default();
+    match (
+        std::error::Error::source(error),
+        key(ContextKind::SuggestedArg),
+    ) {
+        (Some(cause), _) => anyhow!("{line}{name}: {cause}"),
+        (None, Some(similar)) => anyhow!("{line}unknown setting {name}; did you mean {similar}?"),
+        (None, None) => {
+            anyhow!(
+                "{line}{name} is unknown or empty; docs/guides/self-hosted.md lists the settings"
+            )
+        }
+    }
+}
+
+fn text_of(value: &Value) -> String {
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passes_namespace_limits_to_scheduler() {
+        let config = Config::parse_file("namespace-write-rate: 8Mi\n").unwrap();
+        let line = config.settings(None).command_lines().scheduler;
+        assert!(line.contains(&"--namespace-write-rate=8Mi".into()));
+    }
+
+    #[test]
+    fn settings_have_the_names_of_flags() {
+        let text = "trust-domain: example.com\nplacement-port: 6005\ninsecure-any-identity: true\n";
+        let config = Config::parse_file(text).unwrap();
+        assert_eq!(config.trust_domain, "example.com");
+        assert_eq!(config.ports.placement, 6005);
+        assert!(!config.settings(None).certificates.unwrap().needs_token);
+        let config = Config::parse_file("# nothing\n").unwrap();
+        assert!(config.settings(None).certificates.unwrap().needs_token);
+        let config = Config::parse_file("name: b\npeers: {a: 10.0.0.1, b: x, c: y}\n").unwrap();
+        assert_eq!(config.peers().unwrap().unwrap().hosts(), "10.0.0.1,x,y");
+    }
+
+    #[test]
+    fn trust_anchors_cannot_add_variables_to_the_environment_file() {
+        let data = tempfile::tempdir().unwrap();
+        let config = Config::parse_file(&format!("data-dir: {}", data.path().display())).unwrap();
+        let file = trust_anchors(data.path());
+        fs::create_dir(file.parent().unwrap()).unwrap();
+        fs::write(&file, "PEM'\nLD_PRELOAD='/tmp/evil.so").unwrap();
+        let error = config.read_trust_anchors().unwrap_err().to_string();
+        assert!(error.contains("single quote"), "{error}");
+    }
+
+    #[rstest::rstest]
+    #[case("", "--etcd-client-socket=/var/lib/trilby/run/etcd.sock")]
+    #[case("etcd-port: 2379", "--etcd-client-port=2379")]
+    fn the_job_store_has_a_port_only_on_request(#[case] text: &str, #[case] expected: &str) {
+        let config = Config::parse_file(text).unwrap();
+        let mut flags = config.settings(None).command_lines().scheduler;
+        flags.retain(|flag| flag.to_string_lossy().starts_with("--etcd-client-"));
+        assert_eq!(flags, [expected]);
+    }
+
+    #[rstest::rstest]
+    #[case(
+        "# a\ntrustDomain: x",
+        "line 2: unknown setting trustDomain; did you mean trust-domain?"
+    )]
+    #[case("sentry-port: x", "line 1: sentry-port: invalid digit")]
+    #[case("xyz: 1", "line 1: xyz is unknown")]
+    fn error_names_invalid_setting_and_line(#[case] text: &str, #[case] expected: &str) {
+        let error = Config::parse_file(text).unwrap_err().to_string();
+        assert!(error.starts_with(expected), "{error}");
+    }
+}
