@@ -9,6 +9,7 @@ use std::{
 
 use tokio::{sync::mpsc, time::sleep};
 use tokio_util::sync::CancellationToken;
+use trilby_diagnostics::Reason;
 use trilby_injector_core::{Notice, PodOwner};
 
 use crate::Kubernetes;
@@ -81,7 +82,7 @@ async fn write(
             for notice in Notice::about(&pods, namespace, owners) {
                 let object = &notice.regarding;
                 events
-                    .warn(object, "Inject", "SidecarSkipped", &notice.note)
+                    .publish(object, "Inject", Reason::SidecarSkipped, &notice.note)
                     .await;
                 sleep(CALL_INTERVAL).await;
             }

@@ -3,13 +3,15 @@
 
 mod cluster;
 mod control_plane;
+mod error;
+mod flags;
 mod outcome;
 mod resource;
 
 use std::{
     fs,
     io::{self, Read, Write},
-    path::{Path, PathBuf},
+    path::Path,
     process::ExitCode,
 };
 
@@ -17,54 +19,7 @@ use serde_json::Value;
 use trilby_sidecar::{misplaced, workload};
 
 use self::{cluster::Namespace, control_plane::ControlPlane, outcome::Outcome};
-use crate::{SettingsError, kubernetes::CallError};
-
-/// Preview sidecar injection for a manifest, and show where each setting comes from
-#[derive(Clone, Debug, clap::Args)]
-pub struct Preview {
-    /// Manifest file with pods, workloads or Dapr resources; use - for standard input
-    #[arg(short = 'f', long)]
-    filename: PathBuf,
-    /// Namespace for objects that do not specify one
-    #[arg(short, long, default_value = "default")]
-    namespace: String,
-    /// Path of the kubeconfig file used to read namespaces and injector settings from the cluster
-    #[arg(long)]
-    kubeconfig: Option<PathBuf>,
-    /// Do not connect to a cluster
-    #[arg(long)]
-    offline: bool,
-}
-
-/// An error that prevents the preview.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum PreviewError {
-    /// Reading the manifest or writing the preview failed.
-    #[error("failed to read {} or to write the preview", .0.display())]
-    Io(PathBuf, #[source] io::Error),
-    /// The manifest is not valid YAML.
-    #[error("failed to parse the manifest")]
-    Yaml(#[from] trilby_config::yaml::YamlError),
-    /// The specified kubeconfig cannot be used.
-    #[error("failed to connect to the cluster")]
-    Client(#[from] trilby_k8s::ClientError),
-    /// A Kubernetes API call failed.
-    #[error("failed to query the cluster (use --offline to preview without it)")]
-    Cluster(#[from] CallError),
-    /// The injector's settings are invalid.
-    #[error("failed to read the injector's settings")]
-    Settings(#[from] SettingsError),
-    /// The patch cannot be serialized.
-    #[error("failed to serialize the patch as JSON")]
-    Json(#[from] serde_json::Error),
-    /// The patch cannot be applied to the pod.
-    #[error("failed to apply the patch to the pod")]
-    Patch(#[from] json_patch::PatchError),
-    /// The manifest contains no pods, pod templates or Dapr resources.
-    #[error("the manifest contains no pods, workloads or Dapr resources")]
-    EmptyManifest,
-}
+pub use self::{error::PreviewError, flags::Preview};
 
 /// Prints the preview and returns the exit code.
 ///

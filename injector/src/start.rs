@@ -22,8 +22,8 @@ use crate::{
 
 /// App ID in the injector's SPIFFE ID.
 const APP_ID: &str = "dapr-injector";
-/// Maximum time that startup waits for the list of namespaces. The list may never arrive, because
-/// older charts do not grant permission to list namespaces.
+/// Maximum time that startup waits for the list of namespaces. The list never arrives if the injector
+/// lacks the permission to list namespaces.
 const NAMESPACES_TIMEOUT: Duration = Duration::from_secs(2);
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Paths at which a service account token may be mounted. If one of these files exists in the

@@ -13,6 +13,7 @@ use axum::{
 };
 use serde_json::{Value, value::RawValue};
 use tokio::sync::watch;
+use tracing::{Instrument, Span, field::Empty};
 use trilby_identity::TrustAnchors;
 use trilby_injector_core::{Callers, PodOwner, Review, admit};
 use trilby_k8s::ConfigMapData;
@@ -109,7 +110,11 @@ fn json_body(headers: &HeaderMap, body: Result<Bytes, BytesRejection>) -> Result
 impl Webhook {
     async fn handle(&self, body: &[u8]) -> Response {
         match Review::read(body) {
-            Ok(review) => self.decide(review).await,
+            Ok(review) => {
+                let namespace = truncate(&review.request.namespace);
+                let span = tracing::info_span!("admission", namespace, app_id = Empty);
+                self.decide(review).instrument(span).await
+            }
             Err(error) => {
                 tracing::error!(
                     error = trilby_runtime::chain(&error),
@@ -133,6 +138,7 @@ impl Webhook {
         let config = self.config.with_rollout_images(images);
         let admission = admit(&review.request, &self.callers, &config, &defaults);
         let app_id = admission.app_id;
+        Span::current().record("app_id", &app_id);
         match admission.plan {
             InjectionPlan::Skip(skip, warnings) => self.skip(review, app_id, skip, &warnings),
             InjectionPlan::Deny(denial) => self.deny(review, app_id, &denial),
@@ -217,21 +223,16 @@ impl Webhook {
         }
         if matches!(skip, Skip::NotAPod | Skip::Unauthorized) {
             let user = truncate(&review.request.user_info.username);
-            let namespace = truncate(&review.request.namespace);
-            tracing::error!(app_id, namespace, user, "skipped sidecar injection: {skip}");
+            tracing::error!(user, "skipped sidecar injection: {skip}");
             self.metrics.failed(app_id, Reason::PodPatch);
         } else {
-            log_warnings(&app_id, warnings);
+            log_warnings(warnings);
         }
         Json(review.allow(warnings)).into_response()
     }
 
     fn deny(&self, review: Review<'_>, app_id: String, denial: &Denial) -> Response {
-        tracing::error!(
-            app_id,
-            namespace = truncate(&review.request.namespace),
-            "rejected pod: {denial}"
-        );
+        tracing::error!("rejected pod: {denial}");
         self.metrics.failed(app_id, Reason::Patch);
         Json(review.deny(denial)).into_response()
     }
@@ -243,7 +244,7 @@ impl Webhook {
         injection: &Injection,
         count: impl FnOnce(String),
     ) -> Response {
-        log_warnings(&app_id, &injection.warnings);
+        log_warnings(&injection.warnings);
         match review.patch(injection) {
             Ok(response) => {
                 count(app_id);
@@ -254,7 +255,7 @@ impl Webhook {
     }
 
     fn serialization_error(&self, app_id: String, error: &serde_json::Error) -> Response {
-        tracing::error!(%error, app_id, "failed to serialize patch");
+        tracing::error!(%error, "failed to serialize patch");
         self.metrics.failed(app_id, Reason::Response);
         (
             StatusCode::INTERNAL_SERVER_ERROR,
@@ -271,8 +272,8 @@ fn truncate(text: &str) -> &str {
 
 /// Logs the warnings of an admission review. Users rarely see the warnings in the admission
 /// response, because most pods are created by controllers.
-fn log_warnings(app_id: &str, warnings: &[Warning]) {
+fn log_warnings(warnings: &[Warning]) {
     for warning in warnings.iter().take(MAX_LOGGED_WARNINGS) {
-        tracing::warn!(app_id, "{warning}");
+        tracing::warn!("{warning}");
     }
 }

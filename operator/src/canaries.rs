@@ -11,6 +11,7 @@ use futures::future::{BoxFuture, Shared};
 use kube::Client;
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use trilby_diagnostics::Reason;
 use trilby_identity_core::Workload;
 use trilby_k8s::Events;
 use trilby_operator_core::{canary::Namespace, resource::Resource};
@@ -77,7 +78,7 @@ impl Canaries {
             // Boxed to keep the futures small for the thousands of streams that never get here.
             if Box::pin(
                 self.events
-                    .warn_once(&about, "Rollout", "ChangeHeld", &note),
+                    .warn_once(&about, "Rollout", Reason::ChangeHeld, &note),
             )
             .await
             {

@@ -6,9 +6,10 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::{Patch, PatchParams};
 use kube::{Client, ResourceExt};
 use serde_json::json;
+use tracing::Instrument;
 use trilby_crds::update::{CrdPlan, plan};
 use trilby_operator_core::service::FIELD_MANAGER;
-use trilby_runtime::{Backoff, chain};
+use trilby_runtime::{Backoff, chain, reconcile_span};
 
 type Api = kube::Api<CustomResourceDefinition>;
 
@@ -64,7 +65,8 @@ async fn update(api: &Api, desired: &[CustomResourceDefinition]) {
 async fn apply_all(api: &Api, desired: &[CustomResourceDefinition]) -> Result<(), kube::Error> {
     let mut result = Ok(());
     for crd in desired {
-        result = result.and(apply(api, crd).await);
+        let span = reconcile_span("crd", crd.name_any());
+        result = result.and(apply(api, crd).instrument(span).await);
     }
     result
 }

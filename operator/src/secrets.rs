@@ -12,6 +12,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 use trilby_config::name::is_subdomain;
 use trilby_k8s::is_forbidden;
+use trilby_model::NamespacedName;
 use trilby_operator_core::{secrets::Secret, status::Presence};
 
 /// How long a Secret is cached. Sidecars that start together share one read, and changes are still
@@ -25,14 +26,14 @@ pub(crate) const CALL_INTERVAL: Duration = Duration::from_millis(20);
 /// Error for a failed Secret read. A Secret that does not exist is not an error.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to read Secret {0}")]
-pub(crate) struct SecretError(String, #[source] kube::Error);
+pub(crate) struct SecretError(NamespacedName, #[source] kube::Error);
 
 /// Reads Secrets from the API server, with a short-lived cache.
 #[derive(Clone)]
 pub(crate) struct Secrets {
     client: Client,
-    /// Recent reads by namespace and Secret name.
-    recent: Arc<Mutex<HashMap<(String, String), Read>>>,
+    /// Recent reads by Secret.
+    recent: Arc<Mutex<HashMap<NamespacedName, Read>>>,
 }
 
 /// The start time of a read and its shared result.
@@ -63,7 +64,7 @@ impl Secrets {
         let recent = self.recent(namespace, name);
         let read = recent.get_or_try_init(|| self.fetch(namespace, name)).await;
         read.cloned()
-            .map_err(|source| SecretError(format!("{namespace}/{name}"), source))
+            .map_err(|source| SecretError(NamespacedName::new(namespace, name), source))
     }
 
     /// Looks up whether each Secret exists and which keys it has. Pauses after each read.
@@ -93,7 +94,7 @@ impl Secrets {
     fn recent(&self, namespace: &str, name: &str) -> SharedSecret {
         let mut recent = self.recent.lock();
         recent.retain(|_, (since, _)| since.elapsed() < CACHE_TIME);
-        let entry = recent.entry((namespace.to_owned(), name.to_owned()));
+        let entry = recent.entry(NamespacedName::new(namespace, name));
         let (_, secret) = entry.or_insert_with(|| (Instant::now(), Arc::default()));
         Arc::clone(secret)
     }

@@ -8,10 +8,14 @@ use std::time::Duration;
 use futures::future::join_all;
 use futures::stream::{BoxStream, FuturesUnordered, StreamExt, select_all};
 use kube::Client;
+use tracing::{Instrument, Span};
 use trilby_k8s::{Event, Events, WorkQueue, is_conflict};
-use trilby_model::shared::{Mode, Modes};
-use trilby_operator_core::service::{ServiceIndex, ServiceKey, ServiceWarning, WorkloadKind};
-use trilby_runtime::chain;
+use trilby_model::{
+    NamespacedName,
+    shared::{Mode, Modes},
+};
+use trilby_operator_core::service::{ServiceIndex, ServiceWarning, WorkloadKind};
+use trilby_runtime::{chain, reconcile_span};
 
 use crate::metrics::Metrics;
 use crate::object::reference;
@@ -29,7 +33,7 @@ struct Controller {
     client: Client,
     index: ServiceIndex,
     metrics: Metrics,
-    queue: WorkQueue<ServiceKey>,
+    queue: WorkQueue<NamespacedName>,
 }
 
 /// Runs the Service controller, which creates, updates and deletes Services. Never returns.
@@ -66,8 +70,8 @@ impl Controller {
         let events = Events::new(self.client.clone(), "dapr-operator");
         let mut applying = FuturesUnordered::new();
         let mut writing = FuturesUnordered::new();
-        let publish = |key: &ServiceKey, warnings: Vec<ServiceWarning>| {
-            warn(events.clone(), key.namespace.clone(), warnings)
+        let publish = |key: &NamespacedName, warnings: Vec<ServiceWarning>| {
+            warn(events.clone(), key.clone(), warnings).instrument(span(key))
         };
         loop {
             tokio::select! {
@@ -81,7 +85,9 @@ impl Controller {
                 key = self.queue.next() => {
                     writing.push(publish(&key, self.index.warnings(&key)));
                     let plan = self.index.plan(&key);
-                    applying.push(apply(self.client.clone(), self.metrics.clone(), key, plan));
+                    let span = span(&key);
+                    let applied = apply(self.client.clone(), self.metrics.clone(), key, plan);
+                    applying.push(applied.instrument(span));
                 }
                 Some(()) = writing.next() => {}
             }
@@ -89,7 +95,7 @@ impl Controller {
     }
 
     /// Records the result of updating or deleting a Service. A failure is retried with backoff.
-    fn finish(&mut self, key: ServiceKey, result: Result<Option<Applied>, kube::Error>) {
+    fn finish(&mut self, key: NamespacedName, result: Result<Option<Applied>, kube::Error>) {
         match result {
             Ok(applied) => {
                 self.queue.succeeded(&key);
@@ -99,7 +105,7 @@ impl Controller {
             }
             Err(error) => {
                 let error = chain(&error);
-                tracing::warn!(error, service = %key, "failed to update Service; retrying");
+                tracing::warn!(parent: &span(&key), error, "failed to update Service; retrying");
                 self.queue.failed(key);
             }
         }
@@ -128,6 +134,10 @@ impl Controller {
     }
 }
 
+fn span(key: &NamespacedName) -> Span {
+    reconcile_span("service", key)
+}
+
 /// Returns the API server's message if it rejected a request. A conflict with another writer is not
 /// a rejection, because the retry resolves it.
 fn rejection<T>(result: &Result<T, kube::Error>) -> Option<&str> {
@@ -138,7 +148,8 @@ fn rejection<T>(result: &Result<T, kube::Error>) -> Option<&str> {
 }
 
 /// Publishes each warning as an Event on its workload.
-async fn warn(events: Events, namespace: Box<str>, warnings: Vec<ServiceWarning>) {
+async fn warn(events: Events, service: NamespacedName, warnings: Vec<ServiceWarning>) {
+    let namespace = &service.namespace;
     for ServiceWarning {
         workload,
         reason,
@@ -147,7 +158,7 @@ async fn warn(events: Events, namespace: Box<str>, warnings: Vec<ServiceWarning>
     {
         let kind = workload.kind.clone();
         let name = workload.name.clone();
-        let regarding = reference(workload, &namespace);
+        let regarding = reference(workload, namespace);
         if events
             .warn_once(&regarding, "Serve", reason, &message)
             .await

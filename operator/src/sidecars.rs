@@ -9,11 +9,12 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client};
 use tokio::time::{sleep, timeout};
+use tracing::Instrument;
 use trilby_diagnostics::Reason::SidecarCrashing;
 use trilby_k8s::Events;
 use trilby_model::APP_ID;
 use trilby_operator_core::sidecar_status::{SidecarStatus, crash};
-use trilby_runtime::{chain, now};
+use trilby_runtime::{chain, now, reconcile_span};
 
 use crate::store::Store;
 
@@ -56,8 +57,10 @@ pub(crate) async fn report_crashes(client: Client, components: Arc<Store>) {
             for component in components {
                 if let Some(note) = crash(&sidecars, &component) {
                     let about = component.object_ref();
-                    let reason = SidecarCrashing.name();
-                    events.warn_once(&about, "Load", reason, &note).await;
+                    let published = events.warn_once(&about, "Load", SidecarCrashing, &note);
+                    published
+                        .instrument(reconcile_span("crash", component.key()))
+                        .await;
                 }
             }
         }

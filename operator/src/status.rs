@@ -14,16 +14,17 @@ use kube::Client;
 use kube::api::{ListParams, ObjectMeta, PartialObjectMeta};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::{Instant, sleep};
+use tracing::Instrument;
 use trilby_k8s::{Event, WorkQueue, scoped_api, watch_reduced};
-use trilby_model::{APP_ID, Kind};
+use trilby_model::{APP_ID, Kind, NamespacedName, ObjectKey};
 use trilby_operator_core::{
     resource::Resource,
-    status::{App, AppPod, Apps, StatusInputs, next_check, other_actor_stores, plan},
+    status::{AppPod, Apps, StatusInputs, next_check, other_actor_stores, plan},
 };
-use trilby_runtime::BoxError;
+use trilby_runtime::{BoxError, reconcile_span};
 
 use crate::secrets::Secrets;
-use crate::store::{ResourceName, Stores};
+use crate::store::Stores;
 use writer::StatusWriter;
 
 pub(crate) use templates::check_templates;
@@ -49,7 +50,7 @@ struct Controller {
     secrets: Secrets,
     writer: StatusWriter,
     apps: Option<Apps>,
-    queue: WorkQueue<ResourceName>,
+    queue: WorkQueue<ObjectKey<Kind>>,
 }
 
 /// Runs the status controller, which writes conditions and Events. Never returns. Pods are watched
@@ -71,10 +72,7 @@ pub(crate) async fn run(client: Client, namespace: Option<String>, stores: Store
 }
 
 fn app_pod(metadata: ObjectMeta) -> Option<AppPod> {
-    let app = App {
-        id: metadata.labels?.remove(APP_ID)?.into(),
-        namespace: metadata.namespace?.into(),
-    };
+    let app = NamespacedName::new(&metadata.namespace?, metadata.labels?.get(APP_ID)?);
     Some((app, metadata.name?.into()))
 }
 
@@ -100,7 +98,10 @@ impl Controller {
                 Some(event) = pods.next() => self.handle_pods(event),
                 _ = forget.tick() => self.forget_apps(),
                 () = &mut timeout, if !is_ready => {}
-                name = self.queue.next(), if is_ready => self.reconcile(name).await,
+                name = self.queue.next(), if is_ready => {
+                    let span = reconcile_span("status", &name);
+                    self.reconcile(name).instrument(span).await;
+                }
             }
         }
     }
@@ -133,18 +134,19 @@ impl Controller {
         self.add_scoped_to(&forgotten.unwrap_or_default());
     }
 
-    fn add_scoped_to(&self, apps: &[App]) {
+    fn add_scoped_to(&self, apps: &[NamespacedName]) {
         for app in apps {
             let stores = self.stores.all().iter();
             let resources = stores.flat_map(|store| store.list(&app.namespace));
-            for resource in resources.filter(|resource| resource.scopes().contains(&app.id)) {
-                self.queue.add(ResourceName::of(&resource), Duration::ZERO);
+            let id = Box::from(app.name.as_str());
+            for resource in resources.filter(|resource| resource.scopes().contains(&id)) {
+                self.queue.add(resource.key(), Duration::ZERO);
             }
         }
     }
 
     /// Queues the resources that mention a deleted Component.
-    fn add_users_of(&self, deleted: &ResourceName) {
+    fn add_users_of(&self, deleted: &ObjectKey<Kind>) {
         if deleted.kind != Kind::Component {
             return;
         }
@@ -156,12 +158,12 @@ impl Controller {
             parts.any(|part| part == name.as_bytes())
         };
         for resource in resources.filter(names) {
-            self.queue.add(ResourceName::of(&resource), Duration::ZERO);
+            self.queue.add(resource.key(), Duration::ZERO);
         }
     }
 
     /// Checks one resource. Failures are retried with exponential backoff.
-    async fn reconcile(&mut self, name: ResourceName) {
+    async fn reconcile(&mut self, name: ObjectKey<Kind>) {
         let store = self.stores.of(name.kind);
         let checked = if let Some(resource) = store.get(&name.namespace, &name.name) {
             self.check(&resource).await
@@ -178,7 +180,7 @@ impl Controller {
             }
             Err(error) => {
                 let wait = self.queue.failed(name.clone());
-                self.writer.log_failure(&name, &*error, wait);
+                self.writer.log_failure(name.kind, &*error, wait);
             }
         }
     }
@@ -205,7 +207,7 @@ impl Controller {
         };
         self.writer.write(resource, &plan).await?;
         for other in other_actor_stores(resource, &components) {
-            let mut name = ResourceName::of(resource);
+            let mut name = resource.key();
             name.name = other.into();
             self.queue.add(name, CHECK_DELAY);
         }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{Notify, watch};
-use trilby_model::Kind;
+use trilby_model::{Kind, ObjectKey};
 use trilby_operator_core::{
     change::Change, change_queue::ChangeQueue, index::Index, resource::Resource,
     rolling_restart::MAX_ROLLING_RESTART,
@@ -48,23 +48,12 @@ struct State {
     streams: Vec<(Box<str>, Weak<Queue>)>,
     /// Recently deleted resources with their deletion times, oldest first.
     deleted: VecDeque<(Timestamp, Arc<Resource>)>,
-    observers: Vec<UnboundedSender<ResourceName>>,
+    observers: Vec<UnboundedSender<ObjectKey<Kind>>>,
 }
 
 /// The set of stores, one for each resource kind.
 #[derive(Clone, Debug)]
 pub struct Stores([Arc<Store>; Kind::ALL.len()]);
-
-/// The kind, namespace and name that identify a resource.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct ResourceName {
-    /// Kind of the resource.
-    pub kind: Kind,
-    /// Namespace of the resource.
-    pub namespace: Box<str>,
-    /// Name of the resource.
-    pub name: Box<str>,
-}
 
 /// The pending changes of one update stream.
 #[derive(Debug, Default)]
@@ -156,7 +145,7 @@ impl Store {
     /// Registers an observer. The observer first receives the names of all current resources. It
     /// then receives the resource name of each watch event, even if the event is not sent to
     /// sidecars.
-    pub fn notify(&self, observer: UnboundedSender<ResourceName>) {
+    pub fn notify(&self, observer: UnboundedSender<ObjectKey<Kind>>) {
         let mut state = self.state.lock();
         state.observers.push(observer);
         state
@@ -199,13 +188,9 @@ impl Store {
     }
 
     /// Returns the names of all resources.
-    pub fn names(&self) -> Vec<ResourceName> {
+    pub fn names(&self) -> Vec<ObjectKey<Kind>> {
         let state = self.state.lock();
-        state
-            .index
-            .all()
-            .map(|resource| ResourceName::of(resource))
-            .collect()
+        state.index.all().map(|resource| resource.key()).collect()
     }
 
     /// Returns the resource with the given namespace and name.
@@ -241,7 +226,7 @@ impl State {
     fn notify(&self, resource: &Resource) {
         for observer in &self.observers {
             // Sending fails only if the observer was dropped, which is harmless.
-            let _ = observer.send(ResourceName::of(resource));
+            let _ = observer.send(resource.key());
         }
     }
 
@@ -288,19 +273,6 @@ impl State {
             {
                 queue.push(change.clone());
             }
-        }
-    }
-}
-
-// === impl ResourceName ===
-
-impl ResourceName {
-    /// Returns the kind, namespace and name of a resource.
-    pub fn of(resource: &Resource) -> Self {
-        Self {
-            kind: resource.kind(),
-            namespace: resource.namespace().into(),
-            name: resource.name().into(),
         }
     }
 }
@@ -425,7 +397,7 @@ mod tests {
         let mut notified = || {
             let names = std::iter::from_fn(|| names.try_recv().ok());
             names
-                .map(|resource: ResourceName| resource.name.into_string())
+                .map(|key: ObjectKey<Kind>| key.name.to_string())
                 .collect::<Vec<_>>()
         };
         store.reset(vec![component("shop", "a"), component("shop", "b")]);

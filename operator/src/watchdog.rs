@@ -18,12 +18,14 @@ use kube::core::Status;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
+use tracing::Instrument;
 use trilby_diagnostics::Reason;
 use trilby_k8s::{Events, list, scoped_api};
+use trilby_model::NamespacedName;
 use trilby_operator_core::watchdog::{
     Eviction, EvictionBackoff, PodPlan, SELECTOR, Schedule, plan, wants_sidecar,
 };
-use trilby_runtime::{Backoff, chain};
+use trilby_runtime::{Backoff, chain, reconcile_span};
 
 use crate::Flags;
 use crate::object::reference;
@@ -118,20 +120,26 @@ impl Watchdog {
         let should_evict = self.flags.watch_interval != Schedule::Disabled;
         let may_evict = should_evict && self.is_injector_ready().await?;
         let begun = now();
-        for (namespace, name) in self.candidates().await? {
-            let api: Api<Pod> = Api::namespaced(self.client.clone(), &namespace);
-            if let Some(pod) = api.get_opt(&name).await?
-                && let Err(error) = self.reconcile(&api, &pod, may_evict).await
-            {
-                let error = chain(&error);
-                tracing::warn!(error, "failed to evict or label pod {namespace}/{name}");
-            }
+        for pod in self.candidates().await? {
+            let span = reconcile_span("watchdog", &pod);
+            self.visit(&pod, may_evict).instrument(span).await?;
         }
         if should_evict && !may_evict {
             return Err(PassError::NoInjector(self.namespace.clone()));
         }
         let retry = self.backoff.next_retry(begun);
         Ok(retry.map(|at| Duration::from_secs((at - now()).max(1).unsigned_abs())))
+    }
+
+    /// Fetches and reconciles one pod. Only a failure to fetch the pod aborts the pass.
+    async fn visit(&mut self, pod: &NamespacedName, may_evict: bool) -> Result<(), kube::Error> {
+        let api: Api<Pod> = Api::namespaced(self.client.clone(), &pod.namespace);
+        if let Some(pod) = api.get_opt(&pod.name).await?
+            && let Err(error) = self.reconcile(&api, &pod, may_evict).await
+        {
+            tracing::warn!(error = chain(&error), "failed to evict or label pod");
+        }
+        Ok(())
     }
 
     async fn is_injector_ready(&self) -> Result<bool, kube::Error> {
@@ -148,12 +156,14 @@ impl Watchdog {
     /// Returns the namespace and name of each pod that should have a sidecar but is not labeled as
     /// having one. This method lists only pod metadata. The watchdog later fetches the full object
     /// of each returned pod.
-    async fn candidates(&self) -> Result<Vec<(String, String)>, kube::Error> {
+    async fn candidates(&self) -> Result<Vec<NamespacedName>, kube::Error> {
         let api = scoped_api(self.client.clone(), self.flags.watched());
         let pods = list::<PartialObjectMeta<Pod>>(api, ListParams::default().labels(SELECTOR));
         let candidates = pods.try_filter_map(async |pod| {
             let metadata = Some(pod.metadata).filter(wants_sidecar);
-            Ok(metadata.and_then(|metadata| Some((metadata.namespace?, metadata.name?))))
+            Ok(metadata.and_then(|metadata| {
+                Some(NamespacedName::new(&metadata.namespace?, &metadata.name?))
+            }))
         });
         candidates.try_collect().await
     }
@@ -210,8 +220,7 @@ impl Watchdog {
                 let reason = status.message;
                 tracing::info!(
                     reason,
-                    "eviction of pod {namespace}/{name} without a sidecar was rejected; retrying \
-                     later"
+                    "eviction of pod without a sidecar was rejected; retrying later"
                 );
                 return Ok(false);
             }
@@ -220,7 +229,7 @@ impl Watchdog {
         self.next_eviction = Instant::now() + self.eviction_interval();
         self.backoff.evicted(&owner.uid, eviction, now);
         let note = note(&name, eviction);
-        tracing::info!(namespace, "{note}");
+        tracing::info!("{note}");
         self.warn(&reference(owner, &namespace), &note).await;
         Ok(true)
     }
@@ -234,7 +243,7 @@ impl Watchdog {
 
     async fn warn(&self, regarding: &ObjectReference, note: &str) {
         self.events
-            .warn_once(regarding, "Check", Reason::SidecarMissing.name(), note)
+            .warn_once(regarding, "Check", Reason::SidecarMissing, note)
             .await;
     }
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use tokio::{sync::watch, time::timeout};
+use trilby_diagnostics::Reason;
 use trilby_k8s::PodEvents;
 
 use crate::role::Role;
@@ -16,9 +17,9 @@ const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) fn hosts_held(events: &PodEvents, namespace: &str, hosts: &str) {
     let text = "hosts are unreachable; their actors stay assigned to them until they reconnect, they are \
          confirmed to have stopped, or --unreachable-host-timeout expires";
-    tracing::warn!(namespace, hosts, "{text}");
+    tracing::warn!(hosts, "{text}");
     let note = format!("namespace {namespace}, {hosts}: {text}");
-    events.warning("Disseminate", "ActorHostUnreachable", note);
+    events.publish("Disseminate", Reason::ActorHostUnreachable, note);
 }
 
 /// Reports that these hosts were unreachable for longer than the timeout. Their actors now move to
@@ -26,19 +27,25 @@ pub(crate) fn hosts_held(events: &PodEvents, namespace: &str, hosts: &str) {
 pub(crate) fn holds_expired(events: &PodEvents, namespace: &str, hosts: &str) {
     let text = "removed unreachable hosts after --unreachable-host-timeout; if they are still \
                 running, their actors can run twice: stop or restart these sidecars";
-    tracing::warn!(namespace, hosts, "{text}");
+    tracing::warn!(hosts, "{text}");
     let note = format!("namespace {namespace}, {hosts}: {text}");
-    events.warning("Disseminate", "ActorHostRemoved", note);
+    events.publish("Disseminate", Reason::ActorHostRemoved, note);
 }
 
 /// Publishes an Event whenever this replica is elected, or has no leader for too long.
 pub(crate) async fn report_roles(role: watch::Receiver<Role>, events: PodEvents) {
-    let elected = || events.normal("Elect", "LeaderElected", "this replica is now the leader");
+    let elected = || {
+        events.publish(
+            "Elect",
+            Reason::LeaderElected,
+            "this replica is now the leader",
+        );
+    };
     let no_quorum = || {
         let text = "placement has no leader, so actors are unavailable; a majority of its replicas must \
              be running and able to reach each other";
         tracing::warn!("{text}");
-        events.warning("Elect", "PlacementQuorumLost", text);
+        events.publish("Elect", Reason::PlacementQuorumLost, text);
     };
     follow_roles(role, elected, no_quorum).await;
 }

@@ -82,8 +82,7 @@ impl HeldHosts {
     pub(crate) fn release(&mut self, name: String, cause: Release) {
         if let Some(handle) = self.handles.remove(&name) {
             handle.abort();
-            let namespace = &self.probe.namespace;
-            tracing::info!(namespace, host = name, ?cause, "released unreachable host");
+            tracing::info!(host = name, ?cause, "released unreachable host");
         }
         if cause == Release::Expired {
             self.expired.push(name);

@@ -8,6 +8,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 use tonic::Status;
+use tracing::Instrument;
 use trilby_k8s::PodEvents;
 use trilby_placement_core::{
     Command, Event, MESSAGE_LIMIT, Namespace, Now, Order, StateTable, Step, StreamId,
@@ -68,7 +69,12 @@ impl Task {
 
     /// Runs until the task is stopped, or until the namespace has no streams and no unreachable
     /// hosts that keep their actors.
-    pub(crate) async fn run(mut self, events: PodEvents) {
+    pub(crate) async fn run(self, events: PodEvents) {
+        let span = tracing::info_span!("disseminate", namespace = self.name);
+        self.serve(events).instrument(span).await;
+    }
+
+    async fn serve(mut self, events: PodEvents) {
         let mut batch = Vec::new();
         while self.receive(&mut batch).await {
             let counts = self.core.counts();
@@ -177,10 +183,7 @@ impl Task {
             match command {
                 Command::Send { stream, order } => self.send(stream, order),
                 Command::Close { stream, timeout } => {
-                    tracing::warn!(
-                        namespace = self.name,
-                        "closing unresponsive stream: {timeout}"
-                    );
+                    tracing::warn!("closing unresponsive stream: {timeout}");
                     if let Some(queue) = self.queues.remove(&stream) {
                         queue.end(Status::deadline_exceeded(timeout.to_string()));
                     }
@@ -238,14 +241,12 @@ fn report_table_size(config: &Config, namespace: &str, bytes: usize) {
     match TableSize::of(bytes) {
         TableSize::Ok => {}
         TableSize::NearLimit => tracing::warn!(
-            namespace,
             bytes,
             limit,
             "the actor table is close to the size limit of sidecars; spread apps across more \
              namespaces"
         ),
         TableSize::TooBig => tracing::error!(
-            namespace,
             bytes,
             limit,
             "the actor table exceeds the size limit of sidecars, so they cannot receive it"

@@ -22,6 +22,7 @@ use kube::{Client, api::ListParams};
 use serde::{Deserialize, Deserializer};
 use tokio::time::Instant;
 use trilby_k8s::{Event, scoped_api};
+use trilby_model::NamespacedName;
 
 /// The injector's label on pods that have a sidecar.
 const SIDECAR_LABEL: &str = "dapr.io/app-id";
@@ -61,8 +62,8 @@ struct Address {
 /// a VM, or to a pod that is not watched.
 #[derive(Debug, Default)]
 pub(crate) struct PodAddresses {
-    /// The pods that may be running, by namespace and name.
-    running: HashMap<(String, String), RunningPod>,
+    /// The pods that may be running.
+    running: HashMap<NamespacedName, RunningPod>,
     /// For each namespace and IP address, the time at which the last pod that used this address
     /// stopped.
     stopped: HashMap<(String, IpAddr), Instant>,
@@ -125,8 +126,8 @@ impl PodAddresses {
     /// Returns the addresses of the pods that are being deleted, by namespace.
     pub(crate) fn terminating(&self) -> HashMap<String, Arc<BTreeSet<IpAddr>>> {
         let mut namespaces: HashMap<String, BTreeSet<IpAddr>> = HashMap::new();
-        for ((namespace, _), pod) in self.running.iter().filter(|(_, pod)| pod.is_terminating) {
-            let all = namespaces.entry(namespace.clone()).or_default();
+        for (key, pod) in self.running.iter().filter(|(_, pod)| pod.is_terminating) {
+            let all = namespaces.entry(key.namespace.to_string()).or_default();
             all.extend(&pod.addresses);
         }
         let shared = |(namespace, addresses)| (namespace, Arc::new(addresses));
@@ -134,13 +135,13 @@ impl PodAddresses {
     }
 
     /// Replaces the state of a pod. Returns true if a terminating pod changed.
-    fn set(&mut self, key: (String, String), pod: Option<RunningPod>) -> bool {
+    fn set(&mut self, key: NamespacedName, pod: Option<RunningPod>) -> bool {
         let before = self.running.remove(&key);
         for address in before.iter().flat_map(|pod| &pod.addresses) {
-            self.remove_user((key.0.clone(), *address));
+            self.remove_user((key.namespace.to_string(), *address));
         }
         for address in pod.iter().flat_map(|pod| &pod.addresses) {
-            self.add_user((key.0.clone(), *address));
+            self.add_user((key.namespace.to_string(), *address));
         }
         let is_terminating = before.iter().chain(&pod).any(|pod| pod.is_terminating);
         let is_changed = before != pod;
@@ -165,10 +166,9 @@ impl PodAddresses {
 // === impl SidecarPod ===
 
 impl SidecarPod {
-    fn key(&self) -> (String, String) {
-        let metadata = &self.metadata;
-        let text = |part: &Option<String>| part.clone().unwrap_or_default();
-        (text(&metadata.namespace), text(&metadata.name))
+    fn key(&self) -> NamespacedName {
+        let namespace = self.metadata.namespace.as_deref().unwrap_or_default();
+        NamespacedName::new(namespace, self.metadata.name.as_deref().unwrap_or_default())
     }
 
     /// Returns the state of the pod, or `None` if it has completed and will not run again.

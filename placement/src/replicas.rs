@@ -11,13 +11,14 @@
 //!
 //! As in Dapr, nothing is stored on disk. Two rules keep the election safe without persistence:
 //!
-//! - After a majority acknowledges a message, the leader may serve for [`QUORUM_TIMEOUT`], measured
+//! - After a majority acknowledges a message, the leader may serve for [`timing::QUORUM_TIMEOUT`], measured
 //!   from when it sent the message. After a follower hears from a leader, the follower refuses to
 //!   vote for the duration of [`VOTE_HOLDOFF`]. The holdoff is longer than the timeout, so two
 //!   leaders never serve at the same time.
 //! - After a replica starts, it also refuses to vote for the duration of [`VOTE_HOLDOFF`], because
 //!   it does not remember its earlier votes.
 
+mod error;
 mod leader_loop;
 mod log;
 mod message;
@@ -26,10 +27,12 @@ mod peer_client;
 mod peer_server;
 mod replication;
 mod state_machine;
+mod timing;
+mod types;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use openraft::{Config, ConfigError, EmptyNode, Raft, SnapshotPolicy, error::Fatal};
+use openraft::{Config, ConfigError, Raft, SnapshotPolicy};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, sleep_until},
@@ -39,46 +42,21 @@ use trilby_identity::Listener;
 use trilby_placement_core::Peers;
 use trilby_runtime::{Health, LoopMonitor};
 
+pub use self::error::ReplicasError;
 use self::{
     leader_loop::LeaderLoop,
     log::Log,
-    message::Changes,
     migration::Migration,
     peer_client::PeerClients,
     peer_server::{LeaderContact, PeerServer},
-    state_machine::StateMachine,
+    state_machine::{RaftNode, StateMachine},
+    timing::{HEARTBEAT_INTERVAL, MIN_ELECTION_TIMEOUT, VOTE_HOLDOFF},
 };
 use crate::{
     election::ElectionHandle,
     own_address::{OwnAddressError, resolve},
     security::Tls,
 };
-
-openraft::declare_raft_types!(
-    /// The type configuration for openraft.
-    pub(crate) Types:
-        D = Changes,
-        R = (),
-        NodeId = String,
-        Node = EmptyNode,
-);
-
-/// This replica's Raft node.
-type RaftNode = Raft<Types, StateMachine>;
-
-/// The time for which a replica does not vote after it starts or hears from a leader.
-const VOTE_HOLDOFF: Duration = Duration::from_secs(2);
-/// How long a leader may keep serving after a majority has acknowledged a message. The time is
-/// measured from when the leader sent that message. It is shorter than [`VOTE_HOLDOFF`] to allow
-/// for clock drift.
-const QUORUM_TIMEOUT: Duration = Duration::from_millis(1800);
-/// The interval between the leader's heartbeats, and the timeout of a request between replicas.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
-/// The minimum time that a follower waits after [`VOTE_HOLDOFF`] before it starts an election. The
-/// actual delay is random.
-const MIN_ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
-/// The time after which an idle connection from another replica is closed.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// This replica's participation in a Raft election with its peers.
 #[derive(Debug)]
@@ -88,25 +66,6 @@ pub(crate) struct Replicas {
     tls: Option<Tls>,
     config: Arc<Config>,
     health: Health,
-}
-
-/// The reason why this replica cannot take part in the election, or has lost leadership.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ReplicasError {
-    /// The Raft configuration is invalid.
-    #[error("failed to configure leader election")]
-    Config(#[from] ConfigError),
-    /// This replica's peer address cannot be resolved or bound.
-    #[error(transparent)]
-    OwnAddress(#[from] OwnAddressError),
-    /// The Raft node failed to start, or stopped.
-    #[error("failed to run leader election: {0}")]
-    Broken(String),
-    /// Another replica is now the leader, or a majority of the replicas is unreachable. This
-    /// replica's state is now outdated. The replica exits so that it can be restarted.
-    #[error("lost leadership")]
-    Lost,
 }
 
 // === impl Replicas ===
@@ -193,12 +152,6 @@ impl Replicas {
     }
 }
 
-impl From<Fatal<Types>> for ReplicasError {
-    fn from(error: Fatal<Types>) -> Self {
-        Self::Broken(error.to_string())
-    }
-}
-
 fn config() -> Result<Config, ConfigError> {
     let config = Config {
         cluster_name: "placement".into(),
@@ -212,8 +165,7 @@ fn config() -> Result<Config, ConfigError> {
         enable_elect: false,
         // A replica has an empty log after a restart.
         allow_log_reversion: Some(true),
-        // Entries are at most 256 KiB, and replicas of the previous release accept messages of 4
-        // MiB.
+        // Entries are at most 256 KiB, so a message stays well below its size limit.
         max_payload_entries: 8,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(64),
         max_in_snapshot_log_to_keep: 16,

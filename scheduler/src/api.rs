@@ -42,7 +42,7 @@ use self::{
     watch_jobs::Watcher,
 };
 use crate::{
-    dispatcher::Events,
+    dispatcher::DispatcherHandle,
     job_store::JobStore,
     jobs::{Hosts, size},
     metrics::{Metrics, SidecarError},
@@ -93,7 +93,7 @@ impl Api {
     pub(crate) fn new(
         store: JobStore,
         budgets: Budgets,
-        events: Events,
+        dispatcher: DispatcherHandle,
         hosts: Hosts,
         has_tls: bool,
         metrics: Metrics,
@@ -105,7 +105,7 @@ impl Api {
             budgets: Arc::new(budgets),
             hosts,
             has_tls,
-            watcher: Watcher::new(events, metrics, stopping, memory),
+            watcher: Watcher::new(dispatcher, metrics, stopping, memory),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The task that owns the in-memory jobs and the sidecar streams. The task passes events to the
 //! state machine in `trilby-scheduler-core` and executes the resulting commands.
 
+mod listing;
 mod mailbox;
 
 use std::{
@@ -31,7 +32,7 @@ use trilby_scheduler_core::{
 };
 
 use self::mailbox::{Delivered, Mailbox};
-use crate::{events, job_list, metrics::Metrics};
+use crate::{events, metrics::Metrics};
 
 /// Maximum number of unhandled events per event source.
 const MAX_UNHANDLED: usize = 1024;
@@ -45,7 +46,7 @@ const COUNT_INTERVAL_PER_JOB: Duration = Duration::from_micros(200);
 /// A handle for sending events to the dispatcher. A handle and its clones form one event source.
 /// Sending waits while that source has too many unhandled events.
 #[derive(Clone, Debug)]
-pub(crate) struct Events {
+pub(crate) struct DispatcherHandle {
     messages: UnboundedSender<Message>,
     room: Arc<Semaphore>,
     streams: Arc<AtomicU64>,
@@ -64,7 +65,7 @@ enum Message {
 #[derive(Debug)]
 pub(crate) struct JobStream {
     id: StreamId,
-    events: Events,
+    dispatcher: DispatcherHandle,
     deliveries: Arc<Mailbox>,
 }
 
@@ -79,9 +80,9 @@ pub(crate) struct Dispatcher {
     pod_events: PodEvents,
 }
 
-// === impl Events ===
+// === impl DispatcherHandle ===
 
-impl Events {
+impl DispatcherHandle {
     /// Returns a new event source with its own limit on unhandled events.
     #[must_use]
     pub(crate) fn source(&self) -> Self {
@@ -127,7 +128,7 @@ impl Events {
             .send(Message::Open(id, subscription, Arc::clone(&deliveries)));
         JobStream {
             id,
-            events: self.source(),
+            dispatcher: self.source(),
             deliveries,
         }
     }
@@ -150,11 +151,11 @@ impl JobStream {
     /// Returns `None` and completes the delivery if the job has been deleted or overwritten in the
     /// meantime, or if another replica may now own it.
     pub(crate) fn claim(&self, id: u64, trigger: &Trigger) -> Option<Delivery> {
-        let leased_until = self.events.leased_until.load(Ordering::Relaxed);
+        let leased_until = self.dispatcher.leased_until.load(Ordering::Relaxed);
         let is_leased = now().as_millisecond() < leased_until;
         let delivery = is_leased.then(|| trigger.delivery()).flatten();
         if delivery.is_none() {
-            self.events.send_now(Event::Acknowledged {
+            self.dispatcher.send_now(Event::Acknowledged {
                 stream: self.id,
                 id,
                 outcome: Outcome::Undeliverable,
@@ -171,13 +172,13 @@ impl JobStream {
             id,
             outcome,
         };
-        self.events.send(event).await;
+        self.dispatcher.send(event).await;
     }
 }
 
 impl Drop for JobStream {
     fn drop(&mut self) {
-        self.events.send_now(Event::Closed { stream: self.id });
+        self.dispatcher.send_now(Event::Closed { stream: self.id });
     }
 }
 
@@ -190,10 +191,10 @@ impl Dispatcher {
         reminder_retry_time: SignedDuration,
         metrics: Metrics,
         pod_events: PodEvents,
-    ) -> (Self, Events, UnboundedReceiver<Write>) {
+    ) -> (Self, DispatcherHandle, UnboundedReceiver<Write>) {
         let (sender, messages) = mpsc::unbounded_channel();
         let (writes, written) = mpsc::unbounded_channel();
-        let events = Events {
+        let handle = DispatcherHandle {
             messages: sender,
             room: Arc::new(Semaphore::new(MAX_UNHANDLED)),
             streams: Arc::default(),
@@ -207,7 +208,7 @@ impl Dispatcher {
             metrics,
             pod_events,
         };
-        (dispatcher, events, written)
+        (dispatcher, handle, written)
     }
 
     /// Handles events and delivers jobs when they are due.
@@ -268,7 +269,7 @@ impl Dispatcher {
             Message::Event(event, _room) => event,
             Message::List(search, sender) => {
                 // The client may have given up.
-                let _ = sender.send(job_list::list(&self.scheduler, &search));
+                let _ = sender.send(listing::list(&self.scheduler, &search));
                 return;
             }
             Message::Open(stream, subscription, deliveries) => {

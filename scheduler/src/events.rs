@@ -3,24 +3,25 @@
 //!
 //! `docs/reference/events.md` lists the reasons.
 
+use trilby_diagnostics::Reason;
 use trilby_k8s::PodEvents;
 
 pub(crate) fn store_full(events: &PodEvents, explanation: &str) {
     tracing::error!(explanation, "the store is full; rejecting new jobs");
-    events.warning("Store", "StoreFull", explanation);
+    events.publish("Store", Reason::StoreFull, explanation);
 }
 
 pub(crate) fn store_recovered(events: &PodEvents) {
     let note = "the store has space again and accepts new jobs";
     tracing::info!("{note}");
-    events.normal("Store", "StoreRecovered", note);
+    events.publish("Store", Reason::StoreRecovered, note);
 }
 
 /// Publishes a Kubernetes Event about an etcd restart. Logging is left to the caller, which uses
 /// the wording that Dapr's integration suite expects.
 pub(crate) fn etcd_restarted(events: &PodEvents, cause: &str) {
     let note = format!("restarting the etcd member of this replica: {cause}");
-    events.warning("Store", "EtcdRestarted", note);
+    events.publish("Store", Reason::EtcdRestarted, note);
 }
 
 /// Reports that a namespace has reached a limit. The report is logged only if `is_logged` is true,
@@ -29,19 +30,19 @@ pub(crate) fn namespace_limit_reached(events: &PodEvents, explanation: &str, is_
     if is_logged {
         tracing::warn!(explanation, "a namespace has reached a limit");
     }
-    events.warning("Admit", "NamespaceLimitReached", explanation);
+    events.publish("Admit", Reason::NamespaceLimitReached, explanation);
 }
 
 pub(crate) fn namespace_jobs_deleted(events: &PodEvents, namespace: &str, jobs: usize) {
-    tracing::info!(namespace, jobs, "deleted the jobs of a deleted namespace");
+    tracing::info!(jobs, "deleted the jobs of a deleted namespace");
     let note = format!("deleted {jobs} jobs and reminders of the deleted namespace {namespace}");
-    events.normal("Delete", "NamespaceJobsDeleted", note);
+    events.publish("Delete", Reason::NamespaceJobsDeleted, note);
 }
 
 pub(crate) fn job_invalid(events: &PodEvents, name: &str, error: &str) {
     tracing::error!(name, error, "failed to schedule a stored job; skipping it");
     let note = format!("job {name} will never fire: {error}; delete it or schedule it again");
-    events.warning("Load", "JobInvalid", note);
+    events.publish("Load", Reason::JobInvalid, note);
 }
 
 pub(crate) fn jobs_load_failed(events: &PodEvents, error: &str) {
@@ -50,11 +51,11 @@ pub(crate) fn jobs_load_failed(events: &PodEvents, error: &str) {
         "failed to watch the stored jobs; this replica fires no jobs until it has reloaded them: \
          {error}"
     );
-    events.warning("Load", "JobsLoadFailed", note);
+    events.publish("Load", Reason::JobsLoadFailed, note);
 }
 
 pub(crate) fn membership_lost(events: &PodEvents, error: &str) {
     tracing::warn!(error, "this replica left the cluster; rejoining");
     let note = format!("this replica fires no jobs until it has rejoined the cluster: {error}");
-    events.warning("Join", "MembershipLost", note);
+    events.publish("Join", Reason::MembershipLost, note);
 }

@@ -13,15 +13,12 @@ use tokio::{
     sync::Mutex,
     time::{Instant, sleep_until, timeout},
 };
-use trilby_model::job_list::{JobList, JobSearch, ListedJob, PATH};
+use trilby_model::job_list::{JobList, JobSearch, PATH};
 use trilby_net::Listener;
-use trilby_runtime::{Process, now};
-use trilby_scheduler_core::{Scheduler, name::namespace_and_target, streams::TargetType};
+use trilby_runtime::Process;
 
-use crate::{dispatcher::Events, metrics::state_name};
+use crate::dispatcher::DispatcherHandle;
 
-/// Maximum number of jobs in a list.
-const MAX_JOBS: usize = 500;
 /// A list occupies the dispatcher, which also delivers the jobs. The next list waits for this
 /// multiple of the time that the previous list took.
 const PAUSE_FACTOR: u32 = 20;
@@ -32,19 +29,19 @@ const MAX_WAITING: usize = 16;
 
 #[derive(Clone)]
 struct Lists {
-    events: Events,
+    dispatcher: DispatcherHandle,
     /// The earliest time of the next list.
     next: Arc<Mutex<Instant>>,
 }
 
 /// Starts the server on `port` of the loopback interface.
-pub(crate) fn start(process: &Process, port: u16, events: Events) -> Result<()> {
+pub(crate) fn start(process: &Process, port: u16, dispatcher: DispatcherHandle) -> Result<()> {
     let listener = Listener::bind(&[(Ipv4Addr::LOCALHOST, port).into()], MAX_WAITING);
     let listener =
         listener.with_context(|| format!("failed to listen on --job-list-port {port}"))?;
     let next = Arc::new(Mutex::new(Instant::now()));
     let router = Router::new().route(PATH, get(respond));
-    let router = router.with_state(Lists { events, next });
+    let router = router.with_state(Lists { dispatcher, next });
     let served = trilby_net::http::serve(listener, router, 0, process.stopping().cancelled_owned());
     process.spawn_until_stopping("job-list", served);
     Ok(())
@@ -58,7 +55,7 @@ async fn respond(State(lists): State<Lists>, uri: Uri) -> Result<Json<JobList>, 
         // The pause must also apply if the client disconnects before the list is complete.
         *next = started + TIMEOUT / 2;
         let list = lists
-            .events
+            .dispatcher
             .list(JobSearch::parse(uri.query().unwrap_or_default()))
             .await;
         *next = Instant::now() + started.elapsed() * PAUSE_FACTOR;
@@ -66,21 +63,4 @@ async fn respond(State(lists): State<Lists>, uri: Uri) -> Result<Json<JobList>, 
     };
     let list = timeout(TIMEOUT, list).await.ok().flatten();
     list.map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE)
-}
-
-/// Returns the jobs of `scheduler` that match `search`.
-pub(crate) fn list(scheduler: &Scheduler, search: &JobSearch) -> JobList {
-    let (jobs, omitted) = scheduler.earliest((&search.namespace, &search.text), MAX_JOBS, now());
-    let jobs = jobs.into_iter().map(|job| ListedJob {
-        name: job.name.to_owned(),
-        target: namespace_and_target(job.consumer).1.to_owned(),
-        is_reminder: TargetType::of(job.consumer) == TargetType::ActorReminder,
-        state: state_name(job.state).to_owned(),
-        due: job.due,
-        attempts: job.attempts,
-    });
-    JobList {
-        jobs: jobs.collect(),
-        omitted,
-    }
 }

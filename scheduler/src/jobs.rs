@@ -18,7 +18,7 @@ use trilby_scheduler_core::{
 };
 
 use crate::{
-    dispatcher::Events,
+    dispatcher::DispatcherHandle,
     etcd::{Client, Page, Pages, Watch, request::get},
     events,
 };
@@ -52,7 +52,7 @@ struct LoadedPages(Vec<(Bytes, i64)>);
 #[derive(Debug)]
 pub(crate) struct Jobs {
     etcd: Client,
-    events: Events,
+    dispatcher: DispatcherHandle,
     quorum: watch::Receiver<Option<Quorum>>,
     hosts: watch::Sender<Option<Vec<String>>>,
     usage: Arc<Mutex<Usage>>,
@@ -79,13 +79,13 @@ impl Jobs {
     /// none.
     pub(crate) fn new(
         etcd: Client,
-        events: &Events,
+        dispatcher: &DispatcherHandle,
         quorum: watch::Receiver<Option<Quorum>>,
         pod_events: PodEvents,
     ) -> Self {
         Self {
             etcd,
-            events: events.source(),
+            dispatcher: dispatcher.source(),
             quorum,
             hosts: watch::Sender::new(None),
             usage: Arc::default(),
@@ -118,7 +118,7 @@ impl Jobs {
                 _ = changes.changed() => {}
                 Err(status) = self.follow(quorum) => {
                     // Without the watch, the dispatcher would fire jobs that have been deleted.
-                    self.events.send(Event::QuorumLost).await;
+                    self.dispatcher.send(Event::QuorumLost).await;
                     events::jobs_load_failed(&self.pod_events, status.message());
                     sleep(RETRY_INTERVAL).await;
                 }
@@ -139,12 +139,12 @@ impl Jobs {
     async fn follow(&self, quorum: Quorum) -> Result<Infallible, Status> {
         let hosts = quorum.hosts.clone();
         let own = quorum.partition;
-        self.events.send(Event::Quorum(quorum)).await;
+        self.dispatcher.send(Event::Quorum(quorum)).await;
         let revision = self.etcd.revision().await?;
         let mut watch = Watch::open(&self.etcd, JOBS, revision).await?;
         self.hosts.send_replace(Some(hosts));
         let loaded = self.load(&mut watch, own).await?;
-        self.events.send(Event::Loaded).await;
+        self.dispatcher.send(Event::Loaded).await;
         loop {
             self.apply(watch.next().await?, &loaded, own, &self.usage)
                 .await?;
@@ -217,7 +217,7 @@ impl Jobs {
                 } else {
                     let name = name(&job, JOBS).to_owned();
                     usage.lock().delete(&name);
-                    self.events.send(Event::Deleted { name }).await;
+                    self.dispatcher.send(Event::Deleted { name }).await;
                 }
             }
         }
@@ -278,7 +278,7 @@ impl Jobs {
                 counter,
             })
         };
-        self.events.send(event).await;
+        self.dispatcher.send(event).await;
     }
 }
 

@@ -21,7 +21,7 @@ use trilby_scheduler_core::{
 
 use crate::{
     Flags,
-    dispatcher::Events,
+    dispatcher::DispatcherHandle,
     etcd::{
         Client, Lease, Watch, fence,
         request::{expect, put_despite_alarm},
@@ -48,7 +48,7 @@ pub(crate) struct Membership {
     is_unique: bool,
     address: String,
     etcd: Client,
-    events: Events,
+    dispatcher: DispatcherHandle,
     quorum: watch::Sender<Option<Quorum>>,
     health: Health,
     pod_events: PodEvents,
@@ -81,7 +81,7 @@ impl Membership {
         flags: &Flags,
         address: String,
         etcd: Client,
-        events: &Events,
+        dispatcher: &DispatcherHandle,
         health: Health,
         pod_events: PodEvents,
     ) -> Self {
@@ -90,7 +90,7 @@ impl Membership {
             is_unique: flags.etcd.etcd_embed,
             address,
             etcd,
-            events: events.source(),
+            dispatcher: dispatcher.source(),
             quorum: watch::Sender::new(None),
             health,
             pod_events,
@@ -130,7 +130,7 @@ impl Membership {
         let Some(lease) = granted.transpose()? else {
             return Ok(());
         };
-        let renewed = |remaining| self.events.leased(now() + remaining);
+        let renewed = |remaining| self.dispatcher.leased(now() + remaining);
         let result = tokio::select! {
             () = lease.lost(renewed) => return Err(Failure::Lease),
             result = self.participate(lease.id(), stopping) => result,
@@ -224,7 +224,7 @@ impl Membership {
 
     fn stop_firing(&self) {
         if self.quorum.send_replace(None).is_some() {
-            self.events.send_now(Event::QuorumLost);
+            self.dispatcher.send_now(Event::QuorumLost);
         }
     }
 }
@@ -250,7 +250,7 @@ mod tests {
 
     fn membership(etcd: &Client, health: &Health) -> Membership {
         let flags: Flags = trilby_config::args::parse_from(["scheduler".into()]).unwrap();
-        let (_, events, _) = Dispatcher::new(
+        let (_, dispatcher, _) = Dispatcher::new(
             SignedDuration::ZERO,
             Metrics::default(),
             PodEvents::default(),
@@ -259,7 +259,7 @@ mod tests {
             &flags,
             "localhost:50006".to_owned(),
             etcd.clone(),
-            &events,
+            &dispatcher,
             health.clone(),
             PodEvents::default(),
         )

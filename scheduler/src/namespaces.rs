@@ -6,6 +6,7 @@ use anyhow::Result;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client, ResourceExt, api::ListParams};
+use tracing::Instrument;
 use trilby_k8s::{Event, PodEvents, is_missing, watch_reduced};
 use trilby_runtime::{Backoff, Target, chain};
 use trilby_scheduler_core::name;
@@ -50,7 +51,10 @@ pub(crate) async fn follow(
             None => std::future::pending().await,
         };
         for namespace in deleted {
-            clean_up(&api, &store, &namespace, &pod_events).await;
+            let span = tracing::info_span!("clean_up", namespace);
+            clean_up(&api, &store, &namespace, &pod_events)
+                .instrument(span)
+                .await;
         }
     }
 }
@@ -71,11 +75,7 @@ async fn clean_up(api: &Api<Namespace>, store: &JobStore, namespace: &str, pod_e
             Ok(0) => return,
             Ok(jobs) => return events::namespace_jobs_deleted(pod_events, namespace, jobs),
             Err(error) => {
-                tracing::warn!(
-                    error,
-                    namespace,
-                    "failed to delete jobs of deleted namespace"
-                );
+                tracing::warn!(error, "failed to delete jobs of deleted namespace");
             }
         }
         backoff.wait().await;

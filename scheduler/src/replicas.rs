@@ -14,12 +14,12 @@ use std::time::Duration;
 use tonic::{Status, transport::Channel};
 use trilby_identity::{channel, tls};
 use trilby_k8s::PodEvents;
-use trilby_proto::replicas::v1::replicas_client::ReplicasClient;
+use trilby_proto::{etcd::Member, replicas::v1::replicas_client::ReplicasClient};
 use trilby_runtime::Process;
 
-use self::{scaler::is_member_of, stateful_set::StatefulSet};
+use self::stateful_set::StatefulSet;
 use crate::{
-    etcd::{Client, ClusterError, Members, Peer, peers},
+    etcd::{Client, ClusterError, Members, Peer, is_at, peers},
     flags::Flags,
     security::Security,
 };
@@ -112,4 +112,8 @@ impl Topology {
         let unreachable = |_| Status::unavailable(format!("failed to connect to {address}"));
         Ok(ReplicasClient::new(channel.map_err(unreachable)?))
     }
+}
+
+fn is_member_of(member: &Member, replica: &Peer) -> bool {
+    member.name == replica.name || is_at(member, &replica.url)
 }

@@ -12,7 +12,7 @@ use trilby_scheduler_core::Write;
 use crate::{
     address,
     api::{Api, Budgets},
-    dispatcher::{Dispatcher, Events},
+    dispatcher::{Dispatcher, DispatcherHandle},
     etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
     flags::Flags,
     job_list,
@@ -151,20 +151,20 @@ impl Scheduler {
         let client = self.client.as_ref();
         let topology = Topology::new(&self.process, &self.flags, security, client)?;
         let etcd = self.start_etcd(&stops, topology.clone()).await?;
-        let (dispatcher, events, progress) = Dispatcher::new(
+        let (dispatcher, handle, progress) = Dispatcher::new(
             self.flags.reminder_retry_time(),
             self.metrics.clone(),
             self.pod_events.clone(),
         );
         self.spawn("dispatcher", dispatcher.run());
         if let Some(port) = self.flags.job_list_port {
-            job_list::start(&self.process, port, events.clone())?;
+            job_list::start(&self.process, port, handle.clone())?;
         }
-        let writer = Writer::new(etcd.clone(), &events, self.flags.workers);
+        let writer = Writer::new(etcd.clone(), &handle, self.flags.workers);
         self.write(writer, progress, &stops);
         let store = JobStore::new(etcd.clone(), self.maintain(&etcd), self.migrate(&etcd));
 
-        let jobs = self.join(&etcd, &events, &stops);
+        let jobs = self.join(&etcd, &handle, &stops);
         let hosts = jobs.hosts();
         let budgets = self.budgets(&jobs);
         let left = stops.left.clone();
@@ -178,7 +178,7 @@ impl Scheduler {
         let replicas =
             topology.map(|topology| ReplicasApi::server(etcd.clone(), topology, &self.flags));
         let has_tls = self.security.is_some();
-        let api = Api::new(store, budgets, events, hosts, has_tls, metrics, stopping);
+        let api = Api::new(store, budgets, handle, hosts, has_tls, metrics, stopping);
         let served = server::serve(
             listener,
             api,
@@ -253,18 +253,18 @@ impl Scheduler {
 
     /// Joins the other replicas, and returns the task that watches this replica's share of the
     /// jobs.
-    fn join(&self, etcd: &Client, events: &Events, stops: &ShutdownTokens) -> Jobs {
+    fn join(&self, etcd: &Client, dispatcher: &DispatcherHandle, stops: &ShutdownTokens) -> Jobs {
         let membership = Membership::new(
             &self.flags,
             self.address.clone(),
             etcd.clone(),
-            events,
+            dispatcher,
             self.process.health().clone(),
             self.pod_events.clone(),
         );
         let jobs = Jobs::new(
             etcd.clone(),
-            events,
+            dispatcher,
             membership.quorum(),
             self.pod_events.clone(),
         );

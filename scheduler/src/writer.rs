@@ -19,7 +19,7 @@ use trilby_scheduler_core::{
     commit_queue::{CommitQueue, MAX_WRITES},
 };
 
-use crate::{dispatcher::Events, etcd::Client};
+use crate::{dispatcher::DispatcherHandle, etcd::Client};
 
 /// Maximum number of concurrent transactions. A higher limit would put fewer jobs into each
 /// transaction.
@@ -31,7 +31,7 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_s
 #[derive(Debug)]
 pub(crate) struct Writer {
     etcd: Client,
-    events: Events,
+    dispatcher: DispatcherHandle,
     max_transactions: usize,
 }
 
@@ -39,10 +39,10 @@ pub(crate) struct Writer {
 
 impl Writer {
     /// Creates a writer that stores the progress of about `workers` jobs concurrently.
-    pub(crate) fn new(etcd: Client, events: &Events, workers: u32) -> Self {
+    pub(crate) fn new(etcd: Client, dispatcher: &DispatcherHandle, workers: u32) -> Self {
         Self {
             etcd,
-            events: events.source(),
+            dispatcher: dispatcher.source(),
             max_transactions: (workers as usize / MAX_WRITES).clamp(1, MAX_TRANSACTIONS),
         }
     }
@@ -77,7 +77,7 @@ impl Writer {
         let revision = response.header.unwrap_or_default().revision;
         for (write, response) in writes.into_iter().zip(response.responses) {
             let result = progress::result(response, revision);
-            self.events.send(Event::Written { write, result }).await;
+            self.dispatcher.send(Event::Written { write, result }).await;
         }
     }
 

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use arc_swap::ArcSwap;
+use tracing::Instrument;
+use trilby_runtime::reconcile_span;
 use trilby_sentry_core::{
     Ca, CaConfig,
     reconcile::{self, Inputs, Origin, Plan},
@@ -77,7 +79,9 @@ impl Authority {
     async fn reconcile(&self, rotates: bool, known: Option<&[KnownRoots]>) -> Result<bool> {
         let in_use = self.current();
         let ca = self.context.reconcile(Some(&in_use), rotates, known);
-        let ca = ca.await?;
+        let ca = ca
+            .instrument(reconcile_span("ca", "dapr-trust-bundle"))
+            .await?;
         let is_new = !ca.is_same(&in_use);
         // Store the CA even if only its rotation state changed, in case the Secret loses that
         // state.
@@ -144,9 +148,9 @@ impl Context {
         }
         self.metrics.bundle(&plan.ca);
         for event in &plan.events {
-            let reason = event.reason;
+            let reason = event.reason.name();
             let note = &event.note;
-            if event.is_warning {
+            if event.is_warning() {
                 tracing::warn!(reason, "{note}");
             } else {
                 tracing::info!(reason, "{note}");

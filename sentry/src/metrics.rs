@@ -95,7 +95,7 @@ impl Metrics {
     /// Sets the number of running sidecars in the given expiry stage. For each sidecar, the trusted
     /// root certificate that expires last determines the stage.
     pub fn sidecars(&self, stage: ExpiryStage, count: usize) {
-        let within = stage.name();
+        let within = stage.reason().name();
         let count = i64::try_from(count).unwrap_or(i64::MAX);
         self.sidecars.get_or_create(&Within { within }).set(count);
     }

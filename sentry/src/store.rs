@@ -5,12 +5,12 @@ mod secret;
 
 use anyhow::Result;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret as SecretObject};
 use trilby_sentry_core::{
     reconcile::{Names, Observed, Plan},
     rotation::BundleEvent,
 };
 
+use secret::Objects;
 pub use secret::Secret;
 
 /// The storage backend of the CA.
@@ -20,10 +20,6 @@ pub enum Store {
     /// A Secret, with a public copy of the trust anchors in a `ConfigMap`.
     Secret(Secret),
 }
-
-/// The Secret and `ConfigMap` as they were read, or `None` if the CA is stored in files. The
-/// resource versions of the two objects are used to detect concurrent changes when writing.
-pub(crate) type Objects = Option<Box<(SecretObject, ConfigMap)>>;
 
 // === impl Store ===
 

@@ -8,7 +8,7 @@ use k8s_openapi::api::{
 };
 use trilby_sidecar::Defaults;
 
-use super::{Preview, PreviewError};
+use super::{error::PreviewError, flags::Preview};
 use crate::{
     Kubernetes,
     kubernetes::{CallError, List},

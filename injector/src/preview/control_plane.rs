@@ -14,8 +14,8 @@ use trilby_sidecar::{
 };
 
 use super::{
-    PreviewError,
     cluster::{Namespace, SCHEDULER},
+    error::PreviewError,
     outcome::{Outcome, subject},
 };
 use crate::{Kubernetes, Settings};

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use trilby_sidecar::{Injection, Setting, Warning, misspelt};
 
-use super::PreviewError;
+use super::error::PreviewError;
 
 /// The result of previewing injection for one pod.
 pub(super) struct Outcome {

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use trilby_injector::{Metrics, events, webhook::router};
+use trilby_runtime::CapturedLog;
 
 use crate::common::{Call, kubernetes, review, webhook};
 
@@ -133,6 +134,21 @@ async fn skips_pod_lookup_for_dry_runs_and_pods_without_warnings() {
     ];
     let calls = calls_after(&reviews, json!([]), "GET ").await;
     assert!(calls[0].0.contains("/namespaces/last/"), "{calls:?}");
+}
+
+#[tokio::test]
+async fn log_line_of_a_review_identifies_its_app() {
+    let log = CapturedLog::start();
+    let api = kubernetes(|call: Call| unreachable!("{}", call.line));
+    let router = router(webhook(api, true, Metrics::default()));
+    let review = review(&[("enabled", "yes"), ("app-id", "cart")]);
+    let request = Request::post("/mutate").header("content-type", "application/json");
+    let request = request.body(Body::from(review.to_string())).unwrap();
+    router.oneshot(request).await.unwrap();
+
+    let line = log.find("no sidecar is injected").unwrap();
+    assert_eq!(line["namespace"], "default");
+    assert_eq!(line["app_id"], "cart");
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! Checks that `docs/reference/findings.md` matches the code. Run `cargo xtask generate` to
-//! regenerate the file.
+//! regenerate the file. Also checks the hand-written `docs/reference/events.md`.
+
+use std::collections::BTreeSet;
 
 use expect_test::expect_file;
 use trilby_diagnostics::{Reason, Severity};
@@ -81,4 +83,39 @@ fn each_reason_links_to_its_section() {
         "{url}"
     );
     assert!(section(Reason::CaExpiring).starts_with("\n### CaExpiring\n"));
+}
+
+/// The condition types in `events.md`, which look like reasons.
+const CONDITIONS: [&str; 12] = [
+    "AppReady",
+    "CanReceive",
+    "Complete",
+    "Conflict",
+    "Exposed",
+    "Halted",
+    "Progressing",
+    "Ready",
+    "ReferencesResolved",
+    "ScopesMatched",
+    "SecretsResolved",
+    "Valid",
+];
+
+#[test]
+fn events_page_lists_the_reasons_of_the_catalog() {
+    let is_reason = |word: &&str| {
+        word.starts_with(char::is_uppercase)
+            && word.chars().all(char::is_alphanumeric)
+            && !CONDITIONS.contains(word)
+    };
+    let page = include_str!("../../../docs/reference/events.md");
+    let quoted = page.split('`').skip(1).step_by(2);
+    let listed: BTreeSet<_> = quoted.filter(is_reason).collect();
+    let names = |reasons: &[Reason]| reasons.iter().map(|reason| reason.name()).collect();
+    let others: BTreeSet<_> = names(Reason::OTHERS);
+    let missing: Vec<_> = others.difference(&listed).collect();
+    assert!(missing.is_empty(), "not on the page: {missing:?}");
+    let all = &others | &names(Reason::FINDINGS);
+    let unknown: Vec<_> = listed.difference(&all).collect();
+    assert!(unknown.is_empty(), "not in the catalog: {unknown:?}");
 }

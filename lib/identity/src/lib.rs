@@ -27,7 +27,8 @@ pub use connection::Connection;
 pub use dial::{Socket, channel, dial};
 pub use file_certificate::{FileCertificate, FileCertificateError};
 pub use listener::Listener;
-pub use provider::{Provider, ProviderError, Request};
+pub use provider::{Provider, ProviderError};
+pub use sentry::Request;
 pub use svid::{Identity, KeyKind, Svid, SvidError};
 
 /// Installs aws-lc-rs as the default crypto provider of the process. Call this at the start of

@@ -1,7 +1,6 @@
 //! Obtains this process's SVID (workload certificate) from sentry and renews it.
 
 use std::{
-    path::PathBuf,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -9,10 +8,10 @@ use std::{
 use rustls::ClientConfig;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use trilby_identity_core::{TrustDomain, Workload, WorkloadError};
+use trilby_identity_core::{Workload, WorkloadError};
 use trilby_runtime::{Backoff, Process, chain, now};
 
-use crate::{Identity, KeyKind, TrustAnchors, sentry, tls};
+use crate::{Identity, Request, TrustAnchors, sentry, tls};
 
 /// The app ID in sentry's SPIFFE ID.
 const SENTRY: &str = "dapr-sentry";
@@ -30,25 +29,6 @@ const RENEWAL_RETRY: Duration = Duration::from_secs(10);
 /// Minimum interval between certificate renewals. Applies even if sentry issues certificates with a
 /// very short lifetime.
 const MIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Parameters for requesting a certificate from sentry.
-#[derive(Clone, Debug)]
-pub struct Request {
-    /// The name of the requesting service, such as `dapr-operator`.
-    pub app_id: &'static str,
-    /// The control plane namespace, in which both this service and sentry run.
-    pub namespace: String,
-    /// The trust domain of the control plane.
-    pub trust_domain: TrustDomain,
-    /// The address of sentry, as `host:port`.
-    pub sentry_address: String,
-    /// The type of private key to generate.
-    pub key: KeyKind,
-    /// True if the process runs in Kubernetes, where it authenticates with a service account token.
-    pub kubernetes: bool,
-    /// Path of the token to authenticate with. Overrides `DAPR_SENTRY_TOKEN_FILE`.
-    pub token_file: Option<PathBuf>,
-}
 
 /// An error from creating a [`Provider`].
 #[derive(Debug, thiserror::Error)]

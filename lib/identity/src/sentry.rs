@@ -1,16 +1,36 @@
 //! The sentry client. Opens a new connection for each request.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use rustls::ClientConfig;
 use secrecy::ExposeSecret;
 use tonic::transport::Channel;
+use trilby_identity_core::TrustDomain;
 use trilby_proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
 
-use crate::{Request, Svid, SvidError, channel, token};
+use crate::{KeyKind, Svid, SvidError, channel, token};
 
 /// Timeout for connecting to sentry. The signing request has a separate timeout of the same length.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Parameters for requesting a certificate from sentry.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// The name of the requesting service, such as `dapr-operator`.
+    pub app_id: &'static str,
+    /// The control plane namespace, in which both this service and sentry run.
+    pub namespace: String,
+    /// The trust domain of the control plane.
+    pub trust_domain: TrustDomain,
+    /// The address of sentry, as `host:port`.
+    pub sentry_address: String,
+    /// The type of private key to generate.
+    pub key: KeyKind,
+    /// True if the process runs in Kubernetes, where it authenticates with a service account token.
+    pub kubernetes: bool,
+    /// Path of the token to authenticate with. Overrides `DAPR_SENTRY_TOKEN_FILE`.
+    pub token_file: Option<PathBuf>,
+}
 
 /// An error from requesting a certificate from sentry.
 #[derive(Debug, thiserror::Error)]

@@ -15,8 +15,9 @@ use kube::{
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
+use tracing::Instrument;
 use trilby_identity::TrustAnchors;
-use trilby_runtime::{Backoff, chain};
+use trilby_runtime::{Backoff, chain, reconcile_span};
 
 /// Interval between writes of the CA bundle. If another tool clears the bundle, the next write
 /// restores it. Writing an unchanged bundle is a no-op in the API server.
@@ -43,7 +44,9 @@ pub async fn keep_ca_bundle<K: Clone + DeserializeOwned + Debug>(
     loop {
         let patch = patch(STANDARD.encode(bundle.pem()));
         let params = PatchParams::default();
-        let written = api.patch_metadata(name, &params, &patch).await;
+        let span = reconcile_span("ca-bundle", name);
+        let written = api.patch_metadata(name, &params, &patch);
+        let written = written.instrument(span.clone()).await;
         on_attempt(written.as_ref().map(drop));
         let wait = match written {
             Ok(_) => {
@@ -54,7 +57,7 @@ pub async fn keep_ca_bundle<K: Clone + DeserializeOwned + Debug>(
             Err(error) => {
                 if !std::mem::replace(&mut is_failing, true) {
                     let error = chain(&error);
-                    tracing::warn!(error, "failed to write the CA bundle to {name}; retrying");
+                    tracing::warn!(parent: &span, error, "failed to write the CA bundle to {name}; retrying");
                 }
                 backoff.next_wait()
             }

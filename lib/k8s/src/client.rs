@@ -9,51 +9,17 @@ use http::Uri;
 use hyper_util::rt::TokioIo;
 use kube::{
     Client, Config,
-    config::{InClusterError, KubeConfigOptions, Kubeconfig, KubeconfigError},
+    config::{KubeConfigOptions, Kubeconfig},
 };
-
-use rustls_pki_types::InvalidDnsNameError;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tower::ServiceExt;
 use trilby_runtime::BoxError;
 
 use super::{
+    ClientError,
     connection::{HTTP1, connect, tls},
     proxy::{self, Proxy},
 };
-
-/// An error from creating a Kubernetes client.
-#[derive(Debug, thiserror::Error)]
-pub enum ClientError {
-    /// A kubeconfig is unreadable or incomplete.
-    #[error("failed to load kubeconfig {path}")]
-    Kubeconfig {
-        /// The path of the kubeconfig, or the name of the requested context.
-        path: String,
-        /// The underlying error.
-        #[source]
-        source: KubeconfigError,
-    },
-    /// The process runs in a pod, but cannot read the service account files.
-    #[error("failed to load the service account credentials of this pod")]
-    InCluster(#[source] InClusterError),
-    /// The process does not run in a pod, and no kubeconfig is configured.
-    #[error(
-        "no Kubernetes configuration found: not running in a pod, and none of --kubeconfig, \
-         KUBECONFIG and HOME is set"
-    )]
-    NotConfigured,
-    /// The kubeconfig's `tls-server-name` is not a valid server name.
-    #[error("the tls-server-name of the kubeconfig is not a valid server name")]
-    ServerName(#[source] InvalidDnsNameError),
-    /// The named kubeconfig field or environment variable holds an invalid proxy URL. The error
-    /// omits the URL, which may contain a password.
-    #[error("the proxy URL in {0} is not a valid http, https or socks5 URL")]
-    Proxy(&'static str),
-    /// The configuration was loaded, but a client cannot be built from it.
-    #[error("failed to create the Kubernetes client")]
-    Client(#[source] kube::Error),
-}
 
 /// Creates a Kubernetes client without a client-side rate limit. Uses the first available
 /// configuration, in this order: the `--kubeconfig` flag, `$KUBECONFIG`, the pod's service account,

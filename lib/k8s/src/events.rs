@@ -11,6 +11,7 @@ use kube::{
 };
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
+use trilby_diagnostics::{Reason, Severity};
 use trilby_runtime::chain;
 
 /// Timeout for publishing one Event.
@@ -46,86 +47,25 @@ impl Events {
         }
     }
 
-    /// Publishes a Warning Event about an object. `action` is the operation that was attempted, and
-    /// `reason` is a `CamelCase` word.
+    /// Publishes an Event about an object. `action` is the operation that was attempted. The Event's
+    /// type is Normal if the severity of `reason` is [`Severity::Info`], and Warning otherwise.
     ///
     /// Returns true if the Event was published. If publishing fails, the Event's message (`note`)
     /// is logged instead.
-    pub async fn warn(
+    pub async fn publish(
         &self,
         about: &ObjectReference,
         action: &str,
-        reason: &str,
+        reason: Reason,
         note: &str,
     ) -> bool {
-        let texts = [action, reason, note];
-        self.publish(EventType::Warning, about, texts).await
-    }
-
-    /// Publishes a Warning Event about an ongoing problem. Does nothing if the same message
-    /// (`note`) was published for the object in the last 50 minutes. Returns true if an Event was
-    /// published.
-    pub async fn warn_once(
-        &self,
-        about: &ObjectReference,
-        action: &str,
-        reason: &str,
-        note: &str,
-    ) -> bool {
-        let key = (about.uid.clone().unwrap_or_default(), note.to_owned());
-        {
-            let mut written = self.written.lock();
-            written.retain(|_, at| at.elapsed() < REPEAT_INTERVAL);
-            if written.contains_key(&key) {
-                return false;
-            }
-            written.insert(key.clone(), Instant::now());
-        }
-        let is_written = self.warn(about, action, reason, note).await;
-        if !is_written {
-            self.written.lock().remove(&key);
-        }
-        is_written
-    }
-
-    /// Tells users which problems of an object are gone. Publishes a `Resolved` Event for each
-    /// earlier warning from [`Self::warn_once`], unless the warning's note (message) is in
-    /// `ongoing`.
-    pub async fn resolve(&self, about: &ObjectReference, action: &str, ongoing: &[&str]) {
-        let is_resolved = |(uid, note): &(String, String)| {
-            about.uid.as_ref() == Some(uid) && !ongoing.contains(&note.as_str())
+        let type_ = match reason.severity() {
+            Severity::Info => EventType::Normal,
+            Severity::Advice | Severity::Warning | Severity::Critical => EventType::Warning,
         };
-        let resolved: Vec<_> = {
-            let mut written = self.written.lock();
-            written.extract_if(|key, _| is_resolved(key)).collect()
-        };
-        for ((_, note), _) in resolved {
-            let note = format!("this is resolved: {note}");
-            self.inform(about, action, "Resolved", &note).await;
-        }
-    }
-
-    /// Publishes a Normal Event about an object. Returns true if the Event was published.
-    pub async fn inform(
-        &self,
-        about: &ObjectReference,
-        action: &str,
-        reason: &str,
-        note: &str,
-    ) -> bool {
-        let texts = [action, reason, note];
-        self.publish(EventType::Normal, about, texts).await
-    }
-
-    async fn publish(
-        &self,
-        type_: EventType,
-        about: &ObjectReference,
-        [action, reason, note]: [&str; 3],
-    ) -> bool {
         let event = Event {
             type_,
-            reason: reason.to_owned(),
+            reason: reason.name().to_owned(),
             note: Some(note[..note.floor_char_boundary(MAX_NOTE_BYTES)].to_owned()),
             action: action.to_owned(),
             secondary: None,
@@ -145,6 +85,49 @@ impl Events {
         tracing::warn!(error, kind, namespace, name, note, "{text}");
         false
     }
+
+    /// Publishes an Event about an ongoing problem. Does nothing if the same message
+    /// (`note`) was published for the object in the last 50 minutes. Returns true if an Event was
+    /// published.
+    pub async fn warn_once(
+        &self,
+        about: &ObjectReference,
+        action: &str,
+        reason: Reason,
+        note: &str,
+    ) -> bool {
+        let key = (about.uid.clone().unwrap_or_default(), note.to_owned());
+        {
+            let mut written = self.written.lock();
+            written.retain(|_, at| at.elapsed() < REPEAT_INTERVAL);
+            if written.contains_key(&key) {
+                return false;
+            }
+            written.insert(key.clone(), Instant::now());
+        }
+        let is_written = self.publish(about, action, reason, note).await;
+        if !is_written {
+            self.written.lock().remove(&key);
+        }
+        is_written
+    }
+
+    /// Tells users which problems of an object are gone. Publishes a `Resolved` Event for each
+    /// earlier warning from [`Self::warn_once`], unless the warning's note (message) is in
+    /// `ongoing`.
+    pub async fn resolve(&self, about: &ObjectReference, action: &str, ongoing: &[&str]) {
+        let is_resolved = |(uid, note): &(String, String)| {
+            about.uid.as_ref() == Some(uid) && !ongoing.contains(&note.as_str())
+        };
+        let resolved: Vec<_> = {
+            let mut written = self.written.lock();
+            written.extract_if(|key, _| is_resolved(key)).collect()
+        };
+        for ((_, note), _) in resolved {
+            let note = format!("this is resolved: {note}");
+            self.publish(about, action, Reason::Resolved, &note).await;
+        }
+    }
 }
 
 #[cfg(all(test, feature = "testing"))]
@@ -163,7 +146,9 @@ mod tests {
             ..ObjectReference::default()
         };
         for (uid, note, count) in [("a", "x", 1), ("a", "x", 1), ("a", "y", 2), ("b", "x", 3)] {
-            events.warn_once(&about(uid), "Check", "Wrong", note).await;
+            events
+                .warn_once(&about(uid), "Check", Reason::SecretNotFound, note)
+                .await;
             assert_eq!(script.calls().len(), count);
         }
         for _ in 0..2 {
@@ -178,7 +163,9 @@ mod tests {
             assert_eq!(script.calls().len(), 4);
         }
         tokio::time::advance(REPEAT_INTERVAL).await;
-        events.warn_once(&about("a"), "Check", "Wrong", "x").await;
+        events
+            .warn_once(&about("a"), "Check", Reason::SecretNotFound, "x")
+            .await;
         assert_eq!(script.calls().len(), 5);
     }
 }

@@ -18,10 +18,10 @@ mod watch;
 mod work_queue;
 
 pub use ca_bundle::{keep_ca_bundle, webhook_patch};
-pub use client::{ClientError, client, context_client, open_connection};
+pub use client::{client, context_client, open_connection};
 pub use config_map::{ConfigMapData, follow_config_map};
 pub use connection::connect;
-pub use error::{is_conflict, is_forbidden, is_missing};
+pub use error::{ClientError, is_conflict, is_forbidden, is_missing};
 pub use events::Events;
 pub use list::{list, scoped_api};
 pub use object::Object;

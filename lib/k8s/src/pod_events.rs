@@ -9,6 +9,7 @@ use tokio::{
     sync::mpsc::{self, Receiver, Sender},
     time::{Instant, sleep},
 };
+use trilby_diagnostics::Reason;
 use trilby_runtime::Process;
 
 use super::Events;
@@ -37,16 +38,15 @@ pub struct PodEvents {
 
 #[derive(Debug)]
 struct PodEvent {
-    is_warning: bool,
     action: &'static str,
-    reason: &'static str,
+    reason: Reason,
     note: String,
 }
 
 /// The notes (messages) of the Events that were published during the last [`PERIOD`], grouped by
 /// Event reason.
 #[derive(Debug, Default)]
-struct Recent(HashMap<&'static str, Vec<(Instant, String)>>);
+struct Recent(HashMap<Reason, Vec<(Instant, String)>>);
 
 // === impl PodEvents ===
 
@@ -96,23 +96,13 @@ impl PodEvents {
         Self { queue: Some(queue) }
     }
 
-    /// Queues a Warning Event. `action` and `reason` are in `CamelCase`.
-    pub fn warning(&self, action: &'static str, reason: &'static str, note: impl Into<String>) {
-        self.send(true, action, reason, note.into());
-    }
-
-    /// Queues a Normal Event. `action` and `reason` are in `CamelCase`.
-    pub fn normal(&self, action: &'static str, reason: &'static str, note: impl Into<String>) {
-        self.send(false, action, reason, note.into());
-    }
-
-    fn send(&self, is_warning: bool, action: &'static str, reason: &'static str, note: String) {
+    /// Queues an Event. See [`Events::publish`] for its type.
+    pub fn publish(&self, action: &'static str, reason: Reason, note: impl Into<String>) {
         if let Some(queue) = &self.queue {
             let _ = queue.try_send(PodEvent {
-                is_warning,
                 action,
                 reason,
-                note,
+                note: note.into(),
             });
         }
     }
@@ -151,16 +141,10 @@ fn own_pod() -> Option<ObjectReference> {
 async fn publish(events: Events, pod: ObjectReference, mut queued: Receiver<PodEvent>) {
     let mut recent = Recent::default();
     while let Some(event) = queued.recv().await {
-        if !recent.admit(&event) {
-            continue;
-        }
-        let action = event.action;
-        let reason = event.reason;
-        let note = &event.note;
-        if event.is_warning {
-            events.warn(&pod, action, reason, note).await;
-        } else {
-            events.inform(&pod, action, reason, note).await;
+        if recent.admit(&event) {
+            events
+                .publish(&pod, event.action, event.reason, &event.note)
+                .await;
         }
     }
 }
@@ -178,10 +162,10 @@ mod tests {
         let (queue, queued) = mpsc::channel(QUEUE_LENGTH);
         let reporter = PodEvents { queue: Some(queue) };
         for number in 0..3 * MAX_PER_PERIOD {
-            reporter.warning("Load", "JobInvalid", number.to_string());
+            reporter.publish("Load", Reason::JobInvalid, number.to_string());
         }
-        reporter.normal("Store", "StoreRecovered", "repeated");
-        reporter.normal("Store", "StoreRecovered", "repeated");
+        reporter.publish("Store", Reason::StoreRecovered, "repeated");
+        reporter.publish("Store", Reason::StoreRecovered, "repeated");
         drop(reporter);
 
         let events = Events::new(api.client(), "test");
@@ -190,6 +174,7 @@ mod tests {
         let published = api.bodies();
         assert_eq!(published.len(), MAX_PER_PERIOD + 1);
         assert_eq!(published[0]["type"], "Warning");
+        assert_eq!(published[MAX_PER_PERIOD]["type"], "Normal");
         assert_eq!(published[MAX_PER_PERIOD]["reason"], "StoreRecovered");
     }
 }

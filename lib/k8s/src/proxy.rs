@@ -1,6 +1,7 @@
 //! Connects to the API server through a proxy, by the same rules as kubectl.
 
 mod bypass;
+mod url;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use http::{HeaderValue, Uri};
@@ -18,6 +19,7 @@ use tokio::net::TcpStream;
 use tower::{ServiceExt, util::BoxCloneSyncService};
 use trilby_runtime::BoxError;
 
+use self::url::{is_plaintext, with_port};
 use super::{ClientError, connection::tcp};
 
 /// A connector that opens a byte stream to the API server, directly or through a proxy.
@@ -66,20 +68,6 @@ pub(super) fn connector(config: &Config, proxy: Option<Proxy>) -> Result<Connect
             source,
         })
     })))
-}
-
-/// Returns the port of an `http` or `https` URL.
-fn port(url: &Uri) -> u16 {
-    url.port_u16()
-        .unwrap_or(if is_plaintext(url) { 80 } else { 443 })
-}
-
-fn with_port(url: &Uri) -> Option<Uri> {
-    format!("{}:{}", url.host()?, port(url)).parse().ok()
-}
-
-fn is_plaintext(url: &Uri) -> bool {
-    url.scheme_str() == Some("http")
 }
 
 // === impl Proxy ===

@@ -1,5 +1,7 @@
 //! The kinds of Dapr resources that sidecars read.
 
+use std::fmt;
+
 use trilby_crds::{GROUP, ResourceType};
 
 /// A kind of Dapr resource that sidecars read.
@@ -71,5 +73,11 @@ impl Kind {
     /// instead of an error (Dapr: `pkg/operator/api`).
     pub const fn is_optional(self) -> bool {
         matches!(self, Self::McpServer | Self::WorkflowAccessPolicy)
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
     }
 }

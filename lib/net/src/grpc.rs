@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use axum::http::Request;
 use tonic::transport::Server;
 use tower::layer::util::{Identity, Stack};
+use tracing::{Span, field};
 
-use crate::CallLimit;
+use crate::{CallLimit, Peer};
 
 /// Interval between HTTP/2 pings, which detect clients that disappeared without closing their
 /// connection. The calls of such a client are then canceled.
@@ -20,7 +22,7 @@ const CONNECTION_WINDOW: u32 = 64 * 1024;
 const MAX_CALLS_PER_CONNECTION: u32 = 1000;
 
 /// Returns a gRPC server builder that applies `limit` to every caller and keeps the memory per
-/// connection low.
+/// connection low. Each call runs in a span that identifies its method and its caller.
 pub fn grpc(limit: CallLimit) -> Server<Stack<CallLimit, Identity>> {
     Server::builder()
         .http2_keepalive_interval(Some(PING_INTERVAL))
@@ -28,5 +30,16 @@ pub fn grpc(limit: CallLimit) -> Server<Stack<CallLimit, Identity>> {
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_concurrent_streams(MAX_CALLS_PER_CONNECTION)
+        .trace_fn(rpc_span)
         .layer(limit)
+}
+
+fn rpc_span(request: &Request<()>) -> Span {
+    let peer = request.extensions().get::<Peer>();
+    tracing::info_span!(
+        "rpc",
+        method = request.uri().path(),
+        peer = peer.map(Peer::address).map(field::display),
+        peer_id = peer.and_then(Peer::spiffe_id).map(field::display),
+    )
 }

@@ -22,6 +22,7 @@ use tokio::{
     time::timeout,
 };
 use tower::ServiceExt;
+use tracing::Instrument;
 
 use crate::{Accept, Client, Quota, Share, SourceAddress};
 
@@ -55,7 +56,8 @@ type BodyPermits<'s> = (Share<SourceAddress>, Option<SemaphorePermit<'s>>);
 /// Serves `router` until `stopping` completes, then gives in-flight requests 5 seconds to finish.
 ///
 /// A handler is called once the whole request body has arrived. Bodies may be up to
-/// `max_body_bytes` long. The client's address is available as [`ConnectInfo`].
+/// `max_body_bytes` long. The client's address is available as [`ConnectInfo`]. The handler
+/// runs in a span that identifies the path and the client.
 pub async fn serve(
     mut listener: impl Accept,
     router: Router,
@@ -118,11 +120,14 @@ impl Server {
         };
         parts.extensions.insert(ConnectInfo(client.address()));
         let _call = client.call();
+        // The span omits the query, which can contain credentials.
+        let span =
+            tracing::info_span!("request", path = parts.uri.path(), peer = %client.address());
         let response = self
             .router
             .clone()
             .oneshot(Request::from_parts(parts, body));
-        let result = timeout(HANDLER_TIMEOUT, response).await;
+        let result = timeout(HANDLER_TIMEOUT, response).instrument(span).await;
         result.unwrap_or_else(|_| Ok(StatusCode::GATEWAY_TIMEOUT.into_response()))
     }
 

@@ -15,6 +15,7 @@
 //! deadline or a second signal ends the wait.
 
 mod backoff;
+mod captured_log;
 mod clock;
 mod collector;
 mod file_watch;
@@ -31,13 +32,14 @@ mod run;
 mod tasks;
 
 pub use backoff::Backoff;
+pub use captured_log::CapturedLog;
 pub use clock::now;
 pub use collector::ActiveWatch;
 pub use file_watch::FileWatch;
 pub use flags::Flags;
 pub use health::{Health, Target};
 pub use labels::LabelValues;
-pub use log::chain;
+pub use log::{chain, reconcile_span};
 pub use loop_monitor::{Iteration, LoopMonitor, monitored};
 pub use os::{Signals, hostname, request_exit};
 pub use root::{RootRefused, refuse_root};

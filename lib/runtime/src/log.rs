@@ -1,29 +1,39 @@
 //! Logging in Dapr's format. Any tool that parses Dapr's logs can also parse Trilby's logs.
 //!
 //! A text line is `time="…" level=info msg="…" instance=… scope=dapr.sentry type=log ver=…`,
-//! followed by the event's own fields. A JSON line is an object with the same fields. The scope is
-//! derived from the module path of the event.
+//! followed by the event's own fields and then by the fields of its spans. A JSON line is an object
+//! with the same fields. The scope is derived from the module path of the event.
 
+mod error;
 mod file;
 mod outputs;
 mod timestamp;
 
-use std::{error::Error, fmt, io, iter::successors, sync::Mutex};
+use std::{
+    error::Error,
+    fmt::{self, Display},
+    io,
+    iter::successors,
+    sync::Arc,
+};
 
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use serde_json::{Map, Value};
 use tracing::{
-    Event, Level, Subscriber,
+    Event, Level, Metadata, Span, Subscriber,
     field::{Field, Visit},
+    span::{Attributes, Id, Record},
 };
 use tracing_subscriber::{
-    filter::{LevelFilter, Targets},
-    fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter, format::Writer},
-    layer::SubscriberExt,
+    Layer,
+    filter::{LevelFilter, Targets, filter_fn},
+    layer::{Context, SubscriberExt},
     registry::LookupSpan,
     util::SubscriberInitExt,
 };
 
+pub(crate) use self::error::LogError;
 use crate::Flags;
 
 /// Name of the log field that marks an error event as fatal. The field is needed because `tracing`
@@ -37,48 +47,46 @@ const OWN_TARGETS: &str = "trilby";
 /// disk with long values.
 const MAX_FIELD_BYTES: usize = 8 * 1024;
 
-/// An error from setting up logging.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum LogError {
-    #[error("--log-level \"{0}\" is not one of debug, info, warn, error, fatal")]
-    Level(String),
-    #[error("failed to open log file \"{path}\"")]
-    File {
-        path: String,
-        #[source]
-        source: io::Error,
-    },
-    #[error("{flag} \"{value}\" is not a non-negative integer")]
-    Number { flag: &'static str, value: String },
-    #[error("--log-file-compression \"{0}\" is neither none nor gzip")]
-    Compression(String),
-}
-
 /// Installs the global logger with the level, format and destinations in `flags`.
 pub(crate) fn init(flags: &Flags) -> Result<(), LogError> {
     let filter = filter(&flags.log_level)?;
+    let output = Arc::new(Mutex::new(outputs::open(flags)?));
+    // If a test calls this twice in one process, the first subscriber stays in place.
+    let _ = subscriber(flags, filter, output).try_init();
+    Ok(())
+}
+
+/// Returns a logger that writes to `output` in the format that `flags` selects.
+pub(crate) fn subscriber<W: io::Write + Send + 'static>(
+    flags: &Flags,
+    filter: Targets,
+    output: Arc<Mutex<W>>,
+) -> impl Subscriber + Send + Sync + use<W> {
     let format = DaprFormat {
         json: flags.log_as_json,
         instance: crate::hostname(),
         time: timestamp::format(&flags.log_timestamp_format),
     };
-    install(filter, format, Mutex::new(outputs::open(flags)?));
-    Ok(())
+    tracing_subscriber::registry()
+        .with(filter_fn(move |metadata| is_enabled(&filter, metadata)))
+        .with(Logger { format, output })
 }
 
-fn install<W>(filter: Targets, format: DaprFormat, writer: W)
-where
-    W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
-{
-    let layer = tracing_subscriber::fmt::layer()
-        .with_ansi(false)
-        .with_writer(writer)
-        .event_format(format);
-    // If a test calls this twice in one process, the first subscriber stays in place.
-    let _ = tracing_subscriber::registry()
-        .with(filter)
-        .with(layer)
-        .try_init();
+/// Returns the span for one reconciliation of `object`. `controller` names the control loop.
+pub fn reconcile_span(controller: &'static str, object: impl Display) -> Span {
+    tracing::info_span!("reconcile", controller, %object)
+}
+
+/// Returns true if an event is logged, or if a span's fields are added to log lines.
+///
+/// Info spans are enabled at every log level, because warnings and errors rely on their fields. The
+/// spans of libraries are disabled, because their fields can contain whole messages.
+fn is_enabled(filter: &Targets, metadata: &Metadata<'_>) -> bool {
+    let is_selected = filter.would_enable(metadata.target(), metadata.level());
+    if !metadata.is_span() {
+        return is_selected;
+    }
+    metadata.target().starts_with(OWN_TARGETS) && (is_selected || *metadata.level() <= Level::INFO)
 }
 
 /// Returns the log filter for a `--log-level` value.
@@ -118,30 +126,61 @@ struct DaprFormat {
     time: String,
 }
 
-impl<S, N> FormatEvent<S, N> for DaprFormat
+/// Writes one line for each event. Keeps the [`Fields`] of each span in the span's extensions.
+struct Logger<W> {
+    format: DaprFormat,
+    output: Arc<Mutex<W>>,
+}
+
+impl<S, W> Layer<S> for Logger<W>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
-    N: for<'a> FormatFields<'a> + 'static,
+    W: io::Write + 'static,
 {
-    fn format_event(
-        &self,
-        _context: &FmtContext<'_, S, N>,
-        writer: Writer<'_>,
-        event: &Event<'_>,
-    ) -> fmt::Result {
+    fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
+        let Some(span) = context.span(id) else { return };
+        let mut fields = Fields::default();
+        attributes.record(&mut fields);
+        span.extensions_mut().insert(fields);
+    }
+
+    fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
+        let Some(span) = context.span(id) else { return };
+        if let Some(fields) = span.extensions_mut().get_mut::<Fields>() {
+            values.record(fields);
+        }
+    }
+
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
         let mut fields = Fields::default();
         event.record(&mut fields);
-        let line = self.line(event.metadata(), fields, Timestamp::now());
-        if self.json {
-            write_json(line, writer)
+        let mut line = self.format.line(event.metadata(), fields, Timestamp::now());
+        for span in context.event_scope(event).into_iter().flatten() {
+            if let Some(fields) = span.extensions().get::<Fields>() {
+                add_missing(&mut line, &fields.others);
+            }
+        }
+        let text = if self.format.json {
+            to_json(line)
         } else {
-            write_text(&line, writer)
+            to_text(&line)
+        };
+        // A logger has nowhere to report its own failure.
+        let _ = self.output.lock().write_all(text.as_bytes());
+    }
+}
+
+/// Appends each of `fields` unless `line` already has a field with that name.
+fn add_missing(line: &mut Line, fields: &Line) {
+    for field in fields {
+        if line.iter().all(|(name, _)| *name != field.0) {
+            line.push(field.clone());
         }
     }
 }
 
 impl DaprFormat {
-    fn line(&self, metadata: &tracing::Metadata<'_>, fields: Fields, now: Timestamp) -> Line {
+    fn line(&self, metadata: &Metadata<'_>, fields: Fields, now: Timestamp) -> Line {
         let fixed = [
             ("time", now.strftime(&self.time).to_string()),
             ("level", level(*metadata.level(), fields.fatal).to_owned()),
@@ -175,24 +214,20 @@ fn level(level: Level, fatal: bool) -> &'static str {
     }
 }
 
-fn write_json(line: Line, mut writer: Writer<'_>) -> fmt::Result {
+fn to_json(line: Line) -> String {
     let object: Map<String, Value> = line
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value))
         .collect();
-    writeln!(writer, "{}", Value::Object(object))
+    format!("{}\n", Value::Object(object))
 }
 
-fn write_text(line: &[(&str, Value)], mut writer: Writer<'_>) -> fmt::Result {
-    for (index, (name, value)) in line.iter().enumerate() {
-        let separator = if index == 0 { "" } else { " " };
-        write!(writer, "{separator}{name}=")?;
-        match value {
-            Value::String(text) if is_plain(text) => writer.write_str(text)?,
-            other => write!(writer, "{other}")?,
-        }
-    }
-    writer.write_char('\n')
+fn to_text(line: &Line) -> String {
+    let pairs = line.iter().map(|(name, value)| match value {
+        Value::String(text) if is_plain(text) => format!("{name}={text}"),
+        other => format!("{name}={other}"),
+    });
+    pairs.collect::<Vec<_>>().join(" ") + "\n"
 }
 
 /// Returns true if `text` can be logged without quotes, by the same rule as Dapr's logger.
@@ -278,62 +313,4 @@ fn without<'t>(text: &'t str, cause: &str) -> &'t str {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn line() -> Line {
-        [
-            ("level", "info"),
-            ("msg", "new namespace=a id=b"),
-            ("scope", "dapr.sentry"),
-        ]
-        .map(|(name, text)| (name, Value::String(text.into())))
-        .into_iter()
-        .chain([("port", Value::from(80))])
-        .collect()
-    }
-
-    #[test]
-    fn scope_omits_the_package_prefix() {
-        assert_eq!(scope(module_path!()), "dapr.runtime.log.tests");
-    }
-
-    #[test]
-    fn text_format_quotes_only_when_needed() {
-        let mut text = String::new();
-        write_text(&line(), Writer::new(&mut text)).unwrap();
-        assert_eq!(
-            text,
-            "level=info msg=\"new namespace=a id=b\" scope=dapr.sentry port=80\n"
-        );
-    }
-
-    #[test]
-    fn json_is_one_object_per_line() {
-        let mut text = String::new();
-        write_json(line(), Writer::new(&mut text)).unwrap();
-        let value: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(value["msg"], "new namespace=a id=b");
-        assert!(text.ends_with("}\n"));
-    }
-
-    #[test]
-    fn rejects_unknown_level() {
-        assert!(filter("INFO").is_ok());
-        assert!(
-            filter("chatty")
-                .unwrap_err()
-                .to_string()
-                .contains("--log-level")
-        );
-    }
-
-    #[test]
-    fn chain_appends_causes() {
-        let error = LogError::File {
-            path: "x".into(),
-            source: io::Error::other("denied"),
-        };
-        assert_eq!(chain(&error), "failed to open log file \"x\": denied");
-    }
-}
+mod tests;

@@ -3,20 +3,17 @@
 //! `pod_patch.go`).
 
 mod annotations;
+mod denial;
 
 use serde_json::{
     Value,
     value::{RawValue, to_raw_value},
 };
-use trilby_model::{
-    APP_ID, AppIdError,
-    app_id::check,
-    shared::{Mode, ModeError, Names},
-};
+use trilby_model::{APP_ID, app_id::check, shared::Names};
 
-use self::annotations::{missing_annotations, mode, origin_suffix};
+use self::annotations::{missing_annotations, mode};
 use crate::{
-    Defaults, Injection, Setting, SettingOrigin, SidecarConfig, Warning,
+    Candidate, Defaults, Injection, SettingOrigin, SidecarConfig, Warning,
     amendment::amend,
     defaults::SettingSources,
     options::Options,
@@ -24,7 +21,7 @@ use crate::{
     shared::Binding,
 };
 
-pub use self::annotations::opt_in_warnings;
+pub use self::{annotations::opt_in_warnings, denial::Denial};
 
 /// Maximum length of an app ID. The Service name `<app-id>-dapr` must fit into the 63 characters of
 /// a DNS label.
@@ -71,53 +68,6 @@ pub enum Skip {
     /// The pod already has a daprd container.
     #[error("the pod already has a sidecar")]
     Injected,
-}
-
-/// The reason why a pod is rejected. The message is shown to the user.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum Denial {
-    /// The object cannot be parsed as a pod.
-    #[error("failed to unmarshal the pod: {0}")]
-    Object(serde_json::Error),
-    /// The app ID is missing or invalid.
-    #[error(transparent)]
-    AppId(#[from] AppIdError),
-    /// The pod's deployment mode is not recognized. The injector does not fall back to a sidecar,
-    /// because the app could then run with both sidecars and a shared instance.
-    #[error("{error}{}", origin_suffix(*.origin))]
-    Mode {
-        /// The parse error, which contains the invalid value.
-        error: ModeError,
-        /// The place where the mode is set.
-        origin: SettingOrigin,
-    },
-    /// The pod requests a shared instance, but shared instances are disabled in the cluster.
-    #[error(
-        "trilby.dev/mode: shared instances are disabled in this cluster{}; use \"sidecar\", or \
-         enable them with the Helm value global.sharedInstances.enabled",
-        origin_suffix(*.0)
-    )]
-    SharedInstancesOff(SettingOrigin),
-    /// Listing the Components in the pod's namespace failed.
-    #[error("failed to list the components to inject: {0}")]
-    Components(String),
-    /// The patch is too large or cannot be serialized.
-    #[error("failed to patch the pod for Dapr: {0}")]
-    Patch(serde_json::Error),
-}
-
-/// A pod that is accepted for sidecar injection, with its parsed options.
-#[derive(Debug)]
-pub struct Candidate {
-    pub(crate) pod: Pod,
-    pub(crate) namespace: String,
-    pub(crate) app_id: String,
-    /// Annotations to add to the pod, because sentry and the operator read them from the pod.
-    pub(crate) annotations: Vec<(&'static str, String)>,
-    source: SettingOrigin,
-    pub(crate) options: Options,
-    pub(crate) warnings: Vec<Warning>,
 }
 
 /// Decides whether a pod in `namespace` gets a sidecar, is bound to a shared instance, or neither.
@@ -259,28 +209,6 @@ impl Candidate {
             options,
             warnings,
         })
-    }
-
-    /// Returns all effective settings of the sidecar, and the origin of each. `namespace` must hold
-    /// the same namespace defaults that were passed to [`plan`].
-    pub fn settings(&self, config: &SidecarConfig, namespace: &Defaults) -> Vec<Setting> {
-        let sources = SettingSources {
-            pod: &self.pod.metadata,
-            namespace,
-            cluster: &config.defaults,
-        };
-        let config = config.for_pod(&self.pod);
-        Options::settings(sources, &config, (Mode::Sidecar, self.source))
-    }
-
-    /// Returns true if injection needs the Components in the pod's namespace.
-    pub fn wants_components(&self) -> bool {
-        self.options.components.inject
-    }
-
-    /// Returns the namespace of the pod.
-    pub fn namespace(&self) -> &str {
-        &self.namespace
     }
 }
 

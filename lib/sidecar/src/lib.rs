@@ -22,10 +22,12 @@
 mod admission;
 mod amendment;
 mod app;
+mod candidate;
 mod components;
 mod conflicts;
 mod defaults;
 mod environment;
+mod injection;
 mod listeners;
 mod operations;
 mod options;
@@ -43,15 +45,14 @@ pub mod workload;
 #[cfg(test)]
 mod testing;
 
-pub use admission::{
-    Admission, Candidate, Denial, InjectionPlan, Skip, opt_in_warnings, plan, preview,
-};
+pub use admission::{Admission, Denial, InjectionPlan, Skip, opt_in_warnings, plan, preview};
+pub use candidate::Candidate;
 pub use components::Component;
 pub use conflicts::NodeDns;
 pub use defaults::{Defaults, Setting, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
+pub use injection::Injection;
 pub use listeners::Listener;
-pub use patch::Injection;
 pub use pod::{Metadata, Owner, PartialPod, Toleration, nullable};
 pub use sidecar_config::{
     Actors, InjectionInputs, Native, PullPolicy, SecurityDefaults, SidecarConfig,

@@ -21,7 +21,7 @@ use crate::{Native, Setting, SettingOrigin, SidecarConfig, Warning, defaults::Se
 pub(crate) use self::{
     app::{App, PROTOCOL},
     container::{Components, Container, Mount, Probe},
-    env::{Env, from_field, from_secret, plain},
+    env::{from_field, from_secret, plain},
     runtime::{
         CONFIGURATION, Limits, Listen, Log, SHORT_DELAY, SHUTDOWN_DELAY, Services, Shutdown,
     },

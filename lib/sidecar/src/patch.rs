@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{Volume, VolumeMount};
 use trilby_model::{APP_ID, DAPRD, shared::SIDECAR_INJECTED};
 
 use crate::{
-    Candidate, Component, InjectionInputs, SidecarConfig, Warning, app,
+    Candidate, Component, Injection, InjectionInputs, SidecarConfig, Warning, app,
     components::{self, ComponentContainer, SOCKETS_FOLDER},
     operations::Operations,
     options::{CONFIGURATION, plain},
@@ -21,17 +21,6 @@ use crate::{
 const CONTAINERS: &str = "containers";
 /// Label that monitoring systems use to find pods whose daprd serves metrics.
 pub(crate) const METRICS_ENABLED: &str = "dapr.io/metrics-enabled";
-
-/// A JSON Patch and the warnings to return with it. The default value changes nothing.
-#[derive(Debug, Default)]
-pub struct Injection {
-    /// The JSON Patch. The only existing values that it overwrites are a pod's termination grace
-    /// period, Trilby's own labels and the mode of an `OpenFunction` Function. The only value that
-    /// it removes is the startup probe of a container that Trilby has added.
-    pub patch: Patch,
-    /// Warnings for the user, such as invalid annotation values.
-    pub warnings: Vec<Warning>,
-}
 
 // === impl Candidate ===
 

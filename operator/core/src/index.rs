@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use trilby_model::NamespacedName;
+
 use crate::change::Change;
 use crate::resource::Resource;
 
@@ -10,12 +12,7 @@ use crate::resource::Resource;
 #[derive(Debug, Default)]
 pub struct Index {
     was_listed: bool,
-    /// Resources by namespace and name.
-    resources: BTreeMap<(Box<str>, Box<str>), Arc<Resource>>,
-}
-
-fn key(namespace: &str, name: &str) -> (Box<str>, Box<str>) {
-    (namespace.into(), name.into())
+    resources: BTreeMap<NamespacedName, Arc<Resource>>,
 }
 
 // === impl Index ===
@@ -27,7 +24,7 @@ impl Index {
         let mut before = std::mem::take(&mut self.resources);
         let mut changes = Vec::new();
         for new in resources.into_iter().map(Arc::new) {
-            let key = key(new.namespace(), new.name());
+            let key = NamespacedName::new(new.namespace(), new.name());
             changes.extend(Change::between(before.remove(&key), Arc::clone(&new)));
             self.resources.insert(key, new);
         }
@@ -39,7 +36,7 @@ impl Index {
     /// Adds or replaces a resource. Returns the change, or `None` if the content is the same.
     pub fn apply(&mut self, resource: Resource) -> Option<Change> {
         let new = Arc::new(resource);
-        let key = key(new.namespace(), new.name());
+        let key = NamespacedName::new(new.namespace(), new.name());
         Change::between(self.resources.insert(key, Arc::clone(&new)), new)
     }
 
@@ -47,13 +44,13 @@ impl Index {
     /// last. The object from the watch's delete event may be incomplete, so the change does not use
     /// that object.
     pub fn delete(&mut self, resource: &Resource) -> Option<Change> {
-        let key = key(resource.namespace(), resource.name());
+        let key = NamespacedName::new(resource.namespace(), resource.name());
         self.resources.remove(&key).map(Change::deletion)
     }
 
     /// Returns the resources of a namespace, sorted by name.
     pub fn list(&self, namespace: &str) -> impl Iterator<Item = &Arc<Resource>> {
-        let resources = self.resources.range(key(namespace, "")..);
+        let resources = self.resources.range(NamespacedName::new(namespace, "")..);
         resources
             .map(|(_, resource)| resource)
             .take_while(move |resource| resource.namespace() == namespace)
@@ -66,7 +63,7 @@ impl Index {
 
     /// Returns the resource with the given namespace and name.
     pub fn get(&self, namespace: &str, name: &str) -> Option<&Arc<Resource>> {
-        self.resources.get(&key(namespace, name))
+        self.resources.get(&NamespacedName::new(namespace, name))
     }
 }
 

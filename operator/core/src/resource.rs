@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
 use serde_json::{Map, Value};
 use trilby_crds::status::Condition;
-use trilby_model::{Kind, is_in_scope};
+use trilby_model::{Kind, ObjectKey, is_in_scope};
 
 use crate::secrets;
 
@@ -79,6 +79,11 @@ impl Resource {
     /// Returns the kind of the resource.
     pub fn kind(&self) -> Kind {
         self.kind
+    }
+
+    /// Returns the kind, namespace and name of the resource.
+    pub fn key(&self) -> ObjectKey<Kind> {
+        ObjectKey::typed(self.kind(), self.namespace(), self.name())
     }
 
     /// Returns the namespace of the resource.

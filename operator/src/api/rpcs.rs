@@ -91,8 +91,7 @@ impl Api {
         }
         let is_streamed = |kind| self.streams.is_used_by(&(caller.address, kind));
         if !Kind::ALL.into_iter().any(is_streamed) {
-            let address = caller.address;
-            tracing::warn!(%address, "API server is not responding; disconnecting starting sidecar");
+            tracing::warn!("API server is not responding; disconnecting starting sidecar");
             caller.peer.disconnect();
         }
         reading.await

@@ -5,8 +5,9 @@ use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use trilby_k8s::is_missing;
+use trilby_model::NamespacedName;
 use trilby_operator_core::service::{
-    FIELD_MANAGER, ServiceKey, ServicePlan, adopted_fields, is_operator_managed,
+    FIELD_MANAGER, ServicePlan, adopted_fields, is_operator_managed,
 };
 
 use crate::metrics::Metrics;
@@ -18,9 +19,9 @@ pub(super) type Applied = (Box<Service>, Option<String>);
 pub(super) async fn apply(
     client: Client,
     metrics: Metrics,
-    key: ServiceKey,
+    key: NamespacedName,
     plan: ServicePlan,
-) -> (ServiceKey, Result<Option<Applied>, kube::Error>) {
+) -> (NamespacedName, Result<Option<Applied>, kube::Error>) {
     let api = Api::namespaced(client, &key.namespace);
     let result = match plan {
         ServicePlan::Keep => Ok(None),
@@ -38,7 +39,7 @@ pub(super) async fn apply(
 async fn write(
     api: &Api<Service>,
     metrics: &Metrics,
-    key: &ServiceKey,
+    key: &NamespacedName,
     service: Box<Service>,
 ) -> Result<Option<Applied>, kube::Error> {
     let existing = api.get_opt(&key.name).await?;
@@ -51,7 +52,7 @@ async fn write(
     let params = PatchParams::apply(FIELD_MANAGER).force();
     let patch = Patch::Apply(&service);
     let applied = api.patch(&key.name, &params, &patch).await?;
-    tracing::info!(service = %key, "applied Service");
+    tracing::info!("applied Service");
     let app_id = service.annotations().get(trilby_model::APP_ID);
     let app_id = app_id.map_or("", String::as_str);
     if existing.is_some() {
@@ -77,7 +78,7 @@ async fn adopt(api: &Api<Service>, existing: &Service) -> Result<(), kube::Error
 async fn delete(
     api: &Api<Service>,
     metrics: &Metrics,
-    key: &ServiceKey,
+    key: &NamespacedName,
     uid: String,
     app_id: &str,
 ) -> Result<(), kube::Error> {
@@ -87,7 +88,7 @@ async fn delete(
     });
     match api.delete(&key.name, &params).await {
         Ok(_) => {
-            tracing::info!(service = %key, "deleted Service that no workload needs");
+            tracing::info!("deleted Service that no workload needs");
             metrics.deleted.count(app_id);
             Ok(())
         }
@@ -105,10 +106,7 @@ mod tests {
     use super::*;
 
     async fn apply_to(script: &Script, plan: ServicePlan) -> Option<Applied> {
-        let key = ServiceKey {
-            namespace: "shop".into(),
-            name: "checkout-dapr".into(),
-        };
+        let key = NamespacedName::new("shop", "checkout-dapr");
         let (_, result) = apply(script.client(), Metrics::default(), key, plan).await;
         result.unwrap()
     }

@@ -10,15 +10,17 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::ApiResource;
 use kube::runtime::controller::{self, Action, Config, Controller};
 use kube::runtime::watcher;
-use kube::{Client, Resource};
+use kube::{Client, Resource, ResourceExt};
 use tokio::sync::mpsc::unbounded_channel;
+use tracing::Instrument;
 use trilby_crds::ResourceType;
 use trilby_k8s::{Events, Object};
+use trilby_model::ObjectKey;
 use trilby_operator_core::{
     service::WorkloadKind,
     template::{Template, TemplateProblem},
 };
-use trilby_runtime::chain;
+use trilby_runtime::{chain, reconcile_span};
 
 use crate::object::api;
 use crate::secrets::{SecretError, Secrets};
@@ -82,7 +84,10 @@ async fn control(
         .reconcile_all_on(deletions(Arc::clone(&context.configurations)));
     let check = |workload: Arc<Workload>, context: Arc<Context>| {
         let regarding = workload.object_ref(&resource);
-        async move { context.check(&workload.content, regarding).await }
+        let namespace = workload.namespace().unwrap_or_default();
+        let key = ObjectKey::new(kind.kind, &namespace, &workload.name_any());
+        let checked = async move { context.check(&workload.content, regarding).await };
+        checked.instrument(reconcile_span("template", key))
     };
     let config = Config::default().concurrency(1).debounce(CHECK_DELAY);
     let checks = controller.with_config(config);
@@ -128,7 +133,7 @@ impl Context {
         let problems = template.problems(namespace, has_configuration, &secrets);
         for TemplateProblem { reason, text, .. } in &problems {
             self.events
-                .warn_once(&regarding, "Check", reason.name(), text)
+                .warn_once(&regarding, "Check", *reason, text)
                 .await;
         }
         let remaining: Vec<&str> = problems

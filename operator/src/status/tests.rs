@@ -3,6 +3,8 @@ use std::ops::Range;
 use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_faults::{ApiServer, Reaction};
+use trilby_k8s::testing::scripted_api;
+use trilby_runtime::CapturedLog;
 
 use super::*;
 use crate::store::Store;
@@ -74,6 +76,25 @@ async fn reports_missing_secret_until_it_exists_with_its_key() {
     }
     await_reasons(&server, "c", &["NoProblem", "AllFound", "AllFound"]).await;
     assert_eq!(events(&server), ["SecretNotFound", "SecretKeyNotFound"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn log_line_of_a_reconciliation_identifies_its_resource() {
+    let log = CapturedLog::start();
+    let stores = Stores::default();
+    for store in stores.all() {
+        store.reset(Vec::new());
+    }
+    let component = json!({"metadata": {"namespace": "shop", "name": "c"}, "spec": {}});
+    let component = Resource::new(Kind::Component, component).unwrap();
+    stores.of(Kind::Component).apply(component);
+    let unavailable = scripted_api(|_, _| (500, json!({"code": 500})));
+    let controller = run(unavailable.client(), None, stores);
+    let _ = tokio::time::timeout(PODS_TIMEOUT * 6, controller).await;
+
+    let line = log.find("failed to update status").unwrap();
+    assert_eq!(line["controller"], "status");
+    assert_eq!(line["object"], "Component shop/c");
 }
 
 #[tokio::test(start_paused = true)]

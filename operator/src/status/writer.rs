@@ -10,12 +10,15 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use trilby_k8s::Events;
 use trilby_model::Kind;
-use trilby_operator_core::{resource::Resource, service::FIELD_MANAGER, status::StatusPlan};
+use trilby_operator_core::{
+    resource::Resource,
+    service::FIELD_MANAGER,
+    status::{Assessment, StatusPlan},
+};
 use trilby_runtime::chain;
 
 use crate::object::api;
 use crate::secrets::CALL_INTERVAL;
-use crate::store::ResourceName;
 
 /// Minimum interval between log messages about failures for the same resource kind.
 const LOG_INTERVAL: Duration = Duration::from_mins(5);
@@ -52,11 +55,12 @@ impl StatusWriter {
         let patch = Patch::Merge(json!({"status": {"conditions": plan.conditions}}));
         let params = PatchParams::apply(FIELD_MANAGER);
         api.patch_status(resource.name(), &params, &patch).await?;
-        for condition in &plan.worsened {
-            let reason = &condition.reason;
+        for Assessment { condition, reason } in &plan.worsened {
             let note = &condition.message;
             let regarding = resource.object_ref();
-            self.events.warn(&regarding, "Check", reason, note).await;
+            self.events
+                .publish(&regarding, "Check", *reason, note)
+                .await;
         }
         sleep(CALL_INTERVAL).await;
         Ok(())
@@ -65,22 +69,19 @@ impl StatusWriter {
     /// Logs a failure to check or write a status, at most once per `LOG_INTERVAL` for each kind.
     pub(super) fn log_failure(
         &mut self,
-        name: &ResourceName,
+        kind: Kind,
         error: &(dyn Error + 'static),
         wait: Duration,
     ) {
-        let last = self.logged.get(&name.kind);
+        let last = self.logged.get(&kind);
         if last.is_some_and(|last| last.elapsed() < LOG_INTERVAL) {
             return;
         }
-        self.logged.insert(name.kind, Instant::now());
+        self.logged.insert(kind, Instant::now());
         tracing::warn!(
             error = chain(error),
-            "failed to update status of {} {}/{}; retrying in {wait:?}; further failures for this \
-             kind are logged at a limited rate",
-            name.kind.name(),
-            name.namespace,
-            name.name,
+            "failed to update status; retrying in {wait:?}; further failures for this kind are \
+             logged at a limited rate"
         );
     }
 }

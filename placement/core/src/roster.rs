@@ -2,10 +2,6 @@
 //!
 //! Each host is stored as one string, called its *record*. A record is a JSON array of the name,
 //! the app ID, the port, the actor types, and whether the name is verified.
-//!
-//! Release 1.18.2-trilby.2 uses the same messages, but stores only a host name in each string.
-//! Because the messages are the same, replicas of both releases accept each other's log during a
-//! rolling update.
 
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
@@ -59,7 +55,7 @@ pub struct Update {
 
 impl Roster {
     /// Returns pairs of namespace and placement table. A table is `None` if it was too large to
-    /// replicate or is stored in an unknown format.
+    /// replicate.
     pub fn tables(&self) -> impl Iterator<Item = (&str, Option<Rings>)> {
         self.0.iter().map(|(namespace, records)| {
             let hosts = records.iter().map(|record| decode(record));
@@ -320,16 +316,6 @@ mod tests {
         let needed = update.entries_needed();
         assert!(update.entries.len() > 1);
         assert_eq!((needed["small"], needed["big"]), (1, update.entries.len()));
-    }
-
-    #[test]
-    fn accepts_the_changes_of_the_previous_release() {
-        let change = r#"{"namespace":"shop","joined":["10.0.0.1:50002"],"left":[]}"#;
-        let mut roster = Roster::default();
-        roster.apply(&serde_json::from_str(change).unwrap());
-        assert!(matches!(roster.tables().next(), Some(("shop", None))));
-        write(&mut roster, "shop", &Rings::default());
-        assert_eq!(roster, Roster::default());
     }
 
     fn any_table() -> impl Strategy<Value = Rings> {

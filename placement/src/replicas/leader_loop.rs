@@ -7,9 +7,13 @@ use tokio::time::{Instant, sleep, timeout};
 use trilby_placement_core::Roster;
 
 use super::{
-    HEARTBEAT_INTERVAL, QUORUM_TIMEOUT, RaftNode, ReplicasError, Types, VOTE_HOLDOFF,
-    migration::Migration, peer_server::LeaderContact, replication::replicate_tables,
-    state_machine::StateMachine,
+    error::ReplicasError,
+    migration::Migration,
+    peer_server::LeaderContact,
+    replication::replicate_tables,
+    state_machine::{RaftNode, StateMachine},
+    timing::{HEARTBEAT_INTERVAL, QUORUM_TIMEOUT, VOTE_HOLDOFF},
+    types::Types,
 };
 use crate::{election::ElectionHandle, namespaces::lost_leadership, role::Role};
 

@@ -17,7 +17,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 
-use super::Types;
+use super::types::Types;
 
 /// The in-memory Raft log. Clones share the same log.
 #[derive(Clone, Debug)]

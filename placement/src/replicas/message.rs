@@ -3,7 +3,7 @@
 //! The format is not stable across releases. If it changes, old and new replicas cannot communicate
 //! during a rolling update. In that case, whichever group has the majority elects a leader.
 
-use std::{fmt, io};
+use std::io;
 
 use openraft::{
     alias::{LogIdOf, SnapshotMetaOf, VoteOf},
@@ -15,17 +15,13 @@ use openraft::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
-use trilby_placement_core::{Change, Roster};
+use trilby_placement_core::Roster;
 
-use super::Types;
+use super::types::Types;
 
 /// The maximum size of a message, in bytes. If a client uses another protocol, its first bytes are
 /// read as a length above this limit. The connection then fails immediately.
 const MAX_MESSAGE_BYTES: usize = 8 << 20;
-
-/// One entry of the replicated log.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Changes(pub(super) Vec<Change>);
 
 /// A request to a replica.
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,14 +61,6 @@ impl Request {
             Self::Append(request) => request.last_log_id(),
             _ => None,
         }
-    }
-}
-
-// === impl Changes ===
-
-impl fmt::Display for Changes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} changes", self.0.len())
     }
 }
 

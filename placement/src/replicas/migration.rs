@@ -1,6 +1,5 @@
 //! Interoperates with Dapr's placement replicas during a rolling update of the StatefulSet from
-//! Dapr to Trilby, or back. This module may be removed in December 2027, a year after release
-//! 1.18.2-trilby.2.
+//! Dapr to Trilby, or back.
 //!
 //! While the second of three pods is being replaced, only one Dapr replica and one Trilby replica
 //! are running. To keep a leader, each implementation acknowledges the heartbeats of the other
@@ -35,7 +34,7 @@ use self::{
     hashicorp::Body,
     survey::Survey,
 };
-use super::IDLE_TIMEOUT;
+use super::timing::IDLE_TIMEOUT;
 use crate::election::RECONNECT_TIME;
 
 pub(super) use self::{dapr_peer::DaprConnection, hashicorp::begins_request};

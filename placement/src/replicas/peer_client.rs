@@ -20,9 +20,10 @@ use trilby_placement_core::{Peers, Roster};
 use trilby_runtime::Health;
 
 use super::{
-    HEARTBEAT_INTERVAL, Types,
     message::{self, MessageStream, Reply, Request},
     migration::{DaprConnection, Migration},
+    timing::HEARTBEAT_INTERVAL,
+    types::Types,
 };
 
 /// Creates the Raft clients for the other replicas.

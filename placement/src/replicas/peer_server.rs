@@ -15,13 +15,16 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tonic::transport::server::Connected;
+use tracing::Instrument;
 use trilby_identity::{Connection, Listener};
 use trilby_identity_core::SpiffeId;
 
 use super::{
-    IDLE_TIMEOUT, RaftNode, Types,
     message::{self, Reply, Request},
     migration::{Migration, begins_request},
+    state_machine::RaftNode,
+    timing::IDLE_TIMEOUT,
+    types::Types,
 };
 
 /// The server for Raft requests from the other replicas.
@@ -53,10 +56,10 @@ impl PeerServer {
         loop {
             tokio::select! {
                 connection = listener.next() => {
+                    let address = connection.connect_info().address();
                     let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
                         // Log only once, because rejected clients retry.
                         if !std::mem::replace(&mut was_full, true) {
-                            let address = connection.connect_info().address();
                             tracing::warn!(%address, "rejecting peer connections: the limit of {MAX_CONNECTIONS} is \
                                  reached");
                         }
@@ -64,12 +67,14 @@ impl PeerServer {
                     };
                     was_full = false;
                     let server = self.clone();
-                    connections.spawn(async move {
+                    let task = async move {
                         let _permit = permit;
                         if let Err(error) = server.serve_connection(connection).await {
                             tracing::debug!(%error, "failed to serve peer connection");
                         }
-                    });
+                    };
+                    let span = tracing::info_span!("raft", peer = %address);
+                    connections.spawn(task.instrument(span));
                 }
                 Some(_) = connections.join_next() => {}
             }

@@ -4,7 +4,7 @@ use std::{collections::HashMap, convert::Infallible, fmt::Display, time::Duratio
 
 use tokio::time::sleep;
 
-use super::{message::Changes, state_machine::StateMachine};
+use super::{state_machine::StateMachine, types::Changes};
 use crate::{namespaces::Namespaces, shared::SettledTable};
 
 /// The delay before retrying a failed write.

@@ -12,7 +12,10 @@ use openraft::{
 use parking_lot::Mutex;
 use trilby_placement_core::Roster;
 
-use super::Types;
+use super::types::Types;
+
+/// This replica's Raft node.
+pub(super) type RaftNode = openraft::Raft<Types, StateMachine>;
 
 /// The Raft state machine. It holds the roster (the replicated placement tables), built from the
 /// applied log entries. Clones share the same state.

@@ -26,6 +26,7 @@
 
 mod entry;
 mod summary;
+mod write;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -35,36 +36,11 @@ use std::{
 
 use jiff::{SignedDuration, Timestamp};
 
-pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger, Version};
+pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger};
 use self::entry::{Entry, State};
 pub use self::summary::{JobState, JobStatus, Summary};
-use crate::{job::Outcome, membership::Partition, name, record::Counter};
-
-/// A change to one job that must be stored atomically.
-///
-/// The caller must either report the result to [`Engine::written`] or drop the engine.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Write {
-    /// The job's name and modification revision. The change is stored only if the job still has
-    /// this revision.
-    pub version: Version,
-    /// The change to store.
-    pub change: Change,
-}
-
-/// The kind of change that a [`Write`] makes.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Change {
-    /// Writes the job's counter, if neither the job nor the counter has been modified.
-    Count {
-        /// The new counter.
-        counter: Counter,
-        /// The modification revision that the counter's key must have; 0 if it must not exist.
-        replaces: i64,
-    },
-    /// Deletes the job and its counter, if the job has not been modified.
-    Finish,
-}
+pub use self::write::{Change, Version, Write};
+use crate::{job::Outcome, membership::Partition, name};
 
 /// The result of a [`Write`].
 #[derive(Clone, Debug, PartialEq)]

@@ -2,25 +2,20 @@
 //! `cron` and `time` packages of `github.com/dapr/kit`.
 
 mod cron;
+mod error;
 mod instant;
 
 use std::str::FromStr;
 
 use jiff::{SignedDuration, Timestamp};
-use trilby_config::{GoDuration, duration::DurationError};
+use trilby_config::GoDuration;
 
 use self::cron::Cron;
 
 pub use self::{
-    cron::FieldError,
+    error::{FieldError, MAX_LENGTH, ScheduleError},
     instant::{InstantError, instant},
 };
-
-/// Maximum length of a schedule, due time or TTL, in bytes.
-///
-/// The limit saves CPU time, because a schedule is parsed again each time the job fires. For
-/// comparison, a cron expression that lists every value is about 600 bytes.
-pub const MAX_LENGTH: usize = 1024;
 
 /// The schedule of a repeating job.
 #[derive(Clone, Debug)]
@@ -29,34 +24,6 @@ pub enum Schedule {
     Cron(Cron),
     /// A fixed interval: `@every <duration>`.
     Every(GoDuration),
-}
-
-/// The reason why a schedule cannot be parsed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum ScheduleError {
-    /// The schedule has neither six fields nor a known descriptor.
-    #[error(
-        "expected six fields (second, minute, hour, day of month, month, day of week), \
-         @yearly, @monthly, @weekly, @daily, @hourly or @every <duration>, not \"{0}\""
-    )]
-    Form(String),
-    /// The text is longer than [`MAX_LENGTH`].
-    #[error("the schedule is longer than {MAX_LENGTH} bytes")]
-    Length,
-    /// A field of the cron expression is invalid.
-    #[error(transparent)]
-    Field(#[from] FieldError),
-    /// The duration after `@every` is invalid.
-    #[error(transparent)]
-    Every(#[from] DurationError),
-    /// The time zone is not in the IANA database.
-    #[error("unknown time zone \"{0}\"")]
-    Zone(String),
-    /// An `@every` schedule has a time zone, although a time zone has no effect on an interval. The
-    /// error text is part of the API contract.
-    #[error("timezone is not supported for @every schedules: {0}")]
-    ZoneOfEvery(String),
 }
 
 // === impl Schedule ===

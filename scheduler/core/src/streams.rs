@@ -5,6 +5,7 @@
 //! if the stream closes before acknowledging it. Concurrency limits are enforced by [`gates`].
 
 mod gates;
+mod id;
 mod route;
 mod subscription;
 
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use jiff::{SignedDuration, Timestamp};
 
 pub use self::gates::GateMetric;
+pub use self::id::StreamId;
 pub use self::subscription::{Limit, Subscription, SubscriptionError, TargetType};
 use self::{
     gates::{Gates, Permit},
@@ -24,10 +26,6 @@ use crate::{engine::Trigger, job::Outcome, membership::Partition};
 /// Number of obsolete deliveries that a stream may keep in flight. A deleted reminder can still be
 /// running, so its delivery keeps counting toward the concurrency limits.
 const MAX_OBSOLETE: usize = 1_000;
-
-/// Identifies a stream. The caller assigns the IDs and never reuses one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StreamId(pub u64);
 
 /// An output of [`Streams`] that the caller must handle.
 #[derive(Clone, Debug)]

@@ -73,7 +73,7 @@ fn request(rpc: &str, namespace: String, app_id: String) -> Vec<u8> {
 /// Returns an API whose etcd is unreachable.
 fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let metrics = Metrics::default();
-    let (_dispatcher, events, _writes) = Dispatcher::new(
+    let (_dispatcher, handle, _writes) = Dispatcher::new(
         jiff::SignedDuration::ZERO,
         metrics.clone(),
         PodEvents::default(),
@@ -97,7 +97,7 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
             hosts.subscribe(),
             PodEvents::default(),
         ),
-        events,
+        handle,
         hosts.subscribe(),
         true,
         metrics,

@@ -18,7 +18,7 @@ use super::{
     messages::{delivery, subscription, unknown},
 };
 use crate::{
-    dispatcher::{Events, JobStream},
+    dispatcher::{DispatcherHandle, JobStream},
     limits::MemoryBounds,
     metrics::{Metrics, SidecarError},
 };
@@ -31,7 +31,7 @@ const ENTRY_BYTES: usize = 128;
 /// State shared by all `WatchJobs` streams.
 #[derive(Clone, Debug)]
 pub(super) struct Watcher {
-    events: Events,
+    dispatcher: DispatcherHandle,
     pub(super) metrics: Metrics,
     pub(super) stopping: CancellationToken,
     /// The size of each tenant's subscriptions, in KiB.
@@ -51,13 +51,13 @@ struct Session {
 
 impl Watcher {
     pub(super) fn new(
-        events: Events,
+        dispatcher: DispatcherHandle,
         metrics: Metrics,
         stopping: CancellationToken,
         memory: MemoryBounds,
     ) -> Self {
         Self {
-            events,
+            dispatcher,
             metrics,
             stopping,
             subscriptions: Quota::new(memory.subscriptions / KIB),
@@ -138,7 +138,7 @@ impl Watcher {
             ))
         })?;
         Ok(Session {
-            jobs: self.events.open(subscription),
+            jobs: self.dispatcher.open(subscription),
             tenant,
             _subscription: permit,
         })

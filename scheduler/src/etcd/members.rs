@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use tonic::{Request, Status};
+use trilby_diagnostics::Reason;
 use trilby_k8s::PodEvents;
 use trilby_proto::etcd::{
     Member, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
@@ -113,7 +114,7 @@ impl Members {
         let request = with_timeout(MemberPromoteRequest { id: learner.id });
         self.cluster().member_promote(request).await?;
         let note = format!("promoted etcd learner {} to a voter", label(learner));
-        self.report("EtcdMemberPromoted", note);
+        self.report(Reason::EtcdMemberPromoted, note);
         Ok(())
     }
 
@@ -125,7 +126,7 @@ impl Members {
         let request = with_timeout(MemberRemoveRequest { id: member.id });
         self.cluster().member_remove(request).await?;
         let note = format!("removed etcd member {}: {why}", label(member));
-        self.report("EtcdMemberRemoved", note);
+        self.report(Reason::EtcdMemberRemoved, note);
         Ok(())
     }
 
@@ -135,7 +136,10 @@ impl Members {
             is_learner: true,
         });
         let added = self.cluster().member_add(request).await?;
-        self.report("EtcdMemberAdded", format!("added etcd learner {name}"));
+        self.report(
+            Reason::EtcdMemberAdded,
+            format!("added etcd learner {name}"),
+        );
         Ok(added.into_inner().members)
     }
 
@@ -149,16 +153,16 @@ impl Members {
         ClusterClient::new(self.etcd.channel.clone())
     }
 
-    fn report(&self, reason: &'static str, note: String) {
+    fn report(&self, reason: Reason, note: String) {
         tracing::info!("{note}");
-        self.events.normal(ACTION, reason, note);
+        self.events.publish(ACTION, reason, note);
     }
 }
 
 /// Logs a warning and publishes an Event about a membership change that failed or is overdue.
 pub(crate) fn report_failure(events: &PodEvents, note: String) {
     tracing::warn!("{note}");
-    events.warning(ACTION, "EtcdMemberChangeFailed", note);
+    events.publish(ACTION, Reason::EtcdMemberChangeFailed, note);
 }
 
 /// Waits until the local etcd is a voting member rather than a learner. A learner cannot serve

@@ -94,8 +94,8 @@ fn authorize<T>(identity: &Identity, request: &Request<T>) -> Result<(), Status>
     is_replica.then_some(()).ok_or_else(denied)
 }
 
-/// Converts an etcd error to `FAILED_PRECONDITION`. `UNAVAILABLE` is avoided, because callers that
-/// run an earlier release would conclude that this replica may have no data.
+/// Converts an etcd error to `FAILED_PRECONDITION`. The caller must not mistake etcd's status code
+/// for a statement about this replica.
 fn admission_error(status: &Status) -> Status {
     Status::failed_precondition(format!(
         "etcd cannot add a member now: {}",

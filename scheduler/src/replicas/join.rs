@@ -67,7 +67,7 @@ impl Topology {
         for peer in &self.others {
             let response = timeout(TIMEOUT, self.ask(peer)).await;
             let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
-            match verdict(response, self.entries()) {
+            match verdict(response, &self.entries()) {
                 Verdict::Join(members) => return Verdict::Join(members),
                 Verdict::Create => {}
                 Verdict::Wait(reason) => reasons.push(format!("{}: {reason}", peer.name)),
@@ -90,14 +90,12 @@ impl Topology {
 }
 
 /// Interprets the response to a join request. `configured` is this replica's own list of etcd
-/// members. That list is the fallback if the responding replica runs an earlier release and returns
-/// no list.
-fn verdict(response: Result<JoinResponse, Status>, configured: Vec<String>) -> Verdict {
+/// members.
+fn verdict(response: Result<JoinResponse, Status>, configured: &[String]) -> Verdict {
     match response {
         Ok(response) => match (response.is_existing, response.members) {
-            (true, members) if members.is_empty() => Verdict::Join(configured),
             (true, members) => Verdict::Join(members),
-            (false, members) if members.is_empty() || members == configured => Verdict::Create,
+            (false, members) if members == configured => Verdict::Create,
             (false, members) => Verdict::Wait(format!(
                 "it is configured with other peers: {}",
                 members.join(",")
@@ -121,9 +119,7 @@ mod tests {
 
     #[rstest]
     #[case::has_data(true, "a b", Verdict::Join(list("a b")))]
-    #[case::earlier_release_has_data(true, "", Verdict::Join(list("a b c")))]
     #[case::new(false, "a b c", Verdict::Create)]
-    #[case::earlier_release_is_new(false, "", Verdict::Create)]
     #[case::creates_another_cluster(
         false, "a", Verdict::Wait("it is configured with other peers: a".into()))]
     fn a_response_decides_how_to_start(
@@ -135,7 +131,7 @@ mod tests {
             is_existing,
             members: list(members),
         };
-        assert_eq!(verdict(Ok(response), list("a b c")), expected);
+        assert_eq!(verdict(Ok(response), &list("a b c")), expected);
     }
 
     #[rstest]
@@ -143,6 +139,6 @@ mod tests {
     #[case::no_quorum(Code::FailedPrecondition, Verdict::Wait(String::new()))]
     #[case::dapr(Code::Unimplemented, Verdict::Create)]
     fn waits_for_replica_that_may_have_data(#[case] code: Code, #[case] expected: Verdict) {
-        assert_eq!(verdict(Err(Status::new(code, "")), list("a")), expected);
+        assert_eq!(verdict(Err(Status::new(code, "")), &list("a")), expected);
     }
 }

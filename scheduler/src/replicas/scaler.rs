@@ -10,11 +10,12 @@ use futures::future::join_all;
 use http::Uri;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
 use trilby_proto::{etcd::Member, replicas::v1::ListPeersRequest};
-use trilby_runtime::chain;
+use trilby_runtime::{chain, reconcile_span};
 
-use super::{Topology, stateful_set::StatefulSet};
-use crate::etcd::{Client, Members, Peer, has_started, is_at, label, report_failure};
+use super::{Topology, is_member_of, stateful_set::StatefulSet};
+use crate::etcd::{Client, Members, Peer, has_started, label, report_failure};
 
 /// Interval between checks of etcd's member list.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -50,6 +51,7 @@ impl Scaler {
 
     /// Runs until `stopping` is canceled and the local etcd can stop without breaking the quorum.
     pub(crate) async fn run(&self, stopping: &CancellationToken) {
+        let span = reconcile_span("etcd-members", &self.topology.own.name);
         let drained = async {
             stopping.cancelled().await;
             if let Some(stateful_set) = &self.topology.stateful_set {
@@ -57,7 +59,7 @@ impl Scaler {
             }
         };
         tokio::select! {
-            never = self.reconcile() => match never {},
+            never = self.reconcile().instrument(span) => match never {},
             () = drained => {}
         }
     }
@@ -254,8 +256,4 @@ impl Scaler {
             ),
         }
     }
-}
-
-pub(super) fn is_member_of(member: &Member, replica: &Peer) -> bool {
-    member.name == replica.name || is_at(member, &replica.url)
 }

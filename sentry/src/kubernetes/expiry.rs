@@ -12,9 +12,11 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
+use tracing::Instrument;
 use trilby_diagnostics::Reason;
 use trilby_k8s::Events;
-use trilby_model::pod::ANCHORS_EXPIRING;
+use trilby_model::{NamespacedName, pod::ANCHORS_EXPIRING};
+use trilby_runtime::reconcile_span;
 use trilby_sentry_core::rotation::ExpiryStage;
 
 use super::pods::{Pods, Sidecar};
@@ -77,7 +79,8 @@ impl TrustAnchorMonitor {
         for sidecar in &sidecars {
             let end = sidecar.roots.within(&bundle).not_after();
             if let Some(stage) = stage(sidecar) {
-                self.notify(sidecar, end, stage, now).await;
+                let span = reconcile_span("trust-anchors", name(&sidecar.pod));
+                self.notify(sidecar, end, stage, now).instrument(span).await;
             }
         }
     }
@@ -89,7 +92,7 @@ impl TrustAnchorMonitor {
         stage: ExpiryStage,
         now: Timestamp,
     ) {
-        if sidecar.notified.as_deref() == Some(stage.name()) {
+        if sidecar.notified.as_deref() == Some(stage.reason().name()) {
             return;
         }
         let note = end.map_or_else(
@@ -100,17 +103,17 @@ impl TrustAnchorMonitor {
         let condition = json!({
             "type": ANCHORS_EXPIRING,
             "status": "True",
-            "reason": stage.name(),
+            "reason": stage.reason(),
             "message": note,
             "lastTransitionTime": now.round(Unit::Second).unwrap_or(now).to_string(),
         });
         if let Err(error) = self.set_condition(&sidecar.pod, &condition).await {
             let error = trilby_runtime::chain(&error);
-            tracing::warn!(error, pod = ?sidecar.pod.name, "failed to set pod condition");
+            tracing::warn!(error, "failed to set pod condition");
         } else {
             let events = &self.events;
-            let reason = Reason::TrustAnchorsExpiring.name();
-            events.warn(&sidecar.pod, "Poll", reason, &note).await;
+            let reason = Reason::TrustAnchorsExpiring;
+            events.publish(&sidecar.pod, "Poll", reason, &note).await;
         }
     }
 
@@ -125,10 +128,14 @@ impl TrustAnchorMonitor {
             "metadata": {"resourceVersion": pod.resource_version, "uid": pod.uid},
             "status": {"conditions": [condition]},
         }));
-        let [namespace, name] =
-            [&pod.namespace, &pod.name].map(|text| text.as_deref().unwrap_or_default());
-        let pods = Api::<Pod>::namespaced(self.client.clone(), namespace);
+        let NamespacedName { namespace, name } = name(pod);
+        let pods = Api::<Pod>::namespaced(self.client.clone(), &namespace);
         let params = PatchParams::default();
-        pods.patch_status(name, &params, &patch).await.map(drop)
+        pods.patch_status(&name, &params, &patch).await.map(drop)
     }
+}
+
+fn name(pod: &ObjectReference) -> NamespacedName {
+    let namespace = pod.namespace.as_deref().unwrap_or_default();
+    NamespacedName::new(namespace, pod.name.as_deref().unwrap_or_default())
 }

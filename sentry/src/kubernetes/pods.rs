@@ -10,7 +10,7 @@ use kube::{Api, Client, Resource as _, ResourceExt as _, api::ListParams};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use trilby_k8s::{Event, list, scoped_api, watch_reduced};
-use trilby_model::pod::ANCHORS_EXPIRING;
+use trilby_model::{NamespacedName, pod::ANCHORS_EXPIRING};
 use trilby_runtime::chain;
 use trilby_sentry_core::{
     images::Image,
@@ -54,15 +54,13 @@ pub(super) struct Sidecar {
 pub struct Pods {
     client: Client,
     namespaces: Namespaces,
-    known: RwLock<HashMap<Key, CachedPod>>,
+    known: RwLock<HashMap<NamespacedName, CachedPod>>,
     /// A cache of parsed root certificates, keyed by their PEM text. Most pods share one of a few
     /// distinct values.
     roots: RwLock<HashMap<String, Arc<KnownRoots>>>,
     synced: watch::Sender<bool>,
 }
 
-/// Namespace and name of a pod.
-type Key = (String, String);
 type CachedPod = (Pod, Option<Sidecar>);
 
 /// Returns the name of a pod that still depends on a lost CA, if there is one. A pod counts if its
@@ -99,15 +97,14 @@ async fn find(
     let mut pods = pin!(list(pods, ListParams::default().labels(selector)));
     while let Some(pod) = pods.try_next().await? {
         if predicate(&pod) {
-            let (namespace, name) = key(&pod);
-            return Ok(Some(format!("{namespace}/{name}")));
+            return Ok(Some(key(&pod).to_string()));
         }
     }
     Ok(None)
 }
 
-fn key(pod: &PodObject) -> Key {
-    (pod.namespace().unwrap_or_default(), pod.name_any())
+fn key(pod: &PodObject) -> NamespacedName {
+    NamespacedName::new(&pod.namespace().unwrap_or_default(), &pod.name_any())
 }
 
 fn conditions(pod: &PodObject) -> impl Iterator<Item = &PodCondition> {
@@ -145,12 +142,11 @@ fn roots<'p>(pod: &'p PodObject, own: &str) -> Option<&'p str> {
 }
 
 fn identity(object: &PodObject) -> Pod {
-    let (namespace, name) = key(object);
     let spec = object.spec.as_ref();
     let account = spec.and_then(|spec| spec.service_account_name.clone());
     let mut pod = Pod {
-        namespace,
-        name,
+        namespace: object.namespace().unwrap_or_default(),
+        name: object.name_any(),
         uid: object.metadata.uid.clone(),
         service_account: account.unwrap_or_default(),
         images: images(object),
@@ -222,7 +218,7 @@ impl Pods {
     /// differs from the UID in the token.
     pub(super) async fn find(&self, account: &ServiceAccount, name: &str) -> Option<Pod> {
         self.synced().await;
-        let key = (account.namespace.clone(), name.to_owned());
+        let key = NamespacedName::new(&account.namespace, name);
         let known = self.known.read().get(&key).map(|(pod, _)| pod.clone());
         if let Some(pod) = known.filter(|pod| pod.matches_token(account)) {
             return Some(pod);
@@ -230,7 +226,7 @@ impl Pods {
         let pods = Api::namespaced(self.client.clone(), &account.namespace);
         let found = pods.get(name).await.inspect_err(|error| {
             let error = chain(error);
-            let namespace = &key.0;
+            let namespace = &account.namespace;
             tracing::warn!(error, namespace, name, "failed to get pod");
         });
         found.ok().map(|pod| identity(&pod))
@@ -255,7 +251,7 @@ impl Pods {
             .collect()
     }
 
-    fn handle_event(&self, event: Event<(Key, CachedPod)>) {
+    fn handle_event(&self, event: Event<(NamespacedName, CachedPod)>) {
         match event {
             Event::Reset(pods) => {
                 *self.known.write() = pods.into_iter().collect();
@@ -267,7 +263,7 @@ impl Pods {
     }
 
     /// Reduces a pod to its cache key and cache entry.
-    fn reduce(&self, object: &PodObject) -> (Key, CachedPod) {
+    fn reduce(&self, object: &PodObject) -> (NamespacedName, CachedPod) {
         let roots = roots(object, &self.namespaces.own).map(|text| self.intern(text));
         let sidecar = roots.map(|roots| {
             let metadata = &object.metadata;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::Result;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client, Resource as _};
+use trilby_diagnostics::Reason;
 use trilby_k8s::Events;
 use trilby_runtime::Backoff;
 
@@ -45,13 +46,17 @@ pub(crate) async fn until_ready<T, F: Future<Output = Result<T>>>(
 
 /// Publishes a Warning Event on sentry's own pod. Returns `None` if the pod cannot be read, for
 /// example when sentry runs outside the cluster.
-async fn notify(client: &Client, namespace: &str, reason: &str) -> Option<bool> {
+async fn notify(client: &Client, namespace: &str, note: &str) -> Option<bool> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let own = rustix::system::uname();
     let pod = pods.get(own.nodename().to_str().ok()?).await.ok()?;
     let events = Events::new(client.clone(), "dapr-sentry");
     let own = pod.object_ref(&());
-    Some(events.warn(&own, "Start", "SentryNotReady", reason).await)
+    Some(
+        events
+            .publish(&own, "Start", Reason::SentryNotReady, note)
+            .await,
+    )
 }
 
 #[cfg(test)]

@@ -18,7 +18,6 @@ use trilby_sentry_core::{
     rotation::BundleEvent,
 };
 
-use super::Objects;
 use crate::kubernetes::{Namespaces, dependent_pod};
 
 /// Name of both the Secret and the `ConfigMap`.
@@ -30,6 +29,10 @@ const MAX_ATTEMPTS: u8 = 5;
 const ROTATE: &str = "trilby.dev/rotate";
 /// Secret annotation that makes sentry drop the roots of earlier CAs.
 const FORGET_ROOTS: &str = "trilby.dev/forget-roots";
+
+/// The Secret and `ConfigMap` as they were read, or `None` if the CA is stored in files. The
+/// resource versions of the two objects are used to detect concurrent changes when writing.
+pub(crate) type Objects = Option<Box<(SecretObject, ConfigMap)>>;
 
 /// Stores the CA in the `dapr-trust-bundle` Secret in sentry's namespace.
 pub struct Secret {
@@ -108,18 +111,13 @@ impl Secret {
             Ok(config_map) => config_map.object_ref(&()),
             Err(error) => {
                 let error = chain(&*error);
-                let reason = event.reason;
+                let reason = event.reason.name();
                 return tracing::warn!(error, reason, "failed to publish Event");
             }
         };
-        let events = &self.events;
-        let reason = event.reason;
-        let note = &event.note;
-        if event.is_warning {
-            events.warn(&about, "Reconcile", reason, note).await;
-        } else {
-            events.inform(&about, "Reconcile", reason, note).await;
-        }
+        self.events
+            .publish(&about, "Reconcile", event.reason, &event.note)
+            .await;
     }
 
     /// Fetches the trust bundle object of kind `K`. If the object does not exist, returns an empty

@@ -31,13 +31,6 @@ fn quoted(code: &str, predicate: impl Fn(&str) -> bool) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns the names of all `Reason` enum variants that appear in the source text `code`.
-fn shared(code: &str) -> BTreeSet<String> {
-    let uses = code.split("Reason::").skip(1);
-    let names = uses.filter_map(|rest| rest.split(|c: char| !c.is_ascii_alphabetic()).next());
-    names.map(str::to_owned).collect()
-}
-
 fn is_metric(word: &str) -> bool {
     let prefixes = ["dapr_", "trilby_", "process_", "etcd_"];
     (word == "up" || prefixes.iter().any(|start| word.starts_with(start)))
@@ -214,85 +207,6 @@ fn dapr_dashboard_uses_metrics_that_trilby_exports() {
         .cloned()
         .collect();
     assert!(unknown.is_empty(), "{unknown:?}");
-}
-
-/// Source files that define Event reasons and condition reasons.
-const REASON_FILES: [&str; 28] = [
-    "crds/src/api_key/status.rs",
-    "injector/src/events.rs",
-    "lib/sidecar/src/conflicts.rs",
-    "lib/sidecar/src/warning.rs",
-    "operator/core/src/status/conditions.rs",
-    "operator/core/src/status/references.rs",
-    "operator/core/src/template.rs",
-    "operator/core/src/service/index.rs",
-    "operator/src/canaries.rs",
-    "operator/src/sidecars.rs",
-    "operator/src/watchdog.rs",
-    "placement/src/events.rs",
-    "rollouts/core/src/gates.rs",
-    "rollouts/core/src/hold.rs",
-    "rollouts/core/src/restart.rs",
-    "rollouts/core/src/round.rs",
-    "rollouts/core/src/status.rs",
-    "scheduler/src/etcd/members.rs",
-    "scheduler/src/events.rs",
-    "sentry/core/src/rotation/event.rs",
-    "sentry/src/kubernetes/expiry.rs",
-    "sentry/src/kubernetes/wait.rs",
-    "shared-instances/core/src/decision/conflict.rs",
-    "shared-instances/core/src/decision.rs",
-    "shared-instances/core/src/plan/exposure.rs",
-    "shared-instances/core/src/keys/issue.rs",
-    "shared-instances/core/src/keys.rs",
-    "shared-instances/core/src/status.rs",
-];
-/// Strings in [`REASON_FILES`] that look like Event or condition reasons, but are not reasons.
-const NOT_REASONS: [&str; 9] = [
-    "ClusterFirst",
-    "ResolvedRefs",
-    "KUBECONFIG",
-    "CronJob",
-    "DaemonSet",
-    "ReplicaSet",
-    "StatefulSet",
-    "Deployment",
-    "SharedInstance",
-];
-
-#[test]
-fn events_reference_matches_the_code() {
-    let is_reason = |word: &str| {
-        let capitals = word.chars().filter(char::is_ascii_uppercase).count();
-        let starts = word.starts_with(|c: char| c.is_ascii_uppercase());
-        starts && capitals > 1 && word.chars().all(|c| c.is_ascii_alphabetic())
-    };
-    let listed: BTreeSet<String> = text("docs/reference/events.md")
-        .split('`')
-        .skip(1)
-        .step_by(2)
-        .filter(|word| is_reason(word))
-        .map(str::to_owned)
-        .collect();
-    let in_code: BTreeSet<String> = REASON_FILES
-        .into_iter()
-        .map(code)
-        .flat_map(|code| quoted(&code, is_reason).into_iter().chain(shared(&code)))
-        .filter(|word| !NOT_REASONS.contains(&word.as_str()))
-        .collect();
-    let missing: Vec<_> = in_code.difference(&listed).collect();
-    assert!(
-        missing.is_empty(),
-        "not in docs/reference/events.md: {missing:?}"
-    );
-    let unused: Vec<_> = listed
-        .difference(&in_code)
-        .filter(|word| !NOT_REASONS.contains(&word.as_str()))
-        .collect();
-    assert!(
-        unused.is_empty(),
-        "documented but not found in the code: {unused:?}"
-    );
 }
 
 /// Checks that a stalled service fails its liveness probe within 30 s. `/livez` starts to fail 10 s

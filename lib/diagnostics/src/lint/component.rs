@@ -6,7 +6,8 @@ use serde_json::Value;
 use trilby_config::GoDuration;
 
 use super::component_types::{Support, support};
-use super::{Effect, Problems, list, text};
+use super::problem::{Effect, Problems};
+use super::values::{list, text};
 
 /// Component categories that daprd can load (Dapr: `pkg/runtime/processor`).
 const CATEGORIES: &str = "binarystore, bindings, configuration, conversation, crypto, lock, middleware, \

@@ -1,6 +1,6 @@
 //! The component types that are built into daprd.
 
-use super::nearest;
+use super::values::nearest;
 
 const TYPES: &str = include_str!("component_types.txt");
 

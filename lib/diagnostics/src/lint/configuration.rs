@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use trilby_config::GoDuration;
 
-use super::{Problems, list, map, text, url_problem};
+use super::problem::Problems;
+use super::values::{list, map, text, url_problem};
 
 pub(super) fn check(spec: &Value, found: &mut Problems) {
     check_secret_scopes(&spec["secrets"]["scopes"], found);

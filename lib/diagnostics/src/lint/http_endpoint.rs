@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::{Problems, text, url_problem};
+use super::problem::Problems;
+use super::values::{text, url_problem};
 
 pub(super) fn check(spec: &Value, found: &mut Problems) {
     if let Some(text) = url_problem(spec["baseUrl"].as_str().unwrap_or_default()) {

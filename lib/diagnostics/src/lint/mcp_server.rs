@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::{Effect, Problems, url_problem};
+use super::problem::{Effect, Problems};
+use super::values::url_problem;
 
 pub(super) fn check(spec: &Value, found: &mut Problems) {
     let effect = Effect::Fails.unless(spec["ignoreErrors"] == true);

@@ -9,7 +9,8 @@ use serde_json::Value;
 use trilby_config::GoDuration;
 
 use super::expression::{self, ExpressionError};
-use super::{Problems, map, text};
+use super::problem::Problems;
+use super::values::{map, text};
 
 const EFFECT: &str =
     "daprd stops loading the Resiliency at this error, so some or all of its targets get no policy";

@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use super::expression::{self, ExpressionError};
-use super::{Problems, list, text};
+use super::problem::Problems;
+use super::values::{list, text};
 
 pub(super) fn check(spec: &Value, found: &mut Problems) {
     for name in ["pubsubname", "topic"] {

@@ -2,6 +2,7 @@ use rstest::rstest;
 use serde_json::json;
 
 use super::Effect::{Fails, Ignored, MayFail};
+use super::problem::MAX_PROBLEMS;
 use super::*;
 
 /// Returns the field and effect of each problem in `spec`.

@@ -1,20 +1,26 @@
 //! Tests mTLS handshakes over real sockets: authentication, peer identity and certificate rotation.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
 
+use futures::stream;
+use http::Request;
 use rustls::{ClientConfig, pki_types::ServerName};
 use tokio::{io::AsyncReadExt, net::TcpStream};
 use tokio_rustls::{TlsConnector, client::TlsStream};
-use tonic::transport::server::Connected;
+use tonic::{body::Body, transport::server::Connected};
+use tower::{ServiceExt, service_fn};
 use trilby_faults::Authority;
 use trilby_identity::{
     Identity, Listener, TrustAnchors,
     tls::{self, Clients},
 };
 use trilby_identity_core::SpiffeId;
+use trilby_net::CallLimit;
+use trilby_runtime::CapturedLog;
 
 const SERVER: &str = "spiffe://td/ns/dapr-system/dapr-operator";
 const APP: &str = "spiffe://td/ns/shop/checkout";
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 fn holder(authority: &Authority, id: &str) -> Identity {
     let identity = Identity::empty();
@@ -60,6 +66,44 @@ async fn identifies_trusted_client_by_spiffe_id() {
     assert!(stream.is_ok());
     let peer = connection.connect_info();
     assert_eq!(peer.spiffe_id().unwrap().to_string(), APP);
+}
+
+#[tokio::test]
+async fn log_lines_of_an_rpc_identify_its_method_and_caller() {
+    let log = CapturedLog::start();
+    let authority = Authority::new();
+    let anchors = authority.anchors();
+    let listener = listen(&holder(&authority, SERVER), &anchors).await;
+    let address = listener.address().unwrap().to_string();
+    let service = service_fn(async |_: Request<Body>| {
+        tracing::info!("in the handler");
+        let messages = stream::once(async {
+            tracing::info!("in the stream");
+            Ok((7_u32, ()))
+        });
+        let (_, _, extensions) = trilby_net::streaming(messages).into_parts();
+        let mut response = http::Response::new(Body::empty());
+        *response.extensions_mut() = extensions;
+        Ok::<_, Infallible>(response)
+    });
+    let server = trilby_net::grpc(CallLimit::new(1, Duration::ZERO));
+    let call = async {
+        let tls = client(&holder(&authority, APP), &anchors, SERVER);
+        let channel = trilby_identity::channel(&address, Some(tls), TIMEOUT).await;
+        let request = Request::post("/Service/Watch").body(Body::empty()).unwrap();
+        let response = channel.unwrap().oneshot(request).await.unwrap();
+        trilby_net::read_body(response, 1024).await.unwrap();
+    };
+    tokio::select! {
+        result = server.serve_with_incoming(service, listener.incoming()) => panic!("{result:?}"),
+        called = tokio::time::timeout(TIMEOUT, call) => called.unwrap(),
+    }
+    for message in ["in the handler", "in the stream"] {
+        let line = log.find(message).unwrap();
+        assert_eq!(line["method"], "/Service/Watch");
+        assert_eq!(line["peer_id"], APP);
+        assert!(line["peer"].as_str().unwrap().starts_with("127.0.0.1:"));
+    }
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ pub(super) fn applies(server: &Uri, no_proxy: &str) -> bool {
     if is_loopback(host) || entries.clone().any(|entry| entry == "*") {
         return true;
     }
-    let port = super::port(server);
+    let port = super::url::port(server);
     let entries: Vec<_> = entries
         .filter_map(|entry| translate(entry, host, port))
         .collect();

@@ -4,7 +4,7 @@ pub struct JoinRequest {
     /// The peer URL at which the other members will reach the replica's etcd member.
     #[prost(string, tag = "1")]
     pub peer_url: ::prost::alloc::string::String,
-    /// The ID of the replica. Empty before 1.18.2-trilby.3.
+    /// The ID of the replica.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
@@ -14,7 +14,7 @@ pub struct JoinResponse {
     #[prost(bool, tag = "1")]
     pub is_existing: bool,
     /// `name=URL` entries: the actual members of an existing cluster, including the caller, or the
-    /// responder's sorted `--etcd-initial-cluster` for a new one. Empty before 1.18.2-trilby.3.
+    /// responder's sorted `--etcd-initial-cluster` for a new one.
     #[prost(string, repeated, tag = "2")]
     pub members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }

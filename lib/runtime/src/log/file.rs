@@ -11,7 +11,7 @@ use std::{
 use flate2::{Compression, write::GzEncoder};
 use jiff::Timestamp;
 
-use super::LogError;
+use super::error::LogError;
 use crate::Flags;
 
 const MB: u64 = 1024 * 1024;

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use super::{LogError, file::LogFile};
+use super::{error::LogError, file::LogFile};
 use crate::Flags;
 
 /// A writer that copies every log line to all configured destinations.

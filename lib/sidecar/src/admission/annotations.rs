@@ -6,7 +6,7 @@ use trilby_model::{
     shared::{ENABLE, MODE, Mode, SERVICE_MODE},
 };
 
-use super::Denial;
+use super::denial::Denial;
 use crate::{Defaults, SettingOrigin, SidecarConfig, Warning, pod::Metadata};
 
 /// Returns the pod's deployment mode and the place where the mode was set. The order of precedence
@@ -29,16 +29,6 @@ pub(super) fn mode(
     };
     let unknown = |error| Denial::Mode { error, origin };
     Ok((mode.parse().map_err(unknown)?, origin))
-}
-
-/// Returns a message suffix that says where a mode was set. The suffix is empty if the mode is set
-/// on the pod itself.
-pub(super) const fn origin_suffix(origin: SettingOrigin) -> &'static str {
-    match origin {
-        SettingOrigin::Namespace => " (the mode is set on the namespace)",
-        SettingOrigin::Cluster => " (the mode is set in the injector's defaults)",
-        SettingOrigin::Pod | SettingOrigin::BuiltIn => "",
-    }
 }
 
 /// Returns a warning if a pod seems intended for Dapr but does not opt in. An example is a pod

@@ -2,7 +2,7 @@
 
 use trilby_model::Release;
 
-use super::Reader;
+use super::reader::Reader;
 
 /// Valid values of `dapr.io/app-protocol`. An empty string means HTTP.
 const PROTOCOLS: [&str; 6] = ["", "http", "https", "grpc", "grpcs", "h2c"];

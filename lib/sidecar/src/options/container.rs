@@ -9,7 +9,7 @@ use k8s_openapi::{
 use trilby_config::Quantity;
 use trilby_model::{pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 
-use super::{Env, Reader};
+use super::{env::Env, reader::Reader};
 use crate::{SettingOrigin, SidecarConfig};
 
 #[derive(Clone, Debug)]

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::{EnvVar, EnvVarSource, ObjectFieldSelector, SecretKeySelector};
 
-use super::Reader;
+use super::reader::Reader;
 
 const PLAIN: &str = "dapr.io/env";
 const SECRET: &str = "dapr.io/env-from-secret";

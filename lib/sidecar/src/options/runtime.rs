@@ -2,7 +2,7 @@
 
 use trilby_model::Release;
 
-use super::Reader;
+use super::reader::Reader;
 use crate::{SettingOrigin, SidecarConfig, pod::Metadata};
 
 /// Annotation that names daprd's Configuration. Sentry and the operator also read this annotation

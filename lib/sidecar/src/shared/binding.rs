@@ -105,8 +105,10 @@ impl Binding {
         })
     }
 
-    /// Adds the shutdown delay. A pod that is already bound has the delay, but another webhook may
-    /// have added a mesh proxy since then.
+    /// Adds the shutdown delay to the pod's containers.
+    ///
+    /// A pod that is already bound has the delay. In that case, only a mesh proxy that another
+    /// webhook added afterward gets the delay.
     fn add_shutdown_delay(&mut self, operations: &mut Operations) {
         let pod = &self.pod;
         let options = &self.options;

@@ -7,12 +7,12 @@ use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use trilby_diagnostics::Reason;
 use trilby_model::{
-    APP_ID, ENABLED,
+    APP_ID, ENABLED, NamespacedName,
     shared::{INSTANCE, Mode, Modes},
 };
 
 use super::desired::App;
-use super::workload::{ServiceKey, Workload, WorkloadKind};
+use super::workload::{Workload, WorkloadKind};
 
 /// The action to take on a Service.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,7 +37,7 @@ pub struct ServiceWarning {
     /// The affected workload.
     pub workload: OwnerReference,
     /// The reason of the Event.
-    pub reason: &'static str,
+    pub reason: Reason,
     /// A message that describes the problem, its effect and the remedy.
     pub message: String,
 }
@@ -51,10 +51,10 @@ pub struct ServiceIndex {
     workloads: BTreeMap<String, Workload>,
     /// The possible owners of each Service. Each pair holds a Service key and the UID of a workload
     /// whose app ID maps to that Service.
-    candidates: BTreeSet<(ServiceKey, String)>,
-    services: BTreeMap<ServiceKey, Service>,
+    candidates: BTreeSet<(NamespacedName, String)>,
+    services: BTreeMap<NamespacedName, Service>,
     /// The last applied content of each Service, and the resulting resource version.
-    applied: BTreeMap<ServiceKey, (Service, Option<String>)>,
+    applied: BTreeMap<NamespacedName, (Service, Option<String>)>,
 }
 
 /// Returns true if an operator, either Trilby's or Dapr's, created the Service for a workload.
@@ -91,7 +91,7 @@ impl ServiceIndex {
 
     /// Returns the keys of all existing Services and of all Services that workloads may need. A
     /// relist does not show what changed, so all these Services must be reconciled after a relist.
-    pub fn keys(&self) -> BTreeSet<ServiceKey> {
+    pub fn keys(&self) -> BTreeSet<NamespacedName> {
         let desired = self.candidates.iter().map(|(key, _)| key);
         self.services.keys().chain(desired).cloned().collect()
     }
@@ -101,7 +101,7 @@ impl ServiceIndex {
     pub fn reset_namespaces(
         &mut self,
         modes: Vec<(String, Option<String>)>,
-    ) -> BTreeSet<ServiceKey> {
+    ) -> BTreeSet<NamespacedName> {
         let known: Vec<String> = self.modes.namespaces().map(str::to_owned).collect();
         for (namespace, mode) in known
             .into_iter()
@@ -115,7 +115,11 @@ impl ServiceIndex {
 
     /// Sets the `trilby.dev/mode` annotation of one namespace. Returns the keys of the affected
     /// Services.
-    pub fn apply_namespace(&mut self, name: &str, mode: Option<String>) -> BTreeSet<ServiceKey> {
+    pub fn apply_namespace(
+        &mut self,
+        name: &str,
+        mode: Option<String>,
+    ) -> BTreeSet<NamespacedName> {
         if !self.modes.set(name, mode) {
             return BTreeSet::new();
         }
@@ -129,7 +133,7 @@ impl ServiceIndex {
         &mut self,
         kind: WorkloadKind,
         workloads: Vec<Workload>,
-    ) -> BTreeSet<ServiceKey> {
+    ) -> BTreeSet<NamespacedName> {
         let before = self
             .workloads
             .values()
@@ -145,7 +149,7 @@ impl ServiceIndex {
     }
 
     /// Adds or replaces a workload. Returns the keys of the affected Services.
-    pub fn apply_workload(&mut self, workload: Workload) -> BTreeSet<ServiceKey> {
+    pub fn apply_workload(&mut self, workload: Workload) -> BTreeSet<NamespacedName> {
         let uid = workload.uid();
         let was_updating = self
             .workloads
@@ -168,27 +172,24 @@ impl ServiceIndex {
     }
 
     /// Returns the keys of the Services that list the workload as an owner.
-    fn owned_by(&self, workload: &Workload) -> impl Iterator<Item = &ServiceKey> {
-        let first = ServiceKey {
-            namespace: workload.namespace.clone(),
-            name: Box::default(),
-        };
+    fn owned_by(&self, workload: &Workload) -> impl Iterator<Item = &NamespacedName> {
+        let first = NamespacedName::new(&workload.namespace, "");
         self.services
             .range(first..)
-            .take_while(|(key, _)| key.namespace == workload.namespace)
+            .take_while(|(key, _)| *key.namespace == *workload.namespace)
             .filter(|(_, service)| owner_uids(service).any(|uid| uid == workload.uid()))
             .map(|(key, _)| key)
     }
 
     /// Removes a workload by UID. Returns the key of the affected Service.
-    pub fn delete_workload(&mut self, uid: &str) -> Option<ServiceKey> {
+    pub fn delete_workload(&mut self, uid: &str) -> Option<NamespacedName> {
         let key = self.workloads.remove(uid)?.service_key()?;
         self.candidates.remove(&(key.clone(), uid.to_owned()));
         Some(key)
     }
 
     /// Replaces all Services. Returns the keys of all existing and desired Services.
-    pub fn reset_services(&mut self, services: Vec<Service>) -> BTreeSet<ServiceKey> {
+    pub fn reset_services(&mut self, services: Vec<Service>) -> BTreeSet<NamespacedName> {
         self.services.clear();
         for service in services {
             self.apply_service(service);
@@ -197,7 +198,7 @@ impl ServiceIndex {
     }
 
     /// Adds or replaces a Service. Returns its key.
-    pub fn apply_service(&mut self, mut service: Service) -> Option<ServiceKey> {
+    pub fn apply_service(&mut self, mut service: Service) -> Option<NamespacedName> {
         service.metadata.managed_fields = None;
         service.status = None;
         let key = key(&service)?;
@@ -206,7 +207,7 @@ impl ServiceIndex {
     }
 
     /// Removes a Service. Returns its key.
-    pub fn delete_service(&mut self, service: &Service) -> Option<ServiceKey> {
+    pub fn delete_service(&mut self, service: &Service) -> Option<NamespacedName> {
         let key = key(service)?;
         self.services.remove(&key);
         self.applied.remove(&key);
@@ -215,12 +216,12 @@ impl ServiceIndex {
 
     /// Records that a Service was applied. The Service is not applied again until its desired state
     /// changes or another client modifies it.
-    pub fn applied(&mut self, key: ServiceKey, service: Service, version: Option<String>) {
+    pub fn applied(&mut self, key: NamespacedName, service: Service, version: Option<String>) {
         self.applied.insert(key, (service, version));
     }
 
     /// Returns the action to take on a Service.
-    pub fn plan(&self, key: &ServiceKey) -> ServicePlan {
+    pub fn plan(&self, key: &NamespacedName) -> ServicePlan {
         let existing = self.services.get(key);
         let desired = self.app(key).and_then(|app| app.service(self.mtls));
         match (desired, existing) {
@@ -233,7 +234,7 @@ impl ServiceIndex {
     }
 
     /// Returns true if `desired` was already applied and the Service has not been modified since.
-    fn is_settled(&self, key: &ServiceKey, desired: &Service) -> bool {
+    fn is_settled(&self, key: &NamespacedName, desired: &Service) -> bool {
         let applied = self.applied.get(key).zip(self.services.get(key));
         applied.is_some_and(|((applied, version), existing)| {
             applied == desired && *version == existing.metadata.resource_version
@@ -246,11 +247,11 @@ impl ServiceIndex {
     /// The Service stays until the old pods of its owners are gone. An owner that moves to a shared
     /// instance is the exception, because its new pods cannot start until the instance has taken
     /// over the Service's name.
-    fn plan_unneeded(&self, key: &ServiceKey, existing: &Service) -> ServicePlan {
+    fn plan_unneeded(&self, key: &NamespacedName, existing: &Service) -> ServicePlan {
         let metadata = &existing.metadata;
         let owners: Vec<&Workload> = owner_uids(existing)
             .filter_map(|uid| self.workloads.get(uid))
-            .filter(|owner| owner.namespace == key.namespace)
+            .filter(|owner| *owner.namespace == *key.namespace)
             .collect();
         let is_finished = |owner: &&Workload| {
             !owner.may_have_old_pods
@@ -268,7 +269,7 @@ impl ServiceIndex {
 
     /// Returns the workloads that share a Service. The primary workload is one with an app port,
     /// if there is any. Among those, the Service's current controller comes first, then the oldest.
-    fn app(&self, key: &ServiceKey) -> Option<App<'_>> {
+    fn app(&self, key: &NamespacedName) -> Option<App<'_>> {
         let controller = self.services.get(key).and_then(controller);
         let mut others: Vec<&Workload> = self.candidates(key).collect();
         others.sort_by_key(|&workload| {
@@ -286,7 +287,7 @@ impl ServiceIndex {
 
     /// Returns the workloads that need the Service. Workloads that use a shared instance are
     /// excluded, because the shared instance controller creates their Service.
-    fn candidates(&self, key: &ServiceKey) -> impl Iterator<Item = &Workload> {
+    fn candidates(&self, key: &NamespacedName) -> impl Iterator<Item = &Workload> {
         let uids = self.candidates.range((key.clone(), String::new())..);
         uids.take_while(move |(other, _)| other == key)
             .filter_map(|(_, uid)| self.workloads.get(uid))
@@ -302,14 +303,14 @@ impl ServiceIndex {
 
     /// Returns a warning for each workload that the Service is not meant to select. Either the
     /// operator does not manage the Service, or the workload is incompatible with the primary one.
-    pub fn warnings(&self, key: &ServiceKey) -> Vec<ServiceWarning> {
+    pub fn warnings(&self, key: &NamespacedName) -> Vec<ServiceWarning> {
         if self.services.get(key).is_some_and(is_foreign) {
             let message = format!(
                 "Service {} was not created by the operator and is left unchanged, so other \
                  sidecars cannot find this app; delete that Service, or change dapr.io/app-id",
                 key.name
             );
-            return self.warn_all(key, Reason::ServiceNameTaken.name(), &message);
+            return self.warn_all(key, Reason::ServiceNameTaken, &message);
         }
         let Some(app) = self.app(key) else {
             return Vec::new();
@@ -317,7 +318,7 @@ impl ServiceIndex {
         let OwnerReference { kind, name, .. } = &app.primary.reference;
         let warning = |(other, problem): (&Workload, &str)| ServiceWarning {
             workload: other.reference.clone(),
-            reason: "ServiceNotShared",
+            reason: Reason::ServiceNotShared,
             message: format!(
                 "calls to the app may miss this workload or fail on its pods, because it cannot \
                  share Service {} with {kind} {name}: {problem}",
@@ -329,21 +330,16 @@ impl ServiceIndex {
 
     /// Returns a warning for each workload that needs a Service which the API server rejected.
     /// `cause` is the API server's message.
-    pub fn rejections(&self, key: &ServiceKey, cause: &str) -> Vec<ServiceWarning> {
+    pub fn rejections(&self, key: &NamespacedName, cause: &str) -> Vec<ServiceWarning> {
         let message = format!(
             "failed to write Service {}, so other sidecars may not find this app; change \
              dapr.io/app-id or the other cause that the API server reports: {cause}",
             key.name
         );
-        self.warn_all(key, "ServiceRejected", &message)
+        self.warn_all(key, Reason::ServiceRejected, &message)
     }
 
-    fn warn_all(
-        &self,
-        key: &ServiceKey,
-        reason: &'static str,
-        message: &str,
-    ) -> Vec<ServiceWarning> {
+    fn warn_all(&self, key: &NamespacedName, reason: Reason, message: &str) -> Vec<ServiceWarning> {
         let warning = |workload: &Workload| ServiceWarning {
             workload: workload.reference.clone(),
             reason,
@@ -353,9 +349,9 @@ impl ServiceIndex {
     }
 }
 
-fn key(service: &Service) -> Option<ServiceKey> {
+fn key(service: &Service) -> Option<NamespacedName> {
     let metadata = &service.metadata;
-    Some(ServiceKey {
+    Some(NamespacedName {
         namespace: metadata.namespace.as_deref()?.into(),
         name: metadata.name.as_deref()?.into(),
     })

@@ -1,14 +1,12 @@
 //! Workloads, reduced to the fields that determine their Service.
 
-use std::fmt;
-
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Deserialize;
 use serde_json::Value;
 use trilby_config::name::is_label;
 use trilby_crds::ResourceType;
 use trilby_model::{
-    APP_ID, DAPRD,
+    APP_ID, DAPRD, NamespacedName,
     service::WorkloadSpec,
     shared::{MODE, SIDECAR_INJECTED},
 };
@@ -24,15 +22,6 @@ pub enum WorkloadKind {
     DaemonSet,
     /// An Argo Rollout.
     Rollout,
-}
-
-/// The namespace and name that identify a Service.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct ServiceKey {
-    /// Namespace of the Service.
-    pub namespace: Box<str>,
-    /// Name of the Service.
-    pub name: Box<str>,
 }
 
 /// A workload, reduced to the fields that determine its Service.
@@ -56,12 +45,6 @@ pub struct Workload {
     /// True if pods from an earlier pod template may be running. Also true while the workload is
     /// being deleted, because its pods may be orphaned.
     pub(super) may_have_old_pods: bool,
-}
-
-impl fmt::Display for ServiceKey {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}/{}", self.namespace, self.name)
-    }
 }
 
 // === impl WorkloadKind ===
@@ -133,12 +116,9 @@ impl Workload {
 
     /// Returns the key of the Service that the workload needs in sidecar mode. Returns `None` if
     /// its pods have no daprd or its app ID does not form a valid Service name.
-    pub fn service_key(&self) -> Option<ServiceKey> {
+    pub fn service_key(&self) -> Option<NamespacedName> {
         let name = format!("{}-dapr", self.spec.as_ref()?.app_id());
-        is_label(&name).then(|| ServiceKey {
-            namespace: self.namespace.clone(),
-            name: name.into(),
-        })
+        is_label(&name).then(|| NamespacedName::new(&self.namespace, &name))
     }
 
     /// Returns an error message if the workload's app ID does not form a valid Service name.

@@ -3,44 +3,41 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use trilby_model::NamespacedName;
+
 /// How long an app is remembered after its last pod is deleted. An app may scale to zero or run
 /// only once a day. Without this delay, the status of resources scoped to such an app would flap.
 const RETENTION: Duration = Duration::from_hours(25);
 
-/// An app, identified by namespace and app ID.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct App {
-    /// Namespace of the app.
-    pub namespace: Box<str>,
-    /// The app ID.
-    pub id: Box<str>,
-}
-
-/// An app and the name of one of its pods. A pod never moves to another app.
-pub type AppPod = (App, Box<str>);
+/// The namespace and ID of an app, and the name of one of its pods. A pod never moves to another app.
+pub type AppPod = (NamespacedName, Box<str>);
 
 /// The set of known apps. Times are measured from an arbitrary fixed origin.
 #[derive(Debug, Default)]
 pub struct Apps {
     pods: BTreeSet<AppPod>,
-    gone: BTreeMap<App, Duration>,
+    gone: BTreeMap<NamespacedName, Duration>,
 }
 
 // === impl Apps ===
 
 impl Apps {
     /// Returns true if the app has pods or had pods recently.
-    pub fn knows(&self, app: &App) -> bool {
+    pub fn knows(&self, app: &NamespacedName) -> bool {
         self.has_pods(app) || self.gone.contains_key(app)
     }
 
-    fn has_pods(&self, app: &App) -> bool {
+    fn has_pods(&self, app: &NamespacedName) -> bool {
         let mut pods = self.pods.range((app.clone(), Box::default())..);
         pods.next().is_some_and(|(other, _)| other == app)
     }
 
     /// Replaces all pods. Returns the apps that were not known before.
-    pub fn reset(&mut self, pods: impl IntoIterator<Item = AppPod>, now: Duration) -> Vec<App> {
+    pub fn reset(
+        &mut self,
+        pods: impl IntoIterator<Item = AppPod>,
+        now: Duration,
+    ) -> Vec<NamespacedName> {
         let before = std::mem::take(&mut self.pods).into_iter();
         self.gone.extend(before.map(|(app, _)| (app, now)));
         let new = pods.into_iter().filter_map(|pod| self.apply(pod));
@@ -48,7 +45,7 @@ impl Apps {
     }
 
     /// Adds or replaces a pod. Returns its app if the app was not known before.
-    pub fn apply(&mut self, pod: AppPod) -> Option<App> {
+    pub fn apply(&mut self, pod: AppPod) -> Option<NamespacedName> {
         let app = pod.0.clone();
         let is_known = self.knows(&app);
         self.gone.remove(&app);
@@ -64,7 +61,7 @@ impl Apps {
     }
 
     /// Removes and returns the apps that have had no pods for the whole retention period.
-    pub fn forget(&mut self, now: Duration) -> Vec<App> {
+    pub fn forget(&mut self, now: Duration) -> Vec<NamespacedName> {
         let is_old = |since: Duration| now.saturating_sub(since) >= RETENTION;
         let forgotten = self.gone.extract_if(.., |_, since| is_old(*since));
         forgotten.map(|(app, _)| app).collect()
@@ -75,11 +72,8 @@ impl Apps {
 mod tests {
     use super::*;
 
-    fn app(id: &str) -> App {
-        App {
-            namespace: "shop".into(),
-            id: id.into(),
-        }
+    fn app(id: &str) -> NamespacedName {
+        NamespacedName::new("shop", id)
     }
 
     fn pod(id: &str, number: u8) -> AppPod {

@@ -10,10 +10,10 @@ use trilby_diagnostics::{
     Reason,
     lint::{Effect, Problem, problems},
 };
-use trilby_model::Kind;
+use trilby_model::{Kind, NamespacedName};
 
 use super::actor_store::second_store;
-use super::apps::{App, Apps};
+use super::apps::Apps;
 use super::references::missing_components;
 use crate::resource::Resource;
 use crate::secrets::{first_missing_key, foreign_store};
@@ -28,9 +28,6 @@ const MANAGED_TYPES: [&str; 4] = [VALID, SECRETS, REFERENCES, SCOPES];
 /// How long the operator may take to write the first status of a new resource. A condition with a
 /// later transition time is assumed to have changed since the first status.
 const FIRST_STATUS_TIME: SignedDuration = SignedDuration::from_secs(15);
-
-/// Reason of the `ScopesMatched` condition while a missing app may still be deployed.
-const WAITING_FOR_APP: &str = "WaitingForApp";
 
 /// Interval at which referenced Secrets are checked again. The operator does not watch Secrets.
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_mins(2);
@@ -67,6 +64,15 @@ pub struct StatusInputs<'a> {
     pub apps: Option<&'a Apps>,
 }
 
+/// A computed condition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Assessment {
+    /// The condition, as the status stores it.
+    pub condition: Condition,
+    /// The catalog entry of the condition's reason.
+    pub reason: Reason,
+}
+
 /// The status update and Events to write for a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusPlan {
@@ -74,7 +80,7 @@ pub struct StatusPlan {
     pub conditions: Vec<Condition>,
     /// The conditions that started failing or now fail with a different message. An Event is
     /// published for each of these conditions.
-    pub worsened: Vec<Condition>,
+    pub worsened: Vec<Assessment>,
 }
 
 /// Returns the delay until a resource with these conditions must be checked again, even if no watch
@@ -104,7 +110,7 @@ pub fn next_check(
     }
     let awaits_app = conditions
         .iter()
-        .any(|condition| condition.reason == WAITING_FOR_APP);
+        .any(|condition| condition.reason == Reason::WaitingForApp.name());
     awaits_app.then_some(APP_TIMEOUT)
 }
 
@@ -144,15 +150,17 @@ fn age(condition: &Condition, now: Timestamp) -> Duration {
 /// Returns the status update for a resource, or `None` if its status is up to date.
 pub fn plan(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Option<StatusPlan> {
     let before = resource.conditions();
-    let mut conditions = conditions(resource, inputs, now);
+    let mut conditions = Vec::new();
     let mut worsened = Vec::new();
-    for new in &mut conditions {
+    for mut assessment in assessments(resource, inputs, now) {
+        let new = &mut assessment.condition;
         let old = before.iter().find(|old| old.type_ == new.type_);
         let since = old.filter(|old| old.status == new.status);
         new.last_transition_time =
             since.map_or_else(|| to_second(now), |old| old.last_transition_time.clone());
         new.observed_generation = resource.generation();
-        worsened.extend(is_worse(old, new).then(|| new.clone()));
+        worsened.extend(is_worse(old, new).then(|| assessment.clone()));
+        conditions.push(assessment.condition);
     }
     let kept = before.iter().filter(|old| {
         let is_undecided = inputs.apps.is_none() && old.type_ == SCOPES;
@@ -171,7 +179,7 @@ pub fn plan(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Op
 
 /// Returns true if a condition reports a problem.
 pub fn is_fault(condition: &Condition) -> bool {
-    condition.status != "True" && condition.reason != WAITING_FOR_APP
+    condition.status != "True" && condition.reason != Reason::WaitingForApp.name()
 }
 
 fn is_worse(old: Option<&Condition>, new: &Condition) -> bool {
@@ -186,6 +194,11 @@ fn to_second(time: Timestamp) -> String {
 /// Computes the current conditions of a resource. Returns only the conditions that apply to its
 /// kind and that can be determined from `inputs`.
 pub fn conditions(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Vec<Condition> {
+    let assessments = assessments(resource, inputs, now).into_iter();
+    assessments.map(|assessment| assessment.condition).collect()
+}
+
+fn assessments(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Vec<Assessment> {
     use Kind::{Component, Configuration, HttpEndpoint, McpServer, Resiliency, Subscription};
     let object = resource.to_value();
     let mut problems = problems(resource.kind().name(), &object);
@@ -206,19 +219,23 @@ pub fn conditions(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp)
     conditions
 }
 
-fn valid(problems: &[Problem]) -> Condition {
+fn valid(problems: &[Problem]) -> Assessment {
     let texts: Vec<String> = problems.iter().map(ToString::to_string).collect();
     let texts = texts.join("; ");
     let (status, reason) = match problems.iter().map(|problem| problem.effect).max() {
-        None => return condition(VALID, "True", "NoProblem", "no problem was found"),
+        None => return assess(VALID, "True", Reason::NoProblem, "no problem was found"),
         Some(Effect::Ignored) => ("False", Reason::InvalidFieldsIgnored),
         Some(Effect::MayFail) => ("Unknown", Reason::SidecarStartMayFail),
         Some(Effect::Fails) => ("False", Reason::SidecarStartFails),
     };
-    condition(VALID, status, reason.name(), texts)
+    assess(VALID, status, reason, texts)
 }
 
-fn secrets(resource: &Resource, object: &Value, known: &BTreeMap<Box<str>, Presence>) -> Condition {
+fn secrets(
+    resource: &Resource,
+    object: &Value,
+    known: &BTreeMap<Box<str>, Presence>,
+) -> Assessment {
     let kind = resource.kind().name();
     let namespace = resource.namespace();
     let which = |presence: &Presence| {
@@ -237,14 +254,14 @@ fn secrets(resource: &Resource, object: &Value, known: &BTreeMap<Box<str>, Prese
             "Secret {missing} not found in namespace {namespace}; until it exists, sidecars do \
              not load this {kind}{running}; create the Secret, or correct secretKeyRef"
         );
-        return condition(SECRETS, "False", Reason::SecretNotFound.name(), text);
+        return assess(SECRETS, "False", Reason::SecretNotFound, text);
     }
     if let Some(forbidden) = which(&Presence::Forbidden) {
         let text = format!(
             "the operator is not allowed to get Secret {forbidden} in namespace {namespace}; \
              grant this permission to the operator's service account"
         );
-        return condition(SECRETS, "False", Reason::SecretForbidden.name(), text);
+        return assess(SECRETS, "False", Reason::SecretForbidden, text);
     }
     if let Some((secret, key)) = missing_key(resource, object, known) {
         let effect = match resource.kind() {
@@ -255,14 +272,14 @@ fn secrets(resource: &Resource, object: &Value, known: &BTreeMap<Box<str>, Prese
             "Secret {secret:?} in namespace {namespace} has no key {key:?}, so {effect}; add the \
              key, or correct secretKeyRef"
         );
-        return condition(SECRETS, "False", Reason::SecretKeyNotFound.name(), text);
+        return assess(SECRETS, "False", Reason::SecretKeyNotFound, text);
     }
     let text = if known.is_empty() {
         "the resource references no Secrets"
     } else {
         "all referenced Secrets exist"
     };
-    condition(SECRETS, "True", "AllFound", text)
+    assess(SECRETS, "True", Reason::AllFound, text)
 }
 
 /// Finds the first reference to a key that is missing from an existing Secret. Returns the Secret
@@ -279,19 +296,19 @@ fn missing_key(
     first_missing_key(resource.kind(), object, has)
 }
 
-fn secret_store(store: &str, namespace: &str, components: &[&Resource]) -> Condition {
+fn secret_store(store: &str, namespace: &str, components: &[&Resource]) -> Assessment {
     let mut named = components
         .iter()
         .filter(|component| component.name() == store);
     if named.any(|component| is_secret_store(&component.to_value()["spec"])) {
         let text = format!("sidecars read the secrets from secret store {store:?}");
-        return condition(SECRETS, "True", "SecretStoreFound", text);
+        return assess(SECRETS, "True", Reason::SecretStoreFound, text);
     }
     let text = format!(
         "auth.secretStore: there is no Component {store:?} of type secretstores.* in namespace \
          {namespace}, so sidecars wait for it; create it, or correct the name"
     );
-    condition(SECRETS, "False", Reason::SecretStoreNotFound.name(), text)
+    assess(SECRETS, "False", Reason::SecretStoreNotFound, text)
 }
 
 /// Returns true if a Component's `spec` describes a secret store.
@@ -300,39 +317,41 @@ pub fn is_secret_store(spec: &Value) -> bool {
     type_.is_some_and(|type_| type_.starts_with("secretstores."))
 }
 
-fn references(missing: &[(Reason, String)]) -> Condition {
+fn references(missing: &[(Reason, String)]) -> Assessment {
     let Some((reason, _)) = missing.first() else {
         let text = "all referenced Components exist";
-        return condition(REFERENCES, "True", "AllFound", text);
+        return assess(REFERENCES, "True", Reason::AllFound, text);
     };
     let texts: Vec<&str> = missing.iter().map(|(_, text)| text.as_str()).collect();
     let text = format!("{}; {}", texts.join("; "), reason.remedy());
-    condition(REFERENCES, "False", reason.name(), text)
+    assess(REFERENCES, "False", *reason, text)
 }
 
-fn scopes(resource: &Resource, apps: &Apps, now: Timestamp) -> Condition {
+fn scopes(resource: &Resource, apps: &Apps, now: Timestamp) -> Assessment {
     let namespace = resource.namespace();
     let scopes = resource.scopes();
-    let unknown = scopes.iter().filter(|scope| {
-        !apps.knows(&App {
-            namespace: namespace.into(),
-            id: (*scope).clone(),
-        })
-    });
+    let unknown = scopes
+        .iter()
+        .filter(|scope| !apps.knows(&NamespacedName::new(namespace, scope)));
     let Some(unknown) = quoted(unknown.map(|scope| &**scope)) else {
         let text = if scopes.is_empty() {
             format!("the resource applies to all apps in namespace {namespace}")
         } else {
             "all apps in scopes exist".to_owned()
         };
-        return condition(SCOPES, "True", "AllFound", text);
+        return assess(SCOPES, "True", Reason::AllFound, text);
     };
     let text = format!("no pod with a sidecar in namespace {namespace} has the app ID {unknown}");
     if !is_overdue(resource, now) {
-        return condition(SCOPES, "Unknown", WAITING_FOR_APP, format!("{text} yet"));
+        return assess(
+            SCOPES,
+            "Unknown",
+            Reason::WaitingForApp,
+            format!("{text} yet"),
+        );
     }
     let text = format!("scopes: {text}; correct the scope, or the annotation dapr.io/app-id");
-    condition(SCOPES, "False", Reason::AppNotFound.name(), text)
+    assess(SCOPES, "False", Reason::AppNotFound, text)
 }
 
 /// Returns true if the status shows that an app in the resource's `scopes` has been missing for too
@@ -342,7 +361,7 @@ fn is_overdue(resource: &Resource, now: Timestamp) -> bool {
     let before = conditions.find(|condition| condition.type_ == SCOPES);
     before.is_some_and(|before| {
         before.status == "False"
-            || (before.reason == WAITING_FOR_APP && age(before, now) >= APP_TIMEOUT)
+            || (before.reason == Reason::WaitingForApp.name() && age(before, now) >= APP_TIMEOUT)
     })
 }
 
@@ -352,17 +371,18 @@ fn quoted<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-fn condition(type_: &str, status: &str, reason: &str, message: impl Into<String>) -> Condition {
+fn assess(type_: &str, status: &str, reason: Reason, message: impl Into<String>) -> Assessment {
     let mut message = message.into();
     message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
-    Condition {
+    let condition = Condition {
         type_: type_.to_owned(),
         status: status.to_owned(),
-        reason: reason.to_owned(),
+        reason: reason.name().to_owned(),
         message,
         observed_generation: None,
         last_transition_time: String::new(),
-    }
+    };
+    Assessment { condition, reason }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use prost::{DecodeError, Message};
 use prost_types::Any;
 
-use super::{Change, Write};
+use super::write::{Change, Version, Write};
 use crate::{
     job::{Outcome, Ticks},
     membership::Partition,
@@ -42,16 +42,6 @@ pub struct StoredCounter {
 /// them in memory.
 #[derive(Debug)]
 struct Record(Box<[u8]>);
-
-/// One version of a job. Several jobs may have the same revision, if `dapr scheduler import` wrote
-/// them.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Version {
-    /// The modification revision of the job's key.
-    pub revision: i64,
-    /// The composed name of the job.
-    pub name: Arc<str>,
-}
 
 /// A due job on its way to a stream.
 ///

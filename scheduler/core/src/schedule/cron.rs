@@ -6,7 +6,7 @@ use jiff::{
     tz::{TimeZone, TimeZoneDatabase},
 };
 
-use super::ScheduleError;
+use super::error::{FieldError, ScheduleError};
 
 /// Number of years to search ahead for a matching time.
 const MAX_SEARCH_YEARS: i16 = 5;
@@ -54,19 +54,6 @@ struct Bounds {
     max: u8,
     /// Names for the values, starting at `min`.
     names: &'static [&'static str],
-}
-
-/// The error for an invalid field in a cron expression.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{field} \"{item}\": expected *, a number or a range from {min} to {max}, \
-     and a step of 1 or more"
-)]
-pub struct FieldError {
-    field: &'static str,
-    item: String,
-    min: u8,
-    max: u8,
 }
 
 // === impl Cron ===

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Span, Timestamp, civil::Date, fmt::temporal::Pieces, tz::TimeZone};
 use trilby_config::GoDuration;
 
-use super::MAX_LENGTH;
+use super::error::MAX_LENGTH;
 
 /// The error for a due time or TTL that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,6 +1,6 @@
 //! Round-robin selection among the streams that accept the same jobs.
 
-use super::StreamId;
+use super::id::StreamId;
 
 /// The streams of one app or actor type, in the order in which they were opened. Contains at least
 /// one stream.

@@ -4,19 +4,17 @@ use std::fmt::Display;
 
 use jiff::Timestamp;
 use rustls_pki_types::CertificateDer;
-use trilby_diagnostics::Reason;
+use trilby_diagnostics::{Reason, Severity};
 
 use super::{Fingerprint, STATE_KEY};
 
 /// A change to the trust bundle, which is reported as a Kubernetes Event and in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BundleEvent {
-    /// Machine-readable reason of the Event, such as `RootActivated`.
-    pub reason: &'static str,
+    /// Reason of the Event.
+    pub reason: Reason,
     /// Human-readable message of the Event.
     pub note: String,
-    /// True for a Warning Event, false for a Normal Event.
-    pub is_warning: bool,
 }
 
 type Root = CertificateDer<'static>;
@@ -29,13 +27,14 @@ const RESTART_HINT: &str = "; restart pods whose sidecars trust only older root 
 // === impl BundleEvent ===
 
 impl BundleEvent {
-    fn new(reason: &'static str, is_warning: bool, note: impl Display) -> Self {
+    fn new(reason: Reason, note: impl Display) -> Self {
         let note = note.to_string();
-        Self {
-            reason,
-            note,
-            is_warning,
-        }
+        Self { reason, note }
+    }
+
+    /// Returns true if the Event reports a problem.
+    pub fn is_warning(&self) -> bool {
+        self.reason.severity() != Severity::Info
     }
 
     /// Reports that sentry published the root certificate of the next CA. That CA does not sign
@@ -45,29 +44,34 @@ impl BundleEvent {
         let note = format!(
             "published root certificate {root}, which becomes active at the next CA rotation"
         );
-        Self::new("RootPublished", false, note)
+        Self::new(Reason::RootPublished, note)
     }
 
     /// Reports that sentry rotated the CA. `cross_signed` is true if the earlier root certificates
     /// are enough to verify the new issuer.
     pub(super) fn activated(root: &Root, cross_signed: bool) -> Self {
-        Self::replaced("RootActivated", "the CA was rotated to", root, cross_signed)
+        Self::replaced(
+            Reason::RootActivated,
+            "the CA was rotated to",
+            root,
+            cross_signed,
+        )
     }
 
     /// Reports that a user or tool replaced the CA. See [`Self::activated`] for `cross_signed`.
     pub(super) fn adopted(root: &Root, cross_signed: bool) -> Self {
         let note = "the CA was replaced outside sentry and now uses";
-        Self::replaced("RootAdopted", note, root, cross_signed)
+        Self::replaced(Reason::RootAdopted, note, root, cross_signed)
     }
 
-    fn replaced(reason: &'static str, note: &str, root: &Root, cross_signed: bool) -> Self {
+    fn replaced(reason: Reason, note: &str, root: &Root, cross_signed: bool) -> Self {
         let root = Fingerprint::of(root);
-        let rest = if cross_signed { "" } else { RESTART_HINT };
-        Self::new(
-            reason,
-            !cross_signed,
-            format!("{note} root certificate {root}{rest}"),
-        )
+        let note = format!("{note} root certificate {root}");
+        if cross_signed {
+            Self::new(reason, note)
+        } else {
+            Self::new(Reason::RootNotCrossSigned, note + RESTART_HINT)
+        }
     }
 
     pub(super) fn removed(root: &Root, expired: bool) -> Self {
@@ -78,37 +82,37 @@ impl BundleEvent {
         };
         let root = Fingerprint::of(root);
         let note = format!("root certificate {root} was removed: {why}");
-        Self::new("RootRemoved", false, note)
+        Self::new(Reason::RootRemoved, note)
     }
 
     pub(super) fn completed() -> Self {
         let note = "restored missing root certificates that running sidecars need; to remove them \
              permanently, annotate Secret dapr-trust-bundle with trilby.dev/forget-roots=true";
-        Self::new("TrustBundleCompleted", true, note)
+        Self::new(Reason::TrustBundleCompleted, note)
     }
 
     pub(super) fn kept_current() -> Self {
         let note = "the current CA was overwritten with an earlier, rotated CA, probably by a Helm \
              release with old values; restored the current CA";
-        Self::new("TrustBundleRestored", true, note)
+        Self::new(Reason::TrustBundleRestored, note)
     }
 
     pub(crate) fn emptied() -> Self {
         let note = "Secret dapr-trust-bundle was emptied; restored its contents, because running \
              sidecars still trust this CA";
-        Self::new("TrustBundleRestored", true, note)
+        Self::new(Reason::TrustBundleRestored, note)
     }
 
     pub(super) fn rotation_rejected() -> Self {
         let note = "ignored trilby.dev/rotate because sentry did not generate this CA; to replace the \
              CA, store a new one in Secret dapr-trust-bundle";
-        Self::new("RotationRejected", true, note)
+        Self::new(Reason::RotationRejected, note)
     }
 
     pub(super) fn postponed() -> Self {
         let note = "ignored trilby.dev/rotate because sidecars that started many rotations ago could not \
              verify the new CA; restart their pods, then request the rotation again";
-        Self::new("RotationRejected", true, note)
+        Self::new(Reason::RotationRejected, note)
     }
 
     pub(crate) fn repaired<'a>(names: impl Iterator<Item = &'a String>) -> Self {
@@ -117,12 +121,12 @@ impl BundleEvent {
             "overwrote {names} in ConfigMap dapr-trust-bundle, which differed from Secret \
              dapr-trust-bundle"
         );
-        Self::new("TrustBundleRepaired", true, note)
+        Self::new(Reason::TrustBundleRepaired, note)
     }
 
     pub(crate) fn state_lost() -> Self {
         let note = format!("replaced unreadable {STATE_KEY} in Secret dapr-trust-bundle");
-        Self::new("RotationStateLost", true, note)
+        Self::new(Reason::RotationStateLost, note)
     }
 
     pub(crate) fn expires(end: Timestamp) -> Self {
@@ -130,6 +134,6 @@ impl BundleEvent {
             "the CA expires at {end} and is not rotated automatically; store a new CA in Secret \
              dapr-trust-bundle"
         );
-        Self::new(Reason::CaExpiring.name(), true, note)
+        Self::new(Reason::CaExpiring, note)
     }
 }

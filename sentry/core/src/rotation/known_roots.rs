@@ -6,6 +6,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use jiff::{SignedDuration, Timestamp};
 use rustls_pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
+use trilby_diagnostics::Reason;
 
 use crate::{pem, x509::chain};
 
@@ -65,13 +66,13 @@ impl ExpiryStage {
     /// All expiry stages, from least to most urgent.
     pub const ALL: [Self; 4] = [Self::Days60, Self::Days30, Self::Days7, Self::Expired];
 
-    /// Returns the name of the stage as used in pod conditions and metric labels.
-    pub fn name(self) -> &'static str {
+    /// Returns the reason of the pod condition for this stage. Metrics use its name as a label.
+    pub fn reason(self) -> Reason {
         match self {
-            Self::Days60 => "Within60Days",
-            Self::Days30 => "Within30Days",
-            Self::Days7 => "Within7Days",
-            Self::Expired => "Expired",
+            Self::Days60 => Reason::Within60Days,
+            Self::Days30 => Reason::Within30Days,
+            Self::Days7 => Reason::Within7Days,
+            Self::Expired => Reason::Expired,
         }
     }
 

@@ -146,7 +146,7 @@ impl Cluster {
             let plan = self.plan(minute, true).unwrap();
             if !self.apply(plan) {
                 let events = self.events[first..].iter();
-                return events.map(|event| event.reason).collect();
+                return events.map(|event| event.reason.name()).collect();
             }
         }
         unreachable!("reconciliation did not converge: {:?}", self.events);
@@ -181,7 +181,7 @@ impl Cluster {
 
     fn assert_no_warning(&self) {
         let mut events = self.events.iter();
-        assert!(!events.any(|event| event.is_warning), "{:?}", self.events);
+        assert!(!events.any(BundleEvent::is_warning), "{:?}", self.events);
     }
 }
 
@@ -265,7 +265,7 @@ fn rotation_does_not_disrupt_sidecars() {
         calls += assert_all_calls_succeed(&mut sidecars, &cluster, minute);
     }
     let activated = cluster.events.iter();
-    let activated = activated.filter(|event| event.reason == "RootActivated");
+    let activated = activated.filter(|event| event.reason.name() == "RootActivated");
     assert!(activated.count() >= 11, "{:?}", cluster.events);
     cluster.assert_no_warning();
     assert!(calls > 5_000, "{calls}");

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{Container, EnvVar, VolumeMount};
 use trilby_model::shared::{DAPRD_TOKEN, FORWARDER_PORT, key::API_TOKEN};
 
-use super::{Channel, Instance, stop};
+use super::{
+    instance::{Channel, Instance},
+    stop,
+};
 use crate::{
     InjectionInputs, SecurityDefaults, SidecarConfig, Warning,
     options::{Options, from_secret},

@@ -12,7 +12,10 @@ use trilby_model::shared::{
     PROXY_METRICS_PORT, TOKEN,
 };
 
-use super::{App, Channel, daprd::Daprd};
+use super::{
+    daprd::Daprd,
+    instance::{App, Channel},
+};
 use crate::{
     SidecarConfig,
     options::{Options, from_field},

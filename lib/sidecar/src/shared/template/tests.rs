@@ -1,6 +1,9 @@
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::Toleration;
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_model::shared::API_TLS_SECRET;
+use trilby_model::shared::{API_TLS_SECRET, Names};
 
 use super::*;
 use crate::testing::{config, inputs};

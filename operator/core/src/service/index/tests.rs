@@ -35,14 +35,11 @@ fn alone(primary: &Workload, mtls: bool) -> Option<Service> {
     App { primary, others }.service(mtls)
 }
 
-fn checkout() -> ServiceKey {
-    ServiceKey {
-        namespace: "shop".into(),
-        name: "checkout-dapr".into(),
-    }
+fn checkout() -> NamespacedName {
+    NamespacedName::new("shop", "checkout-dapr")
 }
 
-fn keys() -> BTreeSet<ServiceKey> {
+fn keys() -> BTreeSet<NamespacedName> {
     BTreeSet::from([checkout()])
 }
 

@@ -18,10 +18,7 @@ fn component(fields: &Value) -> Resource {
 }
 
 fn apps(ids: &[&str]) -> Apps {
-    let app = |id: &&str| App {
-        namespace: "default".into(),
-        id: (*id).into(),
-    };
+    let app = |id: &&str| NamespacedName::new("default", id);
     let mut apps = Apps::default();
     let pods = ids.iter().map(|id| (app(id), Box::default()));
     apps.reset(pods, Duration::ZERO);
@@ -179,7 +176,7 @@ fn assert_condition(known: &Known, fields: &Value, index: usize, status: &str, r
     let plan = known.plan(&component(fields)).unwrap();
     let (_, found_status, found_reason) = reasons(&plan)[index];
     assert_eq!((found_status, found_reason), (status, reason));
-    let is_event = status != "True" && reason != WAITING_FOR_APP;
+    let is_event = status != "True" && reason != "WaitingForApp";
     assert_eq!(plan.worsened.len(), usize::from(is_event));
 }
 
@@ -237,7 +234,7 @@ fn unchanged_failing_condition_gets_no_event() {
     let worsened: Vec<&str> = second
         .worsened
         .iter()
-        .map(|condition| condition.type_.as_str())
+        .map(|assessment| assessment.condition.type_.as_str())
         .collect();
     assert_eq!(worsened, ["Valid"]);
 }

@@ -151,6 +151,6 @@ fn deletes_service_that_the_last_owner_no_longer_needs() {
 fn rejection_is_reported_on_every_workload() {
     let warnings = index_of(&[json!({}), json!({})]).rejections(&checkout(), "exceeded quota");
     assert_eq!(warnings.len(), 2);
-    assert_eq!(warnings[1].reason, "ServiceRejected");
+    assert_eq!(warnings[1].reason, Reason::ServiceRejected);
     assert!(warnings[1].message.ends_with(": exceeded quota"));
 }
