@@ -42,27 +42,6 @@ login:
   # on port 443 of the `dapr-dashboard` Service. Users log in there with a Kubernetes token, and see
   # only the resources that Kubernetes RBAC lets them read.
   tlsSecret: ""
-  # Single sign-on to the console with OpenID Connect (OIDC). Requires `login.tlsSecret`.
-  oidc:
-    # Issuer URL of the OIDC provider, such as `https://id.example.com/realms/staff`.
-    issuerUrl: ""
-    # Client ID of the console at the OIDC provider.
-    clientId: ""
-    # Name of a Secret whose `client-secret` key holds the OIDC client secret. Add a `ca.crt` key if
-    # the provider uses a private CA.
-    secret: ""
-    # URL that the OIDC provider redirects users to after login. If empty,
-    # `https://<ingress.host><ingress.path>/oidc-callback` is used.
-    redirectUrl: ""
-    # Space-separated OIDC scopes to request. Some providers return a user's groups only if you add
-    # the `groups` scope.
-    scopes: openid email
-    # ID token claim that holds the user name.
-    usernameClaim: email
-    # ID token claim that holds the user's groups.
-    groupsClaim: groups
-    # Prefix added to OIDC user and group names. RoleBindings must use the prefixed names.
-    prefix: "oidc:"
 
 # Ingress that exposes the console to browsers outside the cluster. Requires `login.tlsSecret`.
 ingress:
@@ -83,19 +62,6 @@ ingress:
   # Set to true if a load balancer or the default certificate of the ingress controller provides TLS
   # for `ingress.host`.
   tlsTerminatedElsewhere: false
-
-# Multi-cluster view. The console in each cluster sends a report every minute to one central
-# console, which shows all clusters on one page.
-reports:
-  # Login URL (`https://...`) of the central console. Set it in each cluster that sends reports.
-  url: ""
-  # Name of a Secret whose `token` key authenticates this cluster to the central console. Add a
-  # `ca.crt` key if the central console uses a private CA. Set it in each cluster that sends
-  # reports.
-  secret: ""
-  # Name of a Secret that has one key per reporting cluster, with that cluster's token as the value.
-  # Set it only for the central console. Requires `login.tlsSecret`.
-  acceptSecret: ""
 
 networkPolicy:
   # Create a NetworkPolicy that denies inbound traffic to the console, except from the `login` and

@@ -1,24 +1,12 @@
-{{- $reports := .Values.reports | default dict }}
-{{- if and $reports.acceptSecret (not .Values.login.tlsSecret) }}
-{{- fail "reports.acceptSecret requires the login port, which receives the reports: set login.tlsSecret" }}
-{{- end }}
-{{- if and (or $reports.url $reports.secret) (not (and $reports.secret (hasPrefix "https://" ($reports.url | default "")))) }}
-{{- fail "to send reports, set both reports.url (https://...) and reports.secret" }}
-{{- end }}
-{{- $oidc := .Values.login.oidc | default dict }}
-{{- if and (or $oidc.issuerUrl $oidc.clientId $oidc.secret) (not (and (hasPrefix "https://" ($oidc.issuerUrl | default "")) $oidc.clientId $oidc.secret .Values.login.tlsSecret (or $oidc.redirectUrl .Values.ingress.host))) }}
-{{- fail "for single sign-on, set login.oidc.issuerUrl (https://...), .clientId and .secret, login.tlsSecret, and either ingress.host or login.oidc.redirectUrl" }}
-{{- end }}
-{{- $portForward := dig "portForward" "enabled" true .Values.AsMap }}
-{{- if not (or $portForward .Values.login.tlsSecret) }}
+{{- if not (or .Values.portForward.enabled .Values.login.tlsSecret) }}
 {{- fail "portForward.enabled=false leaves no way to open the console: set login.tlsSecret" }}
 {{- end }}
-{{- $prometheus := .Values.prometheus | default dict }}
+{{- $prometheus := .Values.prometheus }}
 {{- if and (or $prometheus.url $prometheus.secret) (not (regexMatch "^https?://" ($prometheus.url | default ""))) }}
 {{- fail "to read history from Prometheus, set prometheus.url (http://... or https://...)" }}
 {{- end }}
 {{- $secrets := dict }}
-{{- range $volume, $secret := dict "tls" .Values.login.tlsSecret "oidc" $oidc.secret "prometheus" $prometheus.secret "report-credentials" $reports.secret "report-tokens" $reports.acceptSecret }}
+{{- range $volume, $secret := dict "tls" .Values.login.tlsSecret "prometheus" $prometheus.secret }}
 {{- if $secret }}{{ $_ := set $secrets $volume $secret }}{{ end }}
 {{- end }}
 apiVersion: apps/v1
@@ -71,28 +59,14 @@ spec:
             - --tls-key=/tls/tls.key
             - --base-path={{ .Values.ingress.path }}
             {{- end }}
-            {{- if not $portForward }}
+            {{- if not .Values.portForward.enabled }}
             - --login-only
-            {{- end }}
-            {{- if $oidc.issuerUrl }}
-            - --oidc-credentials=/oidc
-            - --oidc-redirect-url={{ $oidc.redirectUrl | default (printf "https://%s%s/oidc-callback" .Values.ingress.host (trimSuffix "/" .Values.ingress.path)) }}
-            {{- range $name, $value := pick $oidc "issuerUrl" "clientId" "scopes" "usernameClaim" "groupsClaim" "prefix" }}
-            - {{ printf "--oidc-%s=%v" (kebabcase $name) $value | quote }}
-            {{- end }}
             {{- end }}
             {{- with $prometheus.url }}
             - --prometheus-url={{ . }}
             {{- if $prometheus.secret }}
             - --prometheus-credentials=/prometheus
             {{- end }}
-            {{- end }}
-            {{- if $reports.url }}
-            - --report-to={{ $reports.url }}
-            - --report-credentials=/report-credentials
-            {{- end }}
-            {{- if $reports.acceptSecret }}
-            - --accept-reports=/report-tokens
             {{- end }}
           ports:
             # Port 8080 is not listed, because it listens only on loopback, for kubectl

@@ -1,4 +1,4 @@
-{{- $policy := .Values.networkPolicy | default dict }}
+{{- $policy := .Values.networkPolicy }}
 {{- if $policy.enabled }}
 {{- /* A rule with an empty `from` would allow all peers, so such a rule is omitted. */}}
 {{- $rules := list }}

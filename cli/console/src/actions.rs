@@ -6,10 +6,12 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
 use trilby_console_core::workflow::Action;
-use trilby_console_core::{Page, Query};
+use trilby_console_core::{Content, Page, Query};
 
+use crate::console::Console;
 use crate::error::Unavailable;
-use crate::pages::{Caller, Console, PageRequest};
+use crate::pages::error_page;
+use crate::request::{Caller, PageRequest};
 
 /// Applies the action in `form` to the instance that the URL names, and redirects to the result. If
 /// the action fails, the response is the confirmation form with the cause.
@@ -35,7 +37,13 @@ pub(crate) async fn apply(
             Err(cause) => (StatusCode::BAD_GATEWAY, cause),
         },
     };
-    let page =
-        console.page_with_error(&request, format!("Failed to change the instance: {cause}."));
-    Ok((status, page.await?).into_response())
+    let error = format!("Failed to change the instance: {cause}.");
+    let content = console.content(&request).await?;
+    let content = content.unwrap_or_else(Content::not_found);
+    error_page(
+        &console,
+        &request,
+        status,
+        &content.with_caveat(Some(error)),
+    )
 }

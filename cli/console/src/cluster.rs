@@ -18,7 +18,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use trilby_check::Pods;
 use trilby_check_core::{FactSource, Facts, ObjectKey, Report, check};
-use trilby_console_core::{AppIndex, ClusterReport, ClusterReports, Rights, View};
+use trilby_console_core::{AppIndex, Rights, View};
 use trilby_k8s::{events, is_missing};
 use trilby_runtime::{Health, LoopMonitor, Target, chain, now};
 use trilby_traffic::{History, Round};
@@ -66,7 +66,6 @@ pub(crate) struct ClusterState {
     pub(crate) report: Report,
     apps: AppIndex,
     history: History,
-    others: ClusterReports,
     /// The sources for which the initial list request is still pending.
     loading: BTreeSet<FactSource>,
     /// True if the report was computed after all initial lists had finished.
@@ -88,7 +87,6 @@ impl Cluster {
             },
             apps: AppIndex::default(),
             history: History::default(),
-            others: ClusterReports::new(),
             loading: sources.iter().copied().collect(),
             is_checked: false,
             unreachable_since: None,
@@ -131,26 +129,6 @@ impl Cluster {
     fn change(&self, change: impl FnOnce(&mut ClusterState)) {
         change(&mut self.state.write());
         self.changed.notify_one();
-    }
-
-    /// Returns the report to send to another console, or `None` if the cached cluster state is
-    /// stale or still loading.
-    pub(crate) fn current_report(&self) -> Option<ClusterReport> {
-        let state = self.state.read();
-        let is_current = state.is_checked && state.caveat().is_none();
-        is_current.then(|| ClusterReport::of(&state.report))
-    }
-
-    /// Sets the names of the clusters that may send reports to this console. If a cluster was
-    /// already allowed to send reports, its latest report is kept.
-    pub(crate) fn expect_reports(&self, clusters: impl Iterator<Item = String>) {
-        let others = &mut self.state.write().others;
-        let mut before = mem::take(others);
-        others.extend(clusters.map(|name| before.remove_entry(&name).unwrap_or((name, None))));
-    }
-
-    pub(crate) fn accept_report(&self, cluster: String, report: ClusterReport) {
-        self.change(|state| drop(state.others.insert(cluster, Some((now(), report)))));
     }
 
     /// Watches `source` and applies its events to the state. Runs until it is canceled.
@@ -310,9 +288,7 @@ fn read(source: FactSource, object: &DynamicObject) -> (ObjectKey, Value) {
 
 impl ClusterState {
     pub(crate) fn view<'a>(&'a self, rights: &'a Rights) -> View<'a> {
-        View::new(&self.facts, &self.report, &self.apps, rights)
-            .with_clusters(&self.others)
-            .with_history(&self.history)
+        View::new(&self.facts, &self.report, &self.apps, rights).with_history(&self.history)
     }
 
     /// Returns a warning to show on every page if the state is stale or still loading.

@@ -7,14 +7,17 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow};
 use axum::Router;
-use trilby_check::{PodAccess, clusters};
+use trilby_check::PodAccess;
+use trilby_cli_support::clusters;
+use trilby_console_core::LoopbackAccess;
 use trilby_runtime::{BoxError, Process, Service};
 
-use crate::flags::{Flags, OidcFlags};
-use crate::{
-    ClaimRules, LocalListener, LoopbackAccess, Oidc, Prometheus, Reporter, Settings,
-    start_without_cluster,
-};
+use crate::flags::Flags;
+use crate::lookups::Prometheus;
+use crate::server::{self, LocalListener, LoginListener, Settings, start_without_cluster};
+
+/// Port of the HTTPS listener that requires a login.
+const LOGIN_PORT: u16 = 8443;
 
 /// Runs the console until the process is asked to shut down, and returns the exit code.
 pub fn run(flags: Flags) -> ExitCode {
@@ -68,11 +71,11 @@ async fn start(process: Process, flags: Flags) -> Result<(), BoxError> {
 
 async fn start_with_cluster(process: &Process, flags: Flags) -> Result<Option<String>, BoxError> {
     let local = local_listener(&flags);
+    let login = login_listener(&flags);
     let loopback = loopback_access(&flags);
     let contexts: Vec<String> = flags.context.into_iter().collect();
     let clusters = clusters(flags.kubeconfig.as_deref(), &contexts).await?;
     let cluster = clusters.into_iter().next().context("no cluster")?;
-    let reporter = flags.report_to.zip(flags.report_credentials);
     let credentials = flags.prometheus_credentials;
     let settings = Settings {
         name: flags.name.unwrap_or(cluster.name),
@@ -87,14 +90,10 @@ async fn start_with_cluster(process: &Process, flags: Flags) -> Result<Option<St
             .prometheus_url
             .map(|url| Prometheus { url, credentials }),
         local: (!flags.login_only).then_some(local),
-        certificate: flags.tls_certificate.zip(flags.tls_key),
-        base_path: flags.base_path,
-        oidc: oidc(flags.oidc),
-        reporter: reporter.map(|(url, credentials)| Reporter { url, credentials }),
-        report_tokens: flags.accept_reports,
+        login,
     };
     let client = cluster.client.map_err(|cause| anyhow!(cause))?;
-    crate::start(process, client, settings).await
+    server::start(process, client, settings).await
 }
 
 fn local_listener(flags: &Flags) -> LocalListener {
@@ -105,6 +104,15 @@ fn local_listener(flags: &Flags) -> LocalListener {
     }
 }
 
+fn login_listener(flags: &Flags) -> Option<LoginListener> {
+    Some(LoginListener {
+        port: LOGIN_PORT,
+        certificate: flags.tls_certificate.clone()?,
+        key: flags.tls_key.clone()?,
+        base_path: flags.base_path.clone(),
+    })
+}
+
 /// In a cluster, the console has the credentials of its service account rather than of its user.
 fn loopback_access(flags: &Flags) -> LoopbackAccess {
     match (flags.in_cluster, flags.read_only) {
@@ -112,21 +120,6 @@ fn loopback_access(flags: &Flags) -> LoopbackAccess {
         (false, true) => LoopbackAccess::Read,
         (false, false) => LoopbackAccess::Write,
     }
-}
-
-fn oidc(flags: OidcFlags) -> Option<Oidc> {
-    Some(Oidc {
-        issuer: flags.issuer?,
-        client_id: flags.client_id?,
-        rules: ClaimRules {
-            username_claim: flags.username_claim,
-            groups_claim: flags.groups_claim,
-            prefix: flags.prefix,
-        },
-        scopes: flags.scopes,
-        redirect_url: flags.redirect_url?,
-        credentials: flags.credentials?,
-    })
 }
 
 /// Opens `url` in a browser if stdout is a terminal. On Linux, the browser is opened only if there

@@ -29,7 +29,7 @@ pub struct Flags {
     pub(crate) no_browser: bool,
     /// Show the workflows of the sidecars on this host, such as those that use `trilby dev`. With
     /// this flag, no cluster is required
-    #[arg(long, conflicts_with_all = ["context", "kubeconfig", "namespace", "name", "in_cluster", "tls_certificate", "report_to", "prometheus_url"])]
+    #[arg(long, conflicts_with_all = ["context", "kubeconfig", "namespace", "name", "in_cluster", "tls_certificate", "prometheus_url"])]
     pub(crate) dev: bool,
     /// Do not offer to terminate or rerun workflows, or to raise events
     #[arg(long)]
@@ -60,66 +60,6 @@ pub struct Flags {
     /// URL path prefix of the console on port 8443, such as the path of an Ingress
     #[arg(long, value_name = "PATH", default_value = "/")]
     pub(crate) base_path: String,
-    /// Send a summary of this cluster to another cluster's console every minute. The value is that
-    /// console's https:// login URL
-    #[arg(long, value_name = "URL", requires = "report_credentials", value_parser = https_url)]
-    pub(crate) report_to: Option<String>,
-    /// Directory with the credentials for --report-to: a `token` file, and a `ca.crt` file if the
-    /// receiving console uses a private CA
-    #[arg(long, value_name = "PATH", requires = "report_to")]
-    pub(crate) report_credentials: Option<PathBuf>,
-    /// Accept reports from other clusters, using the tokens in this directory. Each file is named
-    /// after a cluster and contains that cluster's token
-    #[arg(long, value_name = "PATH", requires = "tls_certificate")]
-    pub(crate) accept_reports: Option<PathBuf>,
-    #[command(flatten, next_help_heading = "Single sign-on")]
-    pub(crate) oidc: OidcFlags,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct OidcFlags {
-    /// Issuer URL of an OIDC provider. Enables single sign-on on port 8443
-    #[arg(long = "oidc-issuer-url", value_name = "URL", value_parser = https_url,
-          requires_all = ["tls_certificate", "client_id", "redirect_url", "credentials"])]
-    pub(crate) issuer: Option<String>,
-    /// Client ID of the console at the OIDC provider
-    #[arg(long = "oidc-client-id", value_name = "ID", requires = "issuer")]
-    pub(crate) client_id: Option<String>,
-    /// OIDC redirect URL: the external URL of the console followed by /oidc-callback
-    #[arg(long = "oidc-redirect-url", value_name = "URL", requires = "issuer", value_parser = https_url)]
-    pub(crate) redirect_url: Option<String>,
-    /// Directory with the OIDC credentials: a `client-secret` file, and a `ca.crt` file if the
-    /// provider uses a private CA
-    #[arg(long = "oidc-credentials", value_name = "PATH", requires = "issuer")]
-    pub(crate) credentials: Option<PathBuf>,
-    /// Space-separated scopes to request from the OIDC provider
-    #[arg(long = "oidc-scopes", default_value = "openid email")]
-    pub(crate) scopes: String,
-    /// ID token claim to use as the username
-    #[arg(
-        long = "oidc-username-claim",
-        value_name = "CLAIM",
-        default_value = "email"
-    )]
-    pub(crate) username_claim: String,
-    /// ID token claim to use as the user's groups
-    #[arg(
-        long = "oidc-groups-claim",
-        value_name = "CLAIM",
-        default_value = "groups"
-    )]
-    pub(crate) groups_claim: String,
-    /// Prefix to add to OIDC usernames and group names. Role bindings must use the prefixed names
-    #[arg(long = "oidc-prefix", default_value = "oidc:")]
-    pub(crate) prefix: String,
-}
-
-fn https_url(text: &str) -> Result<String, &'static str> {
-    let url = text.parse::<http::Uri>();
-    let is_https = url.is_ok_and(|url| url.scheme_str() == Some("https"));
-    is_https
-        .then(|| text.to_owned())
-        .ok_or("must be an https:// URL, because credentials are sent to it")
 }
 
 fn web_url(text: &str) -> Result<String, &'static str> {

@@ -18,13 +18,12 @@ use crate::error::Unavailable;
 const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Maximum number of waiting requests per caller and resource.
 const MAX_QUEUED: usize = 256;
-/// Maximum total number of concurrent upstream calls for logins.
-const LOGIN_CALLS: usize = 16;
-/// Maximum number of concurrent upstream calls for logins from one peer address.
-const LOGIN_CALLS_PER_PEER: usize = 4;
-/// Maximum number of upstream calls for logins from one client, counting both running and waiting
-/// calls.
-const LOGIN_CALLS_PER_CLIENT: usize = 32;
+/// Maximum total number of concurrent token reviews.
+const REVIEWS: usize = 16;
+/// Maximum number of concurrent token reviews from one peer address.
+const REVIEWS_PER_PEER: usize = 4;
+/// Maximum number of token reviews from one client, counting both running and waiting reviews.
+const REVIEWS_PER_CLIENT: usize = 32;
 
 /// A semaphore that limits the share of permits that each key can hold.
 ///
@@ -52,8 +51,8 @@ pub(crate) struct ClientAddress {
     forwarded_for: Option<SourceAddress>,
 }
 
-/// Limits the calls that logins make to one upstream server. Any unauthenticated client can trigger
-/// these calls by trying to log in.
+/// Limits the token reviews of logins. Any unauthenticated client can trigger these calls to the API
+/// server by trying to log in.
 #[derive(Clone)]
 pub(crate) struct LoginLimiter {
     clients: Quota<ClientAddress>,
@@ -123,8 +122,8 @@ fn forwarded_for(headers: &HeaderMap) -> Option<IpAddr> {
 impl Default for LoginLimiter {
     fn default() -> Self {
         Self {
-            clients: Quota::new(LOGIN_CALLS_PER_CLIENT),
-            peers: FairLimiter::new(LOGIN_CALLS, LOGIN_CALLS_PER_PEER),
+            clients: Quota::new(REVIEWS_PER_CLIENT),
+            peers: FairLimiter::new(REVIEWS, REVIEWS_PER_PEER),
         }
     }
 }

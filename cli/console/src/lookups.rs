@@ -3,6 +3,7 @@
 
 mod history;
 mod jobs;
+mod limits;
 mod local;
 mod loopback;
 mod prometheus;
@@ -20,13 +21,10 @@ use trilby_runtime::{BoxError, chain};
 use self::loopback::Loopback;
 use self::workflows::Workflows;
 
+pub(crate) use limits::MAX_LOOKUP_BYTES;
 pub(crate) use local::local_sidecars;
 pub use prometheus::Prometheus;
 
-/// Maximum size of one response, in bytes.
-const MAX_RESPONSE_BYTES: usize = 4 << 20;
-/// Memory that one lookup can take for its responses and their parsed form, in bytes.
-pub(crate) const MAX_LOOKUP_BYTES: usize = 4 * MAX_RESPONSE_BYTES;
 /// Timeout of one lookup or action.
 const TIMEOUT: Duration = Duration::from_secs(15);
 

@@ -2,13 +2,12 @@
 //! login is required. Request headers never affect this.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
-use axum::body::Bytes;
 use axum::extract::{Request, State};
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, HeaderName, LOCATION, REFERRER_POLICY, VARY,
     X_CONTENT_TYPE_OPTIONS,
 };
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
@@ -17,9 +16,11 @@ use tower::ServiceExt;
 
 use crate::actions;
 use crate::assets::asset;
+use crate::console::Console;
 use crate::cookies::BasePath;
-use crate::login::{bearer, login, logout, oidc_callback, oidc_login, require_login};
-use crate::pages::{Caller, Console, page};
+use crate::login::{login, logout, require_login};
+use crate::pages::page;
+use crate::request::Caller;
 
 /// The Content Security Policy. Pages load resources only from the console and cannot be embedded
 /// in a frame.
@@ -48,9 +49,6 @@ pub(crate) fn with_login(console: Console) -> Router {
     let pages = pages.layer(from_fn_with_state(console.clone(), require_login));
     let pages = pages
         .route("/login", post(login).get(Redirect::to("./")))
-        .route("/oidc-login", get(oidc_login))
-        .route("/oidc-callback", get(oidc_callback))
-        .route("/reports", post(report))
         .route("/logout", post(logout));
     with_assets(pages.with_state(console))
 }
@@ -139,18 +137,4 @@ async fn require_local_host(request: Request, next: Next) -> Response {
     let text =
         "This console only accepts requests to localhost. Use kubectl port-forward to access it.\n";
     (StatusCode::MISDIRECTED_REQUEST, text).into_response()
-}
-
-/// Accepts a report from another console. The bearer token identifies the cluster and grants no
-/// access to pages.
-async fn report(State(console): State<Console>, headers: HeaderMap, body: Bytes) -> StatusCode {
-    let Some(cluster) = bearer(&headers).and_then(|token| console.report_tokens.cluster(token))
-    else {
-        return StatusCode::UNAUTHORIZED;
-    };
-    let Ok(report) = serde_json::from_slice(&body) else {
-        return StatusCode::BAD_REQUEST;
-    };
-    console.cluster.accept_report(cluster, report);
-    StatusCode::NO_CONTENT
 }

@@ -8,8 +8,9 @@ use tokio::time::{Instant, sleep_until};
 use trilby_check::Pods;
 use trilby_check_core::PodRequest;
 use trilby_console_core::{Rights, SCRAPES_PER_SECOND};
+use trilby_model::NamespacedName;
 use trilby_runtime::now;
-use trilby_traffic::{AppName, Collector, MAX_SCRAPE_DURATION, Scrape};
+use trilby_traffic::{Collector, MAX_SCRAPE_DURATION, Scrape};
 
 use crate::cluster::Cluster;
 
@@ -51,7 +52,7 @@ pub(crate) async fn run(cluster: Arc<Cluster>, pods: Pods) {
     }
 }
 
-async fn scrape(pods: &Pods, (app, request): (AppName, PodRequest)) -> Scrape {
+async fn scrape(pods: &Pods, (app, request): (NamespacedName, PodRequest)) -> Scrape {
     let pod = request.pod.clone();
     let sent = now();
     let response = pods.collect(vec![request], TIMEOUT).await.pop();

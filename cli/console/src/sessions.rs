@@ -35,9 +35,19 @@ pub(crate) struct Session {
     pub(crate) id: String,
     pub(crate) user: UserInfo,
     pub(crate) tenant: Tenant,
-    /// Expiry time of the session. This is the token's expiry time or one hour after the login,
-    /// whichever comes first.
+    pub(crate) credential: Credential,
+    /// Expiry time of the session, which is never later than that of the token.
     expires_at: Timestamp,
+}
+
+/// The credential that a client sends with each request of a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Credential {
+    /// The cookie that the login form has set.
+    Cookie,
+    /// A bearer token. The session only caches the token's review, and the first request after its
+    /// expiry starts a new session.
+    BearerToken,
 }
 
 /// The in-memory session store. Sessions do not survive a restart.
@@ -65,13 +75,7 @@ impl Sessions {
         client: ClientAddress,
         token: &str,
     ) -> Result<Option<Session>, Unavailable> {
-        self.review(client, random(), token, MAX_SESSION_LIFETIME)
-            .await
-    }
-
-    /// Creates a session for a user that an OIDC provider has authenticated.
-    pub(crate) fn begin_as(&self, user: UserInfo) -> Session {
-        self.insert(random(), user, now() + MAX_SESSION_LIFETIME)
+        self.review(client, token, Credential::Cookie).await
     }
 
     /// Returns the session for a bearer token. API clients and authenticating proxies send such a
@@ -81,24 +85,35 @@ impl Sessions {
         client: ClientAddress,
         token: &str,
     ) -> Result<Option<Session>, Unavailable> {
-        let id = sha256(token);
-        match self.get(&id) {
+        match self.get(&sha256(token)) {
             Some(session) => Ok(Some(session)),
-            None => self.review(client, id, token, TOKEN_CACHE_TTL).await,
+            None => self.review(client, token, Credential::BearerToken).await,
         }
     }
 
     async fn review(
         &self,
         client: ClientAddress,
-        id: String,
         token: &str,
-        max_lifetime: Duration,
+        credential: Credential,
     ) -> Result<Option<Session>, Unavailable> {
-        let user = self.limiter.run(client, self.authenticate(token)).await??;
+        let Some(user) = self.limiter.run(client, self.authenticate(token)).await?? else {
+            return Ok(None);
+        };
+        let (id, max_lifetime) = match credential {
+            Credential::Cookie => (random(), MAX_SESSION_LIFETIME),
+            Credential::BearerToken => (sha256(token), TOKEN_CACHE_TTL),
+        };
         let latest = now() + max_lifetime;
-        let expires_at = expiry(token).map_or(latest, |expires| expires.min(latest));
-        Ok(user.map(|user| self.insert(id, user, expires_at)))
+        let session = Session {
+            id,
+            tenant: Tenant::of(&user),
+            user,
+            credential,
+            expires_at: expiry(token).map_or(latest, |expires| expires.min(latest)),
+        };
+        self.insert(session.clone());
+        Ok(Some(session))
     }
 
     /// Returns the user of a token, or `None` if the API server rejects the token.
@@ -119,13 +134,7 @@ impl Sessions {
         Ok(status.and_then(|status| status.user))
     }
 
-    fn insert(&self, id: String, user: UserInfo, expires_at: Timestamp) -> Session {
-        let session = Session {
-            id: id.clone(),
-            tenant: Tenant::of(&user),
-            user,
-            expires_at,
-        };
+    fn insert(&self, session: Session) {
         let mut by_id = self.by_id.lock();
         by_id.retain(|_, session| session.expires_at > now());
         if by_id.len() >= MAX_SESSIONS
@@ -133,8 +142,7 @@ impl Sessions {
         {
             by_id.remove(&evicted);
         }
-        by_id.insert(id, session.clone());
-        session
+        by_id.insert(session.id.clone(), session);
     }
 
     /// Returns the session with this ID, unless it has expired.
@@ -166,13 +174,9 @@ fn eviction_candidate(sessions: &BTreeMap<String, Session>) -> Option<String> {
 /// Returns the expiry time in the token's `exp` claim, if it has one. Trust the result only for a
 /// token that the API server has validated.
 fn expiry(token: &str) -> Option<Timestamp> {
-    Timestamp::from_second(claims(token)?["exp"].as_i64()?).ok()
-}
-
-/// Returns the claims of a JWT without verifying its signature.
-pub(crate) fn claims(token: &str) -> Option<Value> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-    serde_json::from_slice(&claims).ok()
+    let claims: Value = serde_json::from_slice(&claims).ok()?;
+    Timestamp::from_second(claims["exp"].as_i64()?).ok()
 }
 
 /// Returns 256 random bits in base64url encoding, for use in a cookie or URL.

@@ -2,7 +2,6 @@
 
 mod actions;
 mod fairness;
-mod oidc;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,14 +21,14 @@ use trilby_faults::{ApiServer, Reaction};
 use trilby_runtime::{Health, LoopMonitor};
 
 use crate::cluster::Cluster;
-use crate::pages::Console;
+use crate::console::Console;
 use crate::routes;
 
 const TOKEN_REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 const ACCESS_REVIEWS: &str = "/apis/authorization.k8s.io/v1/subjectaccessreviews";
 
 /// One path for each kind of page.
-const PAGES: [&str; 24] = [
+const PAGES: [&str; 23] = [
     "/graph",
     "/workflows",
     "/jobs/shop",
@@ -48,7 +47,6 @@ const PAGES: [&str; 24] = [
     "/trust",
     "/actors",
     "/jobs",
-    "/clusters",
     "/shared",
     "/keys",
     "/findings",
@@ -420,42 +418,21 @@ async fn accepts_bearer_token_with_each_request() {
     }
 }
 
+/// The review of a bearer token expires every minute. A user behind a proxy must not notice this.
 #[tokio::test(start_paused = true)]
-async fn authenticates_cluster_reports_and_marks_stale_clusters() {
-    let fixture = Fixture::new().await;
-    let folder = tempfile::tempdir().unwrap();
-    for (name, token) in [("east", "the-token-of-east\n"), ("west", "short")] {
-        std::fs::write(folder.path().join(name), token).unwrap();
-    }
-    let tokens = &fixture.console.report_tokens;
-    tokens.load(folder.path(), &fixture.cluster).await.unwrap();
-    let router = routes::with_login(fixture.console.clone());
-    let report = serde_json::to_string(&fixture.cluster.current_report()).unwrap();
-    for (token, body, status) in [
-        ("the-token-of-east", &*report, StatusCode::NO_CONTENT),
-        ("the-token-of-east", "{}", StatusCode::BAD_REQUEST),
-        ("short", &report, StatusCode::UNAUTHORIZED),
-        ("t", &report, StatusCode::UNAUTHORIZED),
-    ] {
-        let request = Request::post("/reports").header("authorization", format!("Bearer {token}"));
-        let response = router
-            .clone()
-            .oneshot(request.body(body.to_owned()).unwrap());
-        assert_eq!(response.await.unwrap().status(), status, "{token}");
-    }
-    for token in ["Bearer t", "Bearer the-token-of-east"] {
-        let page = text(get(&router, "/clusters", &[("authorization", token)]).await).await;
-        assert!(!page.contains("east"), "{page}");
-    }
-    let local = routes::local(fixture.console);
-    let states = async || {
-        let page = get(&local, "/clusters", &[("accept", "application/json")]).await;
-        let page: Value = serde_json::from_str(&text(page).await).unwrap();
-        [1, 2].map(|row| page["clusters"][row]["state"].clone())
-    };
-    assert_eq!(states().await, ["Critical", "No report yet"]);
-    tokio::time::sleep(std::time::Duration::from_mins(4)).await;
-    assert_eq!(states().await, ["Not reporting", "No report yet"]);
+async fn stream_closes_silently_when_its_bearer_token_needs_a_new_review() {
+    // The wall clock follows the paused Tokio clock only while that is ahead of the system clock.
+    tokio::time::advance(Duration::from_hours(1)).await;
+    let router = routes::with_login(Fixture::new().await.console);
+    let headers = [
+        ("authorization", "Bearer t"),
+        ("accept", "text/event-stream"),
+    ];
+    let started = tokio::time::Instant::now();
+    let events = text(get(&router, "/apps", &headers).await).await;
+    assert!(started.elapsed() < Duration::from_mins(2));
+    let (_, last_event) = events.rsplit_once("data: ").unwrap();
+    assert!(last_event.contains("cart"), "{events}");
 }
 
 #[rstest]

@@ -47,14 +47,15 @@ impl ApiServer {
     /// Fails if a process cannot be started, or if the API server exits or is not ready within a
     /// minute.
     pub fn start(workspace: &Path, folder: &Path) -> Result<Self> {
-        Self::start_with_authorization(workspace, folder, "AlwaysAllow")
+        Self::start_with_flags(workspace, folder, &["--authorization-mode=AlwaysAllow"])
     }
 
-    /// Like [`Self::start`], but with this `--authorization-mode`, such as `RBAC`.
+    /// Like [`Self::start`], but with additional flags for the API server, such as
+    /// `--authorization-mode=RBAC`.
     ///
     /// # Errors
     /// Fails for the same reasons as [`Self::start`].
-    pub fn start_with_authorization(workspace: &Path, folder: &Path, mode: &str) -> Result<Self> {
+    pub fn start_with_flags(workspace: &Path, folder: &Path, flags: &[&str]) -> Result<Self> {
         let bin = workspace.join(".cache/bin");
         let folder = folder.join("kubernetes");
         fs::create_dir_all(&folder)?;
@@ -64,7 +65,8 @@ impl ApiServer {
         service_account_key(&folder)?;
         let user = format!("{TOKEN},admin,admin,\"system:masters\"\n");
         fs::write(folder.join("tokens.csv"), user)?;
-        let arguments = server_arguments(&folder, clients, port, mode);
+        let mut arguments = server_arguments(&folder, clients, port);
+        arguments.extend(flags.iter().map(ToString::to_string));
         let server = Process::start(&bin, &folder, "kube-apiserver", arguments)?;
         let kubeconfig = folder.join("kubeconfig");
         fs::write(&kubeconfig, admin_kubeconfig(&folder, port).to_string())?;
@@ -208,7 +210,7 @@ fn etcd_arguments(folder: &Path, clients: u16, peers: u16) -> Vec<String> {
 
 /// Returns the API server's flags. The API server generates its own serving certificate and writes
 /// the CA certificate to the same file.
-fn server_arguments(folder: &Path, etcd: u16, port: u16, mode: &str) -> Vec<String> {
+fn server_arguments(folder: &Path, etcd: u16, port: u16) -> Vec<String> {
     let folder = folder.display();
     vec![
         format!("--etcd-servers=http://127.0.0.1:{etcd}"),
@@ -221,7 +223,6 @@ fn server_arguments(folder: &Path, etcd: u16, port: u16, mode: &str) -> Vec<Stri
         format!("--service-account-key-file={folder}/accounts.key"),
         format!("--service-account-signing-key-file={folder}/accounts.key"),
         "--service-account-issuer=https://kubernetes.default.svc".into(),
-        format!("--authorization-mode={mode}"),
         format!("--token-auth-file={folder}/tokens.csv"),
         "--profiling=false".into(),
     ]

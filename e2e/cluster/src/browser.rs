@@ -1,6 +1,7 @@
 //! Installs a headless browser and browser automation tools for the console's tests.
 
-use std::{path::Path, process::Command};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result};
 use trilby_packaging::{
@@ -8,6 +9,11 @@ use trilby_packaging::{
     debian::{self, Requirement},
     progress::Progress,
 };
+
+use crate::Tools;
+
+/// The version of oauth2-proxy in the console's guide.
+pub const OAUTH2_PROXY_VERSION: &str = "7.15.1";
 
 /// Debian packages for the browser tests. The list includes nginx, because many clusters run nginx
 /// in front of web UIs.
@@ -18,12 +24,14 @@ const PACKAGES: [Requirement; 4] = [
     ("/usr/sbin/nginx", "nginx"),
 ];
 
-/// Installs the browser from Debian, and the npm packages that the console's tests need.
+/// Installs the browser from Debian, oauth2-proxy from conda-forge, and the npm packages that the
+/// console's tests need.
 ///
 /// # Errors
 /// Fails if a package cannot be installed.
 pub fn ensure(workspace: &Path, progress: Progress) -> Result<()> {
     debian::ensure(&PACKAGES, progress)?;
+    oauth2_proxy(workspace)?;
     let folder = workspace.join("cli/console/tests/browser");
     let modified = |file: &str| folder.join(file).metadata()?.modified();
     // npm writes `node_modules/.package-lock.json` last, so it marks a complete installation.
@@ -41,4 +49,13 @@ pub fn ensure(workspace: &Path, progress: Progress) -> Result<()> {
         npm.current_dir(&folder);
         output(npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])).map(drop)
     })
+}
+
+/// Returns the path of oauth2-proxy. Installs it from conda-forge first if necessary.
+///
+/// # Errors
+/// Fails if micromamba is missing or the package cannot be downloaded.
+pub fn oauth2_proxy(workspace: &Path) -> Result<PathBuf> {
+    let package = format!("oauth2-proxy={OAUTH2_PROXY_VERSION}");
+    Tools::ensure(workspace, &[], Progress)?.conda_program(&package, "oauth2-proxy")
 }

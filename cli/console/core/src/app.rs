@@ -1,6 +1,6 @@
-//! Groups pods, workloads and findings into apps by namespace and app ID.
+//! An app, and the path of its page.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -8,8 +8,6 @@ use trilby_check_core::{Finding, ObjectKey, Pod};
 use trilby_model::{Kind, Release};
 use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::rotation::KnownRoots;
-
-use crate::View;
 
 /// Characters to percent-encode in a path segment: all except the unreserved ones of RFC 3986.
 const ESCAPED: AsciiSet = NON_ALPHANUMERIC
@@ -33,56 +31,6 @@ pub(crate) struct App<'a> {
 
 /// Identifies an app by namespace and app ID.
 pub(crate) type Name<'a> = (&'a str, &'a str);
-
-/// Returns all apps that are visible in `view`.
-pub(crate) fn all(view: View<'_>) -> BTreeMap<Name<'_>, App<'_>> {
-    gather(view, |_| true)
-}
-
-/// Returns the app with this namespace and app ID, if it is visible in `view`.
-pub(crate) fn find<'a>(view: View<'a>, namespace: &str, id: &str) -> Option<App<'a>> {
-    let name = (namespace, id);
-    gather(view, |candidate| candidate == name).remove(&name)
-}
-
-fn gather(view: View<'_>, include: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_>, App<'_>> {
-    let mut apps = BTreeMap::<_, App<'_>>::new();
-    let mut names = HashMap::new();
-    for (key, workload) in view.workloads() {
-        let name = workload.app_id().map(|id| (&*key.namespace, id));
-        if let Some(name) = name.filter(|name| include(*name)) {
-            let app = apps.entry(name).or_default();
-            app.workloads.insert(key);
-            app.configurations.extend(workload.configuration());
-            names.insert(key, name);
-        }
-    }
-    for (key, pod) in view.pods() {
-        let name = pod.app_id.as_deref().map(|id| (&*key.namespace, id));
-        if let Some(name) = name.filter(|name| include(*name)) {
-            let app = apps.entry(name).or_default();
-            app.pods.push((key, pod));
-            app.workloads.insert(&pod.owner);
-            names.extend([(key, name), (&pod.owner, name)]);
-        }
-    }
-    for (key, instance) in view.shared_instances() {
-        names.insert(key, of_instance(key, instance));
-    }
-    for finding in view.findings() {
-        let name = names.get(&finding.object);
-        if let Some(app) = name.and_then(|name| apps.get_mut(name)) {
-            app.findings.push(finding);
-        }
-    }
-    let faulty = view.faulty_resources();
-    for ((namespace, id), app) in &mut apps {
-        let mut in_namespace = faulty.get(namespace).into_iter().flatten();
-        app.has_faulty_resource =
-            in_namespace.any(|resource| uses(id, &app.configurations, resource));
-    }
-    apps
-}
 
 /// Returns the app that a shared instance serves.
 pub(crate) fn of_instance<'a>(key: &'a ObjectKey, instance: &'a serde_json::Value) -> Name<'a> {

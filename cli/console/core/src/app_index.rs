@@ -3,20 +3,34 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use jiff::Timestamp;
 use trilby_model::Release;
 use trilby_operator_core::resource::Resource;
 
 use crate::app::{self, App, Name};
-use crate::content::Cell;
+use crate::content::{Cell, Tone};
 use crate::health::Health;
-use crate::{View, pages};
+
+/// The columns of [`AppSummary::row`].
+pub(crate) const COLUMNS: &[&str] = &[
+    "App",
+    "Namespace",
+    "Health",
+    "Findings",
+    "Ready pods",
+    "Workload",
+    "Sidecar",
+    "Root CA expires",
+];
+
+/// The summaries of apps by namespace, sorted by app ID.
+pub(crate) type Summaries = BTreeMap<String, Vec<AppSummary>>;
 
 /// Summaries of the apps in all namespaces, computed when the first page needs them.
 ///
-/// The index is never updated. Create a new one for each report and each round of
-/// traffic.
+/// The index is never updated. Create a new one for each report and each round of traffic.
 #[derive(Debug, Default)]
-pub struct AppIndex(OnceLock<BTreeMap<String, Vec<AppSummary>>>);
+pub struct AppIndex(OnceLock<Summaries>);
 
 /// A summary of an app. The summary holds no references to the app's pods and findings.
 #[derive(Debug)]
@@ -34,31 +48,21 @@ pub(crate) struct AppSummary {
 // === impl AppIndex ===
 
 impl AppIndex {
-    /// Returns the summaries by namespace, sorted by app ID.
-    ///
-    /// All apps must be visible in `view`, because the result is cached for all users.
-    pub(crate) fn get(&self, view: View<'_>) -> &BTreeMap<String, Vec<AppSummary>> {
-        self.0.get_or_init(|| {
-            let mut namespaces = BTreeMap::<_, Vec<_>>::new();
-            let all = app::all(view);
-            for (name, app) in &all {
-                let health = Health::of(view, *name, app, |name| all.get(&name).map(App::ready));
-                let apps = namespaces.entry(name.0.to_owned()).or_default();
-                apps.push(AppSummary::of(view, *name, app, health));
-            }
-            namespaces
-        })
+    /// Returns the cached summaries. `summarize` must cover all apps, because all users share the
+    /// result.
+    pub(crate) fn get_or_init(&self, summarize: impl FnOnce() -> Summaries) -> &Summaries {
+        self.0.get_or_init(summarize)
     }
 }
 
 // === impl AppSummary ===
 
 impl AppSummary {
-    fn of(
-        view: View<'_>,
+    pub(crate) fn of(
         name: Name<'_>,
         app: &App<'_>,
         (health, problem): (Health, String),
+        now: Timestamp,
     ) -> Self {
         Self {
             id: name.1.to_owned(),
@@ -66,7 +70,7 @@ impl AppSummary {
             problem,
             releases: app.releases().into_iter().collect(),
             configurations: app.configurations.iter().map(ToString::to_string).collect(),
-            row: pages::app_row(view, name, app, health),
+            row: row(name, app, health, now),
         }
     }
 
@@ -74,5 +78,40 @@ impl AppSummary {
     /// namespace.
     pub(crate) fn uses(&self, resource: &Resource) -> bool {
         app::uses(&self.id, &self.configurations, resource)
+    }
+}
+
+fn row((namespace, id): Name<'_>, app: &App<'_>, health: Health, now: Timestamp) -> Vec<Cell> {
+    let releases: Vec<String> = app.releases().iter().map(ToString::to_string).collect();
+    vec![
+        Cell::of(id).link(app::path(namespace, id)),
+        Cell::of(namespace),
+        health.cell(),
+        findings(app),
+        Cell::of(format!("{}/{}", app.ready(), app.pods.len())),
+        Cell::of(app.workload_names()),
+        Cell::of(releases.join(", ")),
+        Cell::time(app.roots_expire(), now),
+    ]
+}
+
+/// Returns a cell that summarizes the app's findings. The cell shows the reason of the most severe
+/// finding and the number of other reasons. Findings with the severity "advice" are omitted.
+fn findings(app: &App<'_>) -> Cell {
+    let urgent = app
+        .findings
+        .iter()
+        .filter(|finding| Tone::of(finding.severity) < Tone::Plain);
+    let mut names: Vec<&str> = urgent.map(|finding| finding.reason.name()).collect();
+    names.dedup();
+    let worst = app.findings.first();
+    let tone = worst
+        .map(|finding| Tone::of(finding.severity))
+        .unwrap_or_default();
+    match *names {
+        [] if app.has_faulty_resource => Cell::of("Uses a faulty resource").tone(Tone::Warning),
+        [] => Cell::default(),
+        [name] => Cell::of(name).tone(tone),
+        [name, ..] => Cell::of(format!("{name} +{}", names.len() - 1)).tone(tone),
     }
 }

@@ -1,4 +1,28 @@
-//! Formats measured values with no more digits than a reader needs.
+//! Formats names and measured values, with no more detail than a reader needs.
+
+use std::borrow::Cow;
+
+use trilby_traffic::Peer;
+
+/// Maximum number of characters shown for a name that a pod reported.
+pub(crate) const MAX_NAME: usize = 253;
+
+/// Truncates untrusted text that is longer than `max` characters, and marks the cut with an
+/// ellipsis.
+pub(crate) fn truncate(text: &str, max: usize) -> Cow<'_, str> {
+    match text.char_indices().nth(max) {
+        Some((end, _)) => format!("{}…", &text[..end]).into(),
+        None => text.into(),
+    }
+}
+
+/// Returns the name of a peer, or a description if the metrics do not name the peer.
+pub(crate) fn peer_name(peer: &Peer) -> &str {
+    match &*peer.name {
+        "" => "unnamed",
+        name => name,
+    }
+}
 
 /// Formats a number with three significant digits, or with all digits of its integer part.
 pub(crate) fn number(value: f64) -> String {

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use trilby_traffic::{AppName, CallKind, Edge, Peer};
+use trilby_model::NamespacedName;
+use trilby_traffic::{CallKind, Edge};
 
 use crate::content::{Cell, Table, Tone};
+use crate::format::peer_name;
 use crate::health::{Health, is_failing};
 use crate::{View, app, format};
 
@@ -43,14 +45,6 @@ struct Node<'a> {
 
 /// The visible apps, by app ID and namespace.
 type Apps<'a> = BTreeMap<(&'a str, &'a str), Health>;
-
-/// Returns the name of a peer, or a description if the metrics do not name the peer.
-pub(crate) fn peer_name(peer: &Peer) -> &str {
-    match &*peer.name {
-        "" => "unnamed",
-        name => name,
-    }
-}
 
 /// Returns the arrows of `edges`: first those that fail, and then the busiest.
 pub(crate) fn arrows<'a>(view: View<'a>, edges: &'a [Edge]) -> Vec<Arrow<'a>> {
@@ -95,7 +89,7 @@ impl<'a> Arrow<'a> {
     /// Returns `None` for the invocations that an app handles, which its callers report by name.
     fn of(view: View<'_>, apps: &Apps<'a>, edge: &'a Edge) -> Option<Self> {
         let namespace = &*edge.app.namespace;
-        let id = &*edge.app.id;
+        let id = &*edge.app.name;
         let app = Node::app(namespace, id, apps.get(&(id, namespace)).copied());
         let peer = |kind| Node {
             kind,
@@ -123,8 +117,8 @@ impl<'a> Arrow<'a> {
         ends.any(|node| predicate(node.namespace, node.name))
     }
 
-    pub(crate) fn touches_app(&self, app: &AppName) -> bool {
-        let node = Node::app(&app.namespace, &app.id, None);
+    pub(crate) fn touches_app(&self, app: &NamespacedName) -> bool {
+        let node = Node::app(&app.namespace, &app.name, None);
         [self.from, self.to]
             .map(|end| Node {
                 health: None,

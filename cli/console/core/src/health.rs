@@ -3,11 +3,9 @@
 
 use trilby_traffic::{CallKind, Edge};
 
-use crate::View;
 use crate::app::{App, Name};
 use crate::content::{Cell, Tone};
-use crate::format::percent;
-use crate::graph::peer_name;
+use crate::format::{peer_name, percent};
 
 /// The share of failed calls from which an edge, and the app that reports it, count as failing.
 const FAILING_SHARE: f64 = 0.05;
@@ -24,14 +22,22 @@ pub(crate) enum Health {
     NoPods,
 }
 
+/// The calls of an app in the latest round, as its own sidecars report them.
+#[derive(Default)]
+pub(crate) struct Calls {
+    pub(crate) edges: Vec<Edge>,
+    /// True if none of the app's sidecars had usable metrics.
+    pub(crate) lacks_rates: bool,
+}
+
 impl Health {
     /// Returns the health of an app, and the rest of the sentence "The app ..." that explains it.
     /// Only the app's own sidecars are trusted, so that no tenant can invent failures of another.
     /// `ready_pods` returns the number of ready pods of another app, if that app exists.
     pub(crate) fn of(
-        view: View<'_>,
-        name: Name<'_>,
+        id: &str,
         app: &App<'_>,
+        calls: &Calls,
         ready_pods: impl Fn(Name<'_>) -> Option<usize>,
     ) -> (Self, String) {
         let ready = app.ready();
@@ -43,20 +49,19 @@ impl Health {
             return (Self::Down, "has no ready pods".to_owned());
         }
         // daprd counts the failures of an app's calls to itself, but not the successes.
-        let is_own = |edge: &Edge| edge.peer.kind == CallKind::Invoke && edge.peer.name == name.1;
-        let failing = view
-            .edges_of(name)
+        let is_own = |edge: &Edge| edge.peer.kind == CallKind::Invoke && edge.peer.name == id;
+        let failing = calls
+            .edges
+            .iter()
             .filter(|edge| is_failing(edge) && !is_own(edge));
         let worst = failing.max_by(|a, b| a.rates.failures.total_cmp(&b.rates.failures));
         match worst {
-            Some(edge) => (Self::Failing, failure(&edge, ready_pods)),
+            Some(edge) => (Self::Failing, failure(edge, ready_pods)),
             None if app.pods.iter().any(|(_, pod)| pod.lacks_sidecar) => {
                 (Self::Degraded, "has a pod without a sidecar".to_owned())
             }
             None if ready < pods => (Self::Degraded, format!("has {ready} of {pods} pods ready")),
-            None if view.lacks_rates(name) => {
-                (Self::NoData, "has no usable call metrics".to_owned())
-            }
+            None if calls.lacks_rates => (Self::NoData, "has no usable call metrics".to_owned()),
             None => (Self::Healthy, String::new()),
         }
     }
@@ -88,8 +93,8 @@ pub(crate) fn is_failing(edge: &Edge) -> bool {
     share.is_some_and(|share| share >= FAILING_SHARE)
 }
 
-/// Describes the failures of an edge. All users of the app's namespace see the text, so it names only the
-/// apps in that namespace.
+/// Describes the failures of an edge. All users of the app's namespace see the text, so it names
+/// only the apps in that namespace.
 fn failure(edge: &Edge, ready_pods: impl Fn(Name<'_>) -> Option<usize>) -> String {
     let name = peer_name(&edge.peer);
     let calls = match edge.peer.kind {

@@ -40,7 +40,6 @@ const MENU: Menu = &[
             ("trust", "Certificates"),
             ("upgrade", "Upgrade"),
             ("rollout", "Sidecar rollout"),
-            ("clusters", "Clusters"),
         ],
     ),
 ];
@@ -54,10 +53,19 @@ pub struct Frame<'a> {
     pub path: &'a str,
     /// Display name of the cluster.
     pub cluster: &'a str,
-    /// Name of the logged-in user, or `None` if no user is logged in.
-    pub username: Option<&'a str>,
+    /// The logged-in user, if any.
+    pub user: Option<User<'a>>,
     /// False if the console shows the sidecars on its own host instead of a cluster.
     pub has_cluster: bool,
+}
+
+/// The user that a page is rendered for.
+#[derive(Clone, Copy, Debug)]
+pub struct User<'a> {
+    /// The Kubernetes username.
+    pub name: &'a str,
+    /// False if a proxy authenticates each request. The console cannot close the proxy's session.
+    pub can_log_out: bool,
 }
 
 /// Renders a complete HTML document.
@@ -88,10 +96,9 @@ pub fn fragment(frame: Frame<'_>, content: &Content, query: &Query) -> String {
 }
 
 /// Renders the login page. If the previous login attempt failed, the page shows the error message.
-pub fn login(frame: Frame<'_>, has_oidc: bool, error: Option<&str>) -> String {
+pub fn login(frame: Frame<'_>, error: Option<&str>) -> String {
     let body = html! {
         @if let Some(cause) = error { p .note .critical role="alert" { (cause) } }
-        @if has_oidc { p { a href={ (frame.root()) "oidc-login" } { "Log in with single sign-on" } } }
         form .login method="post" action={ (frame.root()) "login" } {
             label for="token" { "Service account token" }
             input #token name="token" type="password" autocomplete="off" required;
@@ -131,8 +138,11 @@ fn page(frame: Frame<'_>, title: &str, updates: &Markup, body: &Markup) -> Marku
                     p .brand { img src={ (root) "assets/icon.svg" } alt=""; "Trilby Console" }
                     p .cluster { (frame.cluster) }
                     (menu(frame))
-                    @if let Some(username) = frame.username {
-                        form .person method="post" action={ (root) "logout" } { (username) " " button { "Log out" } }
+                    @if let Some(user) = frame.user {
+                        form .person method="post" action={ (root) "logout" } {
+                            (user.name)
+                            @if user.can_log_out { " " button { "Log out" } }
+                        }
                     }
                 }
                 main #main { div .title { h1 { (title) } (updates) } (body) }

@@ -13,14 +13,11 @@
 
 mod app;
 mod app_index;
-mod chart;
-mod cluster_report;
 mod content;
 mod format;
 mod graph;
 mod health;
 mod html;
-mod id_token;
 mod listing;
 mod lookup;
 mod mask;
@@ -32,16 +29,11 @@ mod view;
 pub mod workflow;
 
 pub use app_index::AppIndex;
-pub use cluster_report::{ClusterReport, ClusterReports};
 pub use content::Content;
-pub use html::{Frame, document, fragment, login};
-pub use id_token::ClaimRules;
+pub use html::{Frame, User, document, fragment, login};
 pub use lookup::{Features, Found, LocalSidecar, Lookup, LoopbackAccess, LoopbackPort};
 pub use page::Page;
 pub use query::Query;
 pub use rights::{Permission, Rights};
 pub use trilby_check_core::{PodEndpoint, PodRequest, PodResponse};
-pub use view::View;
-
-/// Maximum number of sidecars whose metrics the console reads per second, on average.
-pub const SCRAPES_PER_SECOND: usize = 20;
+pub use view::{SCRAPES_PER_SECOND, View};

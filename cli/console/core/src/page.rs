@@ -61,8 +61,6 @@ pub enum Page {
     Upgrade,
     /// The progress of a new sidecar image.
     Rollout,
-    /// A summary of this cluster and of each cluster that sends reports to this console.
-    Clusters,
 }
 
 /// A tab on the details page of an app.
@@ -115,7 +113,6 @@ impl Page {
             ["trust"] => Self::Trust,
             ["actors"] => Self::Actors,
             ["jobs"] => Self::Jobs,
-            ["clusters"] => Self::Clusters,
             ["shared"] => Self::Shared,
             ["keys"] => Self::Keys,
             ["findings"] => Self::Findings,
@@ -186,7 +183,7 @@ impl Page {
             Self::Actors => pages::actor_requests(view, query),
             Self::Jobs => view.metrics(view.schedulers()).collect(),
             Self::App(tab, namespace, id) if !matches!(tab, Tab::Summary | Tab::Calls) => {
-                let app = app::find(view, namespace, id).unwrap_or_default();
+                let app = view.app_details((namespace, id)).unwrap_or_default();
                 let pods = app.pods.iter().take(MAX_PODS);
                 pods.flat_map(|(key, pod)| tab.requests(view, key, pod))
                     .collect()
@@ -210,7 +207,7 @@ impl Page {
             Self::Overview => pages::overview(view, query),
             Self::Apps => pages::apps(view, query),
             Self::App(tab, namespace, id) => {
-                let app = app::find(view, namespace, id)?;
+                let app = view.app_details((namespace, id))?;
                 tab.content(view, &app, (namespace, id), query, responses)
             }
             Self::Graph => pages::graph(view, query),
@@ -229,7 +226,6 @@ impl Page {
             Self::Trust => pages::trust(view),
             Self::Actors => pages::actors(view, query, responses),
             Self::Jobs => pages::jobs(view, query, responses),
-            Self::Clusters => pages::clusters(view),
             Self::Shared => pages::shared(view, query),
             Self::Keys => pages::keys(view, query),
             Self::Findings => pages::findings(view),

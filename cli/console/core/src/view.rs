@@ -1,6 +1,8 @@
 //! Filters cluster data by a user's permissions. This is the only place that decides which objects
 //! are visible.
 
+mod apps;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use trilby_check_core::{
@@ -9,17 +11,15 @@ use trilby_check_core::{
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
 use trilby_diagnostics::Severity;
-use trilby_model::Kind;
+use trilby_model::{Kind, NamespacedName};
 use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::rotation::KnownRoots;
-use trilby_traffic::{AppName, Edge, History, Traffic};
+use trilby_traffic::{History, Traffic};
 
-use crate::app::Name;
-use crate::app_index::AppSummary;
-use crate::{
-    AppIndex, ClusterReport, ClusterReports, Features, Found, LocalSidecar, Permission,
-    PodEndpoint, Rights, app,
-};
+use crate::{AppIndex, Features, Found, LocalSidecar, Permission, PodEndpoint, Rights, app};
+
+/// Maximum number of sidecars whose metrics the console reads per second, on average.
+pub const SCRAPES_PER_SECOND: usize = 20;
 
 /// The facts and findings of a cluster, filtered by the permissions of one user.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +28,6 @@ pub struct View<'a> {
     report: &'a Report,
     apps: &'a AppIndex,
     rights: &'a Rights,
-    others: Option<&'a ClusterReports>,
     history: Option<&'a History>,
     now: jiff::Timestamp,
     features: Features,
@@ -52,20 +51,12 @@ impl<'a> View<'a> {
             report,
             apps,
             rights,
-            others: None,
             history: None,
             now: facts.time(),
             features: Features::default(),
             found: None,
             local: None,
         }
-    }
-
-    /// Adds the reports that other clusters have sent.
-    #[must_use]
-    pub fn with_clusters(mut self, others: &'a ClusterReports) -> Self {
-        self.others = Some(others);
-        self
     }
 
     /// Sets the current time. The default is the time of the facts.
@@ -123,10 +114,10 @@ impl<'a> View<'a> {
     /// true, also returns the edges of all visible apps.
     pub(crate) fn traffic(
         self,
-        is_selected: impl Fn(&AppName) -> bool,
+        is_selected: impl Fn(&NamespacedName) -> bool,
         has_edges: bool,
     ) -> Traffic {
-        let is_visible = |name: &AppName| self.allows(Permission::Pods, &name.namespace);
+        let is_visible = |name: &NamespacedName| self.allows(Permission::Pods, &name.namespace);
         let traffic = self.history.map(|history| Traffic {
             points: history.points(|name| is_visible(name) && is_selected(name)),
             edges: history.edges(|name| has_edges && is_visible(name)),
@@ -134,34 +125,17 @@ impl<'a> View<'a> {
         traffic.unwrap_or_default()
     }
 
-    /// Returns the current edges of an app, if the app is visible.
-    pub(crate) fn edges_of(self, (namespace, id): Name<'_>) -> impl Iterator<Item = Edge> {
-        let history = self
-            .history
-            .filter(|_| self.allows(Permission::Pods, namespace));
-        let edges = history.map(|history| history.edges_of(AppName::new(namespace, id)));
-        edges.into_iter().flatten()
-    }
-
-    /// Returns true if none of an app's sidecars had usable metrics in the latest round.
-    pub(crate) fn lacks_rates(self, (namespace, id): Name<'_>) -> bool {
-        let latest = self
-            .history
-            .and_then(|history| history.latest(&AppName::new(namespace, id)));
-        latest.is_some_and(|point| point.missing > 0 && !point.has_data)
-    }
-
     /// Returns the visible apps whose latest rates omit a sidecar, and the cause for each app.
-    pub(crate) fn traffic_gaps(self) -> impl Iterator<Item = (&'a AppName, &'a str)> {
+    pub(crate) fn traffic_gaps(self) -> impl Iterator<Item = (&'a NamespacedName, &'a str)> {
         let gaps = self.history.into_iter().flat_map(History::gaps);
         gaps.filter(move |(name, _)| self.allows(Permission::Pods, &name.namespace))
     }
 
     /// Returns a request for the metrics of each visible sidecar that runs, with the sidecar's app.
-    pub fn scrapes(self) -> Vec<(AppName, PodRequest)> {
+    pub fn scrapes(self) -> Vec<(NamespacedName, PodRequest)> {
         let scrapes = self.pods().filter_map(|(key, pod)| {
             pod.sidecar()?.running_since?;
-            let app = AppName::new(&key.namespace, pod.app_id.as_deref()?);
+            let app = NamespacedName::new(&key.namespace, pod.app_id.as_deref()?);
             Some((app, PodRequest::new(key, pod, self.metrics_endpoint(pod))))
         });
         scrapes.collect()
@@ -180,18 +154,6 @@ impl<'a> View<'a> {
             .0
             .parse()
             .ok()
-    }
-
-    /// Returns this cluster and the clusters that report to it. The list is empty unless the user
-    /// has cluster-wide access.
-    pub(crate) fn clusters(self) -> Vec<(String, Option<(jiff::Timestamp, ClusterReport)>)> {
-        if !self.is_cluster_wide() {
-            return Vec::new();
-        }
-        let own = Some((self.now(), ClusterReport::of(self.report)));
-        let others = self.others.cloned().unwrap_or_default();
-        let all = [(self.report.name.clone(), own)].into_iter().chain(others);
-        all.collect()
     }
 
     /// Returns the schedulers regardless of the user's permissions. The Jobs page queries all
@@ -234,34 +196,6 @@ impl<'a> View<'a> {
 
     pub(crate) fn now(self) -> jiff::Timestamp {
         self.now
-    }
-
-    /// Returns the visible namespaces with the summaries of their apps.
-    pub(crate) fn namespaces(self) -> impl Iterator<Item = (&'a str, &'a [AppSummary])> {
-        // All users share the index, so it must not contain data that requires more than `list
-        // pods`.
-        let rights = &Rights {
-            everywhere: [Permission::Pods].into(),
-            ..Rights::default()
-        };
-        let all = self.apps.get(View { rights, ..self }).iter();
-        let all = all.map(|(namespace, apps)| (&**namespace, &**apps));
-        all.filter(move |(namespace, _)| self.allows(Permission::Pods, namespace))
-    }
-
-    pub(crate) fn apps(self) -> impl Iterator<Item = &'a AppSummary> {
-        self.namespaces().flat_map(|(_, apps)| apps)
-    }
-
-    /// Returns the visible apps, each with its namespace.
-    pub(crate) fn namespaced_apps(self) -> impl Iterator<Item = (&'a str, &'a AppSummary)> {
-        self.namespaces()
-            .flat_map(|(namespace, apps)| apps.iter().map(move |app| (namespace, app)))
-    }
-
-    pub(crate) fn app(self, (namespace, id): Name<'_>) -> Option<&'a AppSummary> {
-        let (_, apps) = self.namespaces().find(|(name, _)| *name == namespace)?;
-        apps.iter().find(|app| app.id == id)
     }
 
     pub(crate) fn pods(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Pod)> {

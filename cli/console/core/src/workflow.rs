@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::Query;
 use crate::content::Tone;
-use crate::pages::{MAX_NAME, truncate};
+use crate::format::{MAX_NAME, truncate};
 
 /// A search stops after the batch of instances in which it reaches this number of matches.
 const ENOUGH_MATCHES: usize = 100;

@@ -9,7 +9,7 @@ use trilby_model::job_list::JobList;
 use trilby_net::read_body;
 use trilby_runtime::BoxError;
 
-use super::MAX_RESPONSE_BYTES;
+use super::limits::MAX_RESPONSE_BYTES;
 use super::loopback::Loopback;
 
 pub(super) async fn list(

@@ -1,18 +1,19 @@
 //! A client for the query API of Prometheus.
 
-use std::path::PathBuf;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 
 use axum::body::Bytes;
 use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
+use tokio::fs;
 use trilby_net::{https_client, read_body};
 use trilby_runtime::BoxError;
 use trilby_traffic::{PrometheusQuery, Traffic};
 
-use super::MAX_RESPONSE_BYTES;
-use crate::credentials;
+use super::limits::MAX_RESPONSE_BYTES;
 
 /// The address of a Prometheus server, or of another server with the same query API.
 #[derive(Clone, Debug)]
@@ -38,8 +39,8 @@ impl Prometheus {
         let mut token = None;
         let mut ca = None;
         if let Some(folder) = &self.credentials {
-            token = credentials::read(folder, "token").await?;
-            ca = credentials::read(folder, "ca.crt").await?;
+            token = read_credential(folder, "token").await?;
+            ca = read_credential(folder, "ca.crt").await?;
         }
         if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
@@ -67,5 +68,16 @@ impl Prometheus {
             return Err(format!("unexpected HTTP status {status}").into());
         }
         Ok(body.into_body())
+    }
+}
+
+/// Returns the trimmed content of the file `name` in `folder`, or `None` if the file does not
+/// exist.
+async fn read_credential(folder: &Path, name: &str) -> Result<Option<String>, BoxError> {
+    let file = folder.join(name);
+    match fs::read_to_string(&file).await {
+        Ok(text) => Ok(Some(text.trim().to_owned())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(format!("failed to read {}: {error}", file.display()).into()),
     }
 }

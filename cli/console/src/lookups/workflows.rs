@@ -16,9 +16,9 @@ use trilby_console_core::LoopbackPort;
 use trilby_console_core::workflow::{Action, History, Instance, InstanceSearch, Instances};
 use trilby_runtime::{BoxError, chain};
 
-use super::history::EncodedHistory;
+use super::history::{self, EncodedHistory};
+use super::limits::MAX_RESPONSE_BYTES;
 use super::loopback::Loopback;
-use super::{MAX_RESPONSE_BYTES, history};
 
 /// Number of instance IDs per request.
 const BATCH: u16 = 200;

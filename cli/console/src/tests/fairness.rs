@@ -5,12 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use axum::extract::ConnectInfo;
 use futures::future::join_all;
-use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
-use trilby_console_core::ClaimRules;
 
 use super::*;
-use crate::oidc::{Oidc, Provider};
 
 const ANN: (&str, &str) = ("authorization", "Bearer t");
 
@@ -200,49 +197,4 @@ async fn a_flood_of_invalid_tokens_does_not_block_logins(#[case] peer: &str, #[c
     );
     let served_first = invalid_reviews.load(Relaxed);
     assert!(served_first <= 32, "{served_first}");
-}
-
-#[tokio::test]
-async fn flood_of_oidc_callbacks_blocks_only_its_source() {
-    trilby_identity::install_crypto_provider();
-    // The provider accepts connections and never responds.
-    let provider = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let ca = rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
-    std::fs::write(folder.path().join("ca.crt"), ca).unwrap();
-    std::fs::write(folder.path().join("client-secret"), "secret").unwrap();
-    let mut console = Fixture::new().await.console;
-    console.oidc = Some(Arc::new(Provider::new(Oidc {
-        issuer: format!("https://{}", provider.local_addr().unwrap()),
-        client_id: "console".to_owned(),
-        rules: ClaimRules {
-            username_claim: "sub".to_owned(),
-            groups_claim: "groups".to_owned(),
-            prefix: String::new(),
-        },
-        scopes: "openid".to_owned(),
-        redirect_url: "https://console.example/oidc-callback".to_owned(),
-        credentials: folder.path().to_owned(),
-    })));
-    let router = routes::with_login(console);
-    let callback = |client| {
-        let request = Request::get("/oidc-callback?code=x&state=s");
-        let request = request.header("cookie", "__Host-trilby-oidc=s.n.v");
-        sent_from(request.body(Body::empty()).unwrap(), client, client)
-    };
-    for _ in 0..40 {
-        start_request(&router, callback("10.0.0.66")).await;
-    }
-    let status = async |client| {
-        router
-            .clone()
-            .oneshot(callback(client))
-            .await
-            .unwrap()
-            .status()
-    };
-    assert_eq!(status("10.0.0.66").await, StatusCode::TOO_MANY_REQUESTS);
-    // The request of the other client reaches the provider, which now refuses connections.
-    let (status, ()) = tokio::join!(status("10.0.0.1"), async { drop(provider) });
-    assert_eq!(status, StatusCode::UNAUTHORIZED);
 }

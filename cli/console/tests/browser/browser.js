@@ -2,6 +2,7 @@
 // cross-origin requests.
 const assert = require("node:assert/strict");
 const test = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
 const axe = require("axe-core");
 const { chromium } = require("playwright-core");
 
@@ -13,7 +14,7 @@ test.before(async () => {
     const response = await fetch(address, { headers: { accept: "application/json" } });
     return (await response.json()).notes.some((note) => note.includes("Loading cluster data"));
   };
-  while (await isLoading());
+  while (await isLoading()) await sleep(100);
 });
 test.after(() => browser.close());
 
@@ -92,7 +93,7 @@ async function waitForRates(rounds = 1) {
   for (;;) {
     const { history } = await (await fetch(address, { headers: { accept: "application/json" } })).json();
     if (history.filter((row) => row.callsPerSecond > 0).length >= rounds) return;
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    await sleep(500);
   }
 }
 

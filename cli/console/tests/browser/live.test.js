@@ -55,15 +55,18 @@ test("live updates do not add rows that the filter excludes", () =>
       new MutationObserver(record).observe(document.body, { childList: true, subtree: true, characterData: true });
       record();
     });
-    await page.waitForTimeout(10_000);
+    // The fixture keeps adding and removing an app in another namespace.
+    await updates(page, 3);
     assert.deepEqual(await page.evaluate(() => [...names]), ["web"]);
   }));
 
 test("updates can be paused", () =>
-  onPage({}, async (page) => {
+  onPage({}, async (page, context) => {
     await page.goto(`${address}apps/web/front`);
     await follow(page, "link", "Pause updates");
     const before = await page.locator("#live").innerText();
-    await page.waitForTimeout(3_000);
+    const live = await context.newPage();
+    await live.goto(`${address}apps/web/front`);
+    await updates(live, 2);
     assert.equal(await page.locator("#live").innerText(), before);
   }));

@@ -1,20 +1,37 @@
-// A certified OIDC provider on a different site than the console. Its login form accepts any
-// password.
-const { once } = require("node:events");
-const { readFileSync } = require("node:fs");
+// A certified OIDC provider. Its login form accepts any password. Only `ann` is in the group `web`.
+//
+// Usage: node provider.js ISSUER PROXY
+// The working directory must contain `tls.crt`, `tls.key` and `client-secret`. The provider writes
+// its signing key to `signing.key`.
+const { generateKeyPairSync } = require("node:crypto");
+const { readFileSync, writeFileSync } = require("node:fs");
 const { createServer } = require("node:https");
 
-/** Starts the provider and stops it when the test ends. */
-async function startProvider(test, redirect) {
-  const { default: Provider } = await import("oidc-provider");
-  const provider = new Provider("https://localhost:8444", {
-    clients: [{ client_id: "console", client_secret: "a+secret:%", redirect_uris: [redirect] }],
-    pkce: { required: () => true },
-  });
-  const [cert, key] = [process.env.CERTIFICATE, process.env.KEY].map((path) => readFileSync(path));
-  const server = createServer({ cert, key }, provider.callback());
-  test.after(() => server.close().closeAllConnections());
-  await once(server.listen(8444, "127.0.0.1"), "listening");
-}
+const [issuer, proxy] = process.argv.slice(2);
+const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
+writeFileSync("signing.key", privateKey.export({ type: "pkcs8", format: "pem" }));
 
-module.exports = { startProvider };
+const claimsOf = (name) => ({
+  sub: name,
+  email: `${name}@example.com`,
+  email_verified: true,
+  groups: name === "ann" ? ["web"] : [],
+});
+
+import("oidc-provider").then(({ default: Provider }) => {
+  const provider = new Provider(issuer, {
+    clients: [{
+      client_id: "console",
+      client_secret: readFileSync("client-secret", "utf8"),
+      redirect_uris: [`${proxy}/oauth2/callback`],
+    }],
+    jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), kid: "key" }] },
+    pkce: { required: () => true },
+    claims: { email: ["email", "email_verified"], groups: ["groups"] },
+    // The API server reads the claims from the ID token, and not from the UserInfo endpoint.
+    conformIdTokenClaims: false,
+    findAccount: (_, name) => ({ accountId: name, claims: () => claimsOf(name) }),
+  });
+  const tls = { cert: readFileSync("tls.crt"), key: readFileSync("tls.key") };
+  createServer(tls, provider.callback()).listen(new URL(issuer).port, "127.0.0.1");
+});

@@ -6,9 +6,7 @@ const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 const test = require("node:test");
 const { address, follow, onEachPage, onPage, violations } = require("./browser.js");
-const { startProvider } = require("./provider.js");
 
-const { CERTIFICATE, KEY } = process.env;
 // The proxy strips the first prefix. It forwards the second one, which the console strips.
 const [STRIPPED, KEPT] = ["/stripped/", "/tools/dapr/"];
 let nginx;
@@ -32,9 +30,9 @@ test.before(async () => {
       ${temporary.map((name) => `${name}_temp_path ${folder};`).join(" ")}
       server {
         listen 127.0.0.1:${port} ssl;
-        ssl_certificate ${CERTIFICATE}; ssl_certificate_key ${KEY};
+        ssl_certificate ${process.cwd()}/tls.crt; ssl_certificate_key ${process.cwd()}/tls.key;
         location ${STRIPPED} { proxy_pass ${address}; }
-        location ${KEPT} { proxy_pass https://127.0.0.1:8443; }
+        location ${KEPT} { proxy_pass ${process.env.LOGIN}; }
       }
     }`);
   nginx = spawn("nginx", ["-p", folder, "-c", "nginx.conf"], { stdio: "inherit" });
@@ -81,30 +79,4 @@ test("a user who logs in through an ingress sees only their namespace, and can l
     assert.ok(pages >= 12, `only ${pages} pages`);
     await page.getByRole("button", { name: "Log out" }).click();
     await page.getByLabel("Token").waitFor();
-  }));
-
-test("single sign-on succeeds once, and only in the browser that started it", (test) =>
-  onPage({}, async (_, context) => {
-    const first = `https://127.0.0.1:8443${KEPT}`;
-    await startProvider(test, `${first}oidc-callback`);
-    // Use a separate page, which can navigate to the provider. Block the provider's external fonts.
-    const page = await context.newPage();
-    await page.route(/fonts/, (route) => route.abort());
-    await page.goto(`${first}apps/web/front`);
-    await page.getByRole("link", { name: "single sign-on" }).click();
-    await page.locator("[name=login]").fill("ann");
-    await page.locator("[name=password]").fill("any");
-    await page.getByRole("button", { name: "Sign-in" }).click();
-    const returned = page.waitForRequest(/oidc-callback\?/);
-    await page.getByRole("button", { name: "Continue" }).click();
-    const callback = (await returned).url();
-    await page.getByRole("button", { name: "Log out" }).waitFor();
-    await page.goto(`${first}apps`);
-    assert.match(await page.content(), /front/);
-    assert.doesNotMatch(await page.content(), /bank/);
-
-    await page.goto(callback);
-    assert.match(await page.getByRole("alert").innerText(), /invalid_grant/);
-    await page.goto(callback.replace("state=", "state=other"));
-    assert.match(await page.getByRole("alert").innerText(), /another browser/);
   }));

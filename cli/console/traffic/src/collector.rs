@@ -5,9 +5,10 @@ use std::mem;
 
 use jiff::{SignedDuration, Timestamp};
 use smol_str::{SmolStr, format_smolstr};
+use trilby_model::NamespacedName;
 
 use crate::reading::Reading;
-use crate::{AppName, Peer, Point, Rates};
+use crate::{Peer, Point, Rates};
 
 /// Number of peers that the readings of all sidecars can hold. Each sidecar gets an equal share.
 const PEER_BUDGET: usize = 300_000;
@@ -23,7 +24,7 @@ pub const MAX_SCRAPE_DURATION: SignedDuration = SignedDuration::from_secs(2);
 #[derive(Debug)]
 pub struct Scrape {
     /// The app that the sidecar's pod belongs to.
-    pub app: AppName,
+    pub app: NamespacedName,
     /// The name of the pod.
     pub pod: String,
     /// The time at which the request was sent.
@@ -47,7 +48,7 @@ pub struct Collector {
 
 /// The rates of all apps from one scrape of each sidecar.
 #[derive(Debug, Default)]
-pub struct Round(pub(crate) BTreeMap<AppName, AppRound>);
+pub struct Round(pub(crate) BTreeMap<NamespacedName, AppRound>);
 
 #[derive(Debug, Default)]
 pub(crate) struct AppRound {
@@ -62,7 +63,7 @@ pub(crate) struct AppRound {
 impl Collector {
     /// Returns true if the sidecar in `pod` is to be scraped in the current round. Otherwise, records
     /// a gap. Slow sidecars take turns, so that they cannot delay the rates of all others.
-    pub fn is_due(&mut self, app: &AppName, pod: &str) -> bool {
+    pub fn is_due(&mut self, app: &NamespacedName, pod: &str) -> bool {
         let is_slow = self.slow.contains_key(&key(app, pod));
         if is_slow {
             self.round
@@ -122,7 +123,7 @@ impl AppRound {
     }
 }
 
-fn key(app: &AppName, pod: &str) -> SmolStr {
+fn key(app: &NamespacedName, pod: &str) -> SmolStr {
     format_smolstr!("{}/{pod}", app.namespace)
 }
 

@@ -2,20 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::metrics::{Labels, classify};
+use crate::metrics::{Field, Labels, classify};
 use crate::{CallKind, Peer, Point, Rates};
-
-/// One of the values that are counted for each peer.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Field {
-    Succeeded,
-    Failed,
-    /// Invocations that daprd's API answered with an error. Those that reached their target are
-    /// also counted as `Failed`.
-    FailedAtApi,
-    Timed,
-    Millis,
-}
 
 /// The values of one peer, indexed by [`Field`].
 type Values = [f64; 5];

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use jiff::{SignedDuration, Timestamp};
+use trilby_model::NamespacedName;
 
 use crate::collector::{AppRound, add_edge};
-use crate::{AppName, Edge, Peer, Point, Rates, Round};
+use crate::{Edge, Peer, Point, Rates, Round};
 
 /// Number of points that all apps can hold, which is about 9 MiB. Each app gets an equal share.
 const POINT_BUDGET: usize = 100_000;
@@ -20,7 +21,7 @@ const EDGE_WINDOW: SignedDuration = SignedDuration::from_secs(25);
 pub struct History {
     /// The end times of the rounds, newest first.
     times: VecDeque<Timestamp>,
-    apps: BTreeMap<AppName, AppHistory>,
+    apps: BTreeMap<NamespacedName, AppHistory>,
 }
 
 /// The traffic of one app. Both queues start with the newest round.
@@ -53,7 +54,7 @@ impl History {
     }
 
     /// Returns the totals of the selected apps for each round, oldest first.
-    pub fn points(&self, is_selected: impl Fn(&AppName) -> bool) -> Vec<(Timestamp, Point)> {
+    pub fn points(&self, is_selected: impl Fn(&NamespacedName) -> bool) -> Vec<(Timestamp, Point)> {
         let times = self.times.iter();
         let mut totals: Vec<_> = times.map(|time| (*time, Point::default())).collect();
         for (_, app) in self.apps.iter().filter(|(name, _)| is_selected(name)) {
@@ -66,12 +67,12 @@ impl History {
     }
 
     /// Returns the totals of one app in the latest round.
-    pub fn latest(&self, name: &AppName) -> Option<Point> {
+    pub fn latest(&self, name: &NamespacedName) -> Option<Point> {
         self.apps.get(name)?.points.front().copied()
     }
 
     /// Returns the current edges of the selected apps.
-    pub fn edges(&self, is_selected: impl Fn(&AppName) -> bool) -> Vec<Edge> {
+    pub fn edges(&self, is_selected: impl Fn(&NamespacedName) -> bool) -> Vec<Edge> {
         let selected = self.apps.keys().filter(|name| is_selected(name));
         selected
             .flat_map(|name| self.edges_of(name.clone()))
@@ -79,7 +80,7 @@ impl History {
     }
 
     /// Returns the current edges of one app. An app without a usable sidecar has no edges.
-    pub fn edges_of(&self, name: AppName) -> impl Iterator<Item = Edge> {
+    pub fn edges_of(&self, name: NamespacedName) -> impl Iterator<Item = Edge> {
         let edges = self.apps.get(&name).map(AppHistory::average_edges);
         edges.into_iter().flatten().map(move |(peer, rates)| Edge {
             app: name.clone(),
@@ -89,7 +90,7 @@ impl History {
     }
 
     /// Returns the apps whose latest rates omit a sidecar, and the cause for each app.
-    pub fn gaps(&self) -> impl Iterator<Item = (&AppName, &str)> {
+    pub fn gaps(&self) -> impl Iterator<Item = (&NamespacedName, &str)> {
         let apps = self.apps.iter();
         apps.filter_map(|(name, app)| Some((name, app.gap.as_deref()?)))
     }

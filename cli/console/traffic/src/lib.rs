@@ -25,4 +25,4 @@ pub use collector::{Collector, MAX_SCRAPE_DURATION, Round, Scrape};
 pub use history::History;
 pub use prometheus::{PrometheusQuery, Range, Selector};
 pub use sizing::Sizing;
-pub use traffic::{AppName, CallKind, Edge, Peer, Point, Rates, Traffic};
+pub use traffic::{CallKind, Edge, Peer, Point, Rates, Traffic};

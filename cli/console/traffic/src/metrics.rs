@@ -8,10 +8,21 @@ use std::collections::BTreeMap;
 
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::counters::Field;
 use crate::{CallKind, Peer};
 
 pub(crate) type Labels<'a> = BTreeMap<&'a str, &'a str>;
+
+/// One of the values that are counted for each peer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Field {
+    Succeeded,
+    Failed,
+    /// Invocations that daprd's API answered with an error. Those that reached their target are
+    /// also counted as `Failed`.
+    FailedAtApi,
+    Timed,
+    Millis,
+}
 
 /// Labels that determine the kind and the outcome of a call. A query derives `route` from `path`.
 pub(crate) const OUTCOME_LABELS: &str =

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 use serde::Deserialize;
+use trilby_model::NamespacedName;
 
 use crate::counters::Counters;
 use crate::metrics::{FAMILIES, Labels, OUTCOME_LABELS, PEER_LABELS};
 use crate::reading::{CPU, MEMORY};
-use crate::{AppName, Edge, Point, Traffic};
+use crate::{Edge, Point, Traffic};
 
 /// Number of steps into which a range is divided.
 const STEPS: i64 = 120;
@@ -268,12 +269,12 @@ fn add(point: &mut Point, counters: &mut Counters, labels: &Labels<'_>, text: &s
 }
 
 fn to_edges(all: &[Series]) -> Vec<Edge> {
-    let mut apps = BTreeMap::<AppName, Counters>::new();
+    let mut apps = BTreeMap::<NamespacedName, Counters>::new();
     for series in all {
         let labels = series.labels();
         let label = |name| labels.get(name).copied().unwrap_or_default();
         if let Some(value) = series.value.as_ref().and_then(|(_, text)| number(text)) {
-            let app = AppName::new(label("namespace"), label("app_id"));
+            let app = NamespacedName::new(label("namespace"), label("app_id"));
             apps.entry(app)
                 .or_default()
                 .add(label(METRIC), &labels, value);

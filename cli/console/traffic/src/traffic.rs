@@ -4,6 +4,7 @@ use std::ops::AddAssign;
 
 use jiff::Timestamp;
 use smol_str::SmolStr;
+use trilby_model::NamespacedName;
 
 /// The traffic of some apps during a period.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -14,20 +15,11 @@ pub struct Traffic {
     pub edges: Vec<Edge>,
 }
 
-/// Identifies an app.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct AppName {
-    /// The app's namespace.
-    pub namespace: SmolStr,
-    /// The app ID.
-    pub id: SmolStr,
-}
-
 /// The calls between an app and one peer, as the app's own sidecars report them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Edge {
     /// The app that reported the calls.
-    pub app: AppName,
+    pub app: NamespacedName,
     /// The other end of the calls.
     pub peer: Peer,
     /// The rates of the calls.
@@ -92,18 +84,6 @@ pub struct Point {
     pub has_data: bool,
     /// Number of sidecars that the totals omit, because their metrics were not usable.
     pub missing: u32,
-}
-
-// === impl AppName ===
-
-impl AppName {
-    /// Creates the name of the app `id` in `namespace`.
-    pub fn new(namespace: &str, id: &str) -> Self {
-        Self {
-            namespace: namespace.into(),
-            id: id.into(),
-        }
-    }
 }
 
 // === impl CallKind ===

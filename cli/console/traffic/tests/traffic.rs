@@ -6,8 +6,9 @@
 use jiff::{SignedDuration, Timestamp};
 use rstest::rstest;
 use serde_json::json;
+use trilby_model::NamespacedName;
 use trilby_traffic::{
-    AppName, CallKind, Collector, History, Point, PrometheusQuery, Range, Scrape, Selector, Sizing,
+    CallKind, Collector, History, Point, PrometheusQuery, Range, Scrape, Selector, Sizing,
 };
 
 const RESPONSES: &str = "dapr_runtime_service_invocation_res_recv_total";
@@ -35,7 +36,7 @@ impl Rounds {
 
     fn record(&mut self, app: &str, pod: &str, text: Result<&str, &str>, seconds: i64) {
         let scrape = Scrape {
-            app: AppName::new("shop", app),
+            app: NamespacedName::new("shop", app),
             pod: pod.to_owned(),
             sent: self.time,
             ended: self.time + SignedDuration::from_secs(seconds),
@@ -167,7 +168,7 @@ fn unusable_metrics_leave_a_marked_gap(
     };
     assert_eq!((rounds.latest(), rounds.edges()), (gap, Vec::new()));
     let (app, found) = rounds.history.gaps().next().unwrap();
-    assert!(app.id == "cart" && found.contains(cause), "{found}");
+    assert!(app.name == "cart" && found.contains(cause), "{found}");
 }
 
 #[test]
@@ -187,7 +188,11 @@ fn slow_sidecars_take_turns() {
     for _ in 0..3 {
         let pods = (0..8).map(|number| number.to_string());
         let due: Vec<_> = pods
-            .filter(|pod| rounds.collector.is_due(&AppName::new("shop", "cart"), pod))
+            .filter(|pod| {
+                rounds
+                    .collector
+                    .is_due(&NamespacedName::new("shop", "cart"), pod)
+            })
             .collect();
         for pod in &due {
             rounds.record("cart", pod, Err("timed out"), 2);

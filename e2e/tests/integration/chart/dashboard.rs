@@ -183,30 +183,6 @@ fn an_ingress_requires_tls() {
 }
 
 #[test]
-fn single_sign_on_returns_to_the_ingress() {
-    let values = [
-        "ingress.path=/dapr/",
-        "ingress.tlsSecret=host",
-        "login.oidc.issuerUrl=https://id.example",
-        "login.oidc.clientId=console",
-        "login.oidc.secret=oidc",
-        "login.tlsSecret=tls",
-        "ingress.host=tools.example",
-    ];
-    for given in 3..values.len() {
-        assert!(render(&values[..given]).is_err(), "{given}");
-    }
-    let deployment = named(&objects(&values), "Deployment", "dapr-dashboard").to_string();
-    for flag in [
-        "redirect-url=https://tools.example/dapr/oidc-callback",
-        "client-id=console",
-        "prefix=oidc:",
-    ] {
-        assert!(deployment.contains(&format!("\"--oidc-{flag}\"")), "{flag}");
-    }
-}
-
-#[test]
 fn the_network_policy_opens_only_ports_that_have_peers() {
     let rules = |values: &[&str]| {
         named(&objects(values), "NetworkPolicy", "dapr-dashboard")["spec"]["ingress"].clone()

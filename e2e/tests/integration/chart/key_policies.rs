@@ -53,7 +53,8 @@ subjects: [{apiGroup: rbac.authorization.k8s.io, kind: User, name: tenant}]
 /// has the text of its error, or `None` if it is admitted. The first case must be refused.
 fn check(cases: &[(Value, Option<&str>)]) {
     let folder = tempfile::tempdir().unwrap();
-    let api = ApiServer::start_with_authorization(&workspace(), folder.path(), "RBAC").unwrap();
+    let flags = ["--authorization-mode=RBAC"];
+    let api = ApiServer::start_with_flags(&workspace(), folder.path(), &flags).unwrap();
     let components = fs::read_to_string(workspace().join("charts/dapr/crds/components.yaml"));
     api.apply("CRD", &components.unwrap()).unwrap();
     api.apply("setup", SETUP).unwrap();

@@ -5,7 +5,7 @@ use trilby_check_core::Finding;
 
 use super::table::{table, value};
 use crate::Query;
-use crate::chart::{Charts, MEASURES};
+use crate::content::chart::{Charts, MEASURES};
 use crate::content::{Content, Part, key};
 
 /// Maximum number of objects that are listed per finding reason. The details page of a reason lists

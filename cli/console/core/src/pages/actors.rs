@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use trilby_diagnostics::prometheus::series;
 
-use super::runtime::{MAX_NAME, items, pod_errors, text, truncate};
+use super::runtime::{items, pod_errors, text};
 use crate::content::{Cell, Content, Part, Table, Tone};
+use crate::format::{MAX_NAME, truncate};
 use crate::{PodEndpoint, PodRequest, PodResponse, Query, View, app};
 
 /// Maximum number of apps to query. To see the remaining apps, the user must filter by namespace.
@@ -32,7 +33,7 @@ fn pods_to_query<'a>(
     query: &Query,
 ) -> impl Iterator<Item = (&'a trilby_check_core::ObjectKey, &'a trilby_check_core::Pod)> {
     let namespace = query.get(NAMESPACE).to_owned();
-    let apps = app::all(view).into_iter();
+    let apps = view.all_app_details().into_iter();
     let apps = apps
         .filter(move |((app_namespace, _), _)| namespace.is_empty() || *app_namespace == namespace);
     apps.filter_map(|(_, app)| {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use trilby_check_core::{Finding, ObjectKey, Pod};
 
-use super::{findings_part, urgent};
+use super::common::{findings_part, urgent};
 use crate::app::{App, Name};
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::health::Health;

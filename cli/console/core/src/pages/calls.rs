@@ -1,7 +1,8 @@
 //! The Calls tab of an app: its rates, its peers, and the resources that its sidecars need. Tracing
 //! is not required.
 
-use trilby_traffic::{AppName, Sizing};
+use trilby_model::NamespacedName;
+use trilby_traffic::Sizing;
 
 use super::graph::picture_and_table;
 use super::traffic::{self, Scope};
@@ -12,7 +13,7 @@ use crate::{Query, View, format, graph};
 pub(crate) fn calls(view: View<'_>, (namespace, app): Name<'_>, query: &Query) -> Vec<Part> {
     let (traffic, notes) = traffic::traffic(view, Scope { namespace, app }, query, true);
     let mut arrows = graph::arrows(view, &traffic.edges);
-    let name = AppName::new(namespace, app);
+    let name = NamespacedName::new(namespace, app);
     arrows.retain(|arrow| arrow.touches_app(&name));
     let mut parts = vec![traffic::started_and_handled(&traffic)];
     parts.extend(notes);

@@ -3,7 +3,7 @@
 use trilby_check_core::Service;
 
 use super::app::pods;
-use super::{findings_part, urgent};
+use super::common::{findings_part, urgent};
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::{View, mask};
 

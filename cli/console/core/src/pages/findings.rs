@@ -3,7 +3,7 @@
 
 use trilby_diagnostics::Reason;
 
-use super::{findings_part, gaps, severity_counts};
+use super::common::{findings_part, gaps, severity_counts};
 use crate::View;
 use crate::content::{Cell, Content, Part, Table, Tone};
 

@@ -33,7 +33,7 @@ pub(crate) fn lookup(view: View<'_>, namespace: &str, query: &Query) -> Option<L
 pub(crate) fn job_list(view: View<'_>, namespace: &str, query: &Query) -> Content {
     let title = format!("Jobs in {namespace}");
     let Some(Ok(Found::Jobs(replicas))) = view.found() else {
-        let text = super::needs_own_credentials("jobs by name");
+        let text = super::common::needs_own_credentials("jobs by name");
         return Content::new(title, vec![Part::Note(Tone::Muted, text)]);
     };
     let mut jobs: Vec<&ListedJob> = replicas

@@ -1,8 +1,9 @@
 //! The Logs tab of an app: the merged logs of all its containers.
 
-use super::runtime::{pod_errors, truncate};
+use super::runtime::pod_errors;
 use crate::app::Name;
 use crate::content::{Cell, Content, FilterField, Part, Table, Tone};
+use crate::format::truncate;
 use crate::{Permission, PodEndpoint, PodResponse, Query, View};
 
 /// Maximum number of log lines on the page. More lines make browsers slow.

@@ -4,9 +4,9 @@ use trilby_check_core::Finding;
 use trilby_diagnostics::{Reason, Severity};
 use trilby_model::Release;
 
+use super::common::{findings_part, gaps, severity_counts, urgent};
 use super::control_plane::services;
 use super::traffic::{self, Scope};
-use super::{findings_part, gaps, severity_counts, urgent};
 use crate::app_index::AppSummary;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::health::Health;

@@ -7,7 +7,7 @@ use trilby_check_core::{Finding, ObjectKey};
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
 
-use super::{findings_part, urgent};
+use super::common::{findings_part, urgent};
 use crate::app_index::AppSummary;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::listing::listing;

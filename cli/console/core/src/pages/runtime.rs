@@ -1,6 +1,5 @@
 //! The Runtime tab of an app: the state that its sidecars report in their metadata.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
@@ -19,9 +18,6 @@ const LISTS: [(Kind, &str); 5] = [
     (Kind::Resiliency, "resiliencies"),
     (Kind::WorkflowAccessPolicy, "workflowAccessPolicies"),
 ];
-
-/// Maximum number of characters shown for a name that a pod reported.
-pub(crate) const MAX_NAME: usize = 253;
 
 /// The name of a pod and the metadata response of its sidecar.
 type SidecarMetadata<'a> = (&'a str, Value);
@@ -69,15 +65,6 @@ pub(super) fn pod_errors(view: View<'_>, responses: &[PodResponse]) -> Vec<Part>
         Part::Note(Tone::Warning, text)
     });
     notes.collect()
-}
-
-/// Truncates untrusted text that is longer than `max` characters, and marks the cut with an
-/// ellipsis.
-pub(crate) fn truncate(text: &str, max: usize) -> Cow<'_, str> {
-    match text.char_indices().nth(max) {
-        Some((end, _)) => format!("{}…", &text[..end]).into(),
-        None => text.into(),
-    }
 }
 
 pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {

@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
-use trilby_traffic::{AppName, Point, PrometheusQuery, Range, Rates, Selector, Traffic};
+use trilby_model::NamespacedName;
+use trilby_traffic::{Point, PrometheusQuery, Range, Rates, Selector, Traffic};
 
-use crate::chart::Charts;
+use crate::content::chart::Charts;
 use crate::content::{FilterField, Part, Tone};
 use crate::{Found, Lookup, Query, View};
 
@@ -29,8 +30,8 @@ impl<'a> Scope<'a> {
         }
     }
 
-    fn contains(self, name: &AppName) -> bool {
-        ["", &*name.namespace].contains(&self.namespace) && ["", &*name.id].contains(&self.app)
+    fn contains(self, name: &NamespacedName) -> bool {
+        ["", &*name.namespace].contains(&self.namespace) && ["", &*name.name].contains(&self.app)
     }
 }
 
@@ -84,7 +85,7 @@ pub(crate) fn traffic<'a>(
 fn notes(view: View<'_>, scope: Scope<'_>) -> Vec<Part> {
     let mut gaps = view.traffic_gaps().filter(|(name, _)| scope.contains(name));
     let gap = gaps.next().map(|(name, cause)| {
-        let app = format!("{}/{}", name.namespace, name.id);
+        let app = name.to_string();
         let cause = view.cause(cause);
         let text = match gaps.count() {
             0 => format!("The rates omit a sidecar of {app}: {cause}."),

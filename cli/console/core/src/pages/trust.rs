@@ -6,7 +6,7 @@ use trilby_diagnostics::Reason::{
     CaExpiring, MutualTlsDisabled, RotationDisabled, TrustAnchorsExpiring,
 };
 
-use super::findings_part;
+use super::common::findings_part;
 use crate::View;
 use crate::content::{Cell, Content, Part, Table};
 

@@ -7,7 +7,7 @@ use trilby_diagnostics::Reason::{
 };
 use trilby_model::Release;
 
-use super::findings_part;
+use super::common::findings_part;
 use crate::View;
 use crate::content::{Cell, Content, Part, Table, Tone};
 

@@ -25,7 +25,7 @@ use trilby_traffic::History;
 
 use cluster::Cluster;
 
-const PAGES: [&str; 24] = [
+const PAGES: [&str; 23] = [
     "/graph",
     "/workflows",
     "/jobs/shop",
@@ -44,7 +44,6 @@ const PAGES: [&str; 24] = [
     "/trust",
     "/actors",
     "/jobs",
-    "/clusters",
     "/shared",
     "/keys",
     "/findings",
@@ -130,7 +129,7 @@ impl Console {
         let frame = Frame {
             path,
             cluster: "prod",
-            username: None,
+            user: None,
             has_cluster: true,
         };
         let html = document(frame, &content, &query);

@@ -4,7 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_console_core::{Lookup, Page, Query, Rights};
-use trilby_traffic::{AppName, Collector, Scrape};
+use trilby_model::NamespacedName;
+use trilby_traffic::{Collector, Scrape};
 
 use crate::{Console, PAGES, shop_rights, two_teams};
 
@@ -17,7 +18,7 @@ fn with_traffic(rights: Rights, checkout: &str, ledger: &str) -> Console {
         let apps = [("shop", "checkout"), ("bank", "bank-ledger")];
         for ((namespace, id), text) in apps.into_iter().zip(texts) {
             let scrape = Scrape {
-                app: AppName::new(namespace, id),
+                app: NamespacedName::new(namespace, id),
                 pod: id.to_owned(),
                 sent: time,
                 ended: time,

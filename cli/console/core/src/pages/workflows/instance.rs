@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 
 use super::instances::duration;
-use super::{path, unavailable};
+use super::source::{path, unavailable};
 use crate::app::{Name, segment};
 use crate::content::{Cell, Content, Form, Part, Table, Tone};
-use crate::pages::runtime::{MAX_NAME, truncate};
+use crate::format::{MAX_NAME, truncate};
 use crate::workflow::{History, Instance, Step, StepKind, steps};
 use crate::{Found, LoopbackAccess, Query, View, format};
 

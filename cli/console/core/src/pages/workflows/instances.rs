@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 
-use super::{path, unavailable};
+use super::source::{path, unavailable};
 use crate::app::{Name, segment};
 use crate::content::{Cell, FilterField, Part, Table, Tone};
-use crate::pages::runtime::{MAX_NAME, truncate};
+use crate::format::{MAX_NAME, truncate};
 use crate::workflow::{Instance, Status};
 use crate::{Found, Query, View, format};
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use trilby_diagnostics::prometheus::series;
 
 use crate::content::{Cell, Part, Table, Tone};
-use crate::pages::runtime::{MAX_NAME, pod_errors, truncate};
+use crate::format::{MAX_NAME, truncate};
+use crate::pages::runtime::pod_errors;
 use crate::{PodResponse, View};
 
 /// Maximum number of named rows. The runs of all further names are added up in one row.

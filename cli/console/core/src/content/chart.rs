@@ -4,7 +4,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use trilby_traffic::{Point, Rates};
 
-use crate::content::{Cell, Table, Tone};
+use super::cell::{Cell, Tone};
+use super::table::Table;
 use crate::format;
 
 /// The rates at successive times, oldest first.
