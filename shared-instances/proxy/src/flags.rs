@@ -5,7 +5,6 @@ use std::{net::IpAddr, path::PathBuf};
 use clap::{Args, Parser};
 use trilby_config::GoDuration;
 use trilby_model::shared::{KEY_PORT, Names, PORT_FORWARD_PORT};
-use trilby_proxy_core::source::{IpNet, parse_range};
 
 use crate::{endpoints::Host, forwarder::Protocol};
 
@@ -154,14 +153,6 @@ pub struct GuardFlags {
     /// Keep accepting an API token for this long after it is removed from --api-token-file
     #[arg(long, default_value = "10m")]
     pub api_token_grace: GoDuration,
-    /// Accept connections only from these comma-separated IP addresses and CIDR ranges, such as
-    /// 10.244.0.0/16,10.0.0.1 [default: all]
-    #[arg(long, value_delimiter = ',', value_parser = parse_range)]
-    pub allow_from: Vec<IpNet>,
-    /// Accept connections only from the pods of --app-service (ready or not) and from the addresses
-    /// in --allow-from
-    #[arg(long)]
-    pub allow_from_app: bool,
     /// Maximum number of open connections per client IP address
     #[arg(long, default_value_t = 500)]
     pub client_connections: u32,

@@ -168,11 +168,6 @@ impl Forwarder {
         self.balancer.lock().hold_queue.held()
     }
 
-    /// Returns true if any endpoint has this IP address.
-    pub fn knows_ip(&self, ip: IpAddr) -> bool {
-        self.balancer.lock().pool.has_ip(ip)
-    }
-
     /// Returns the connected clients, oldest first.
     pub fn clients(&self) -> watch::Receiver<Vec<Client>> {
         self.balancer.clients()

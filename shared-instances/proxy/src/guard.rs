@@ -17,13 +17,11 @@ use trilby_net::Listener;
 use trilby_proxy_core::{
     limits::{Bounds, LimitExceeded, Limits},
     route::{self, ApiCall, TOKEN},
-    source::IpNet,
 };
 
 use crate::{
     body::{Body, GuardedBody, ReplayBody},
     daprd::{self, DaprdToken},
-    forwarder::Forwarder,
     metrics::{GaugeGuard, Metrics, Side},
     request_protocol::RequestProtocol,
     response::{self, Rejection},
@@ -38,12 +36,6 @@ pub use tokens::TokenFile;
 pub struct Settings {
     /// Limits for each client.
     pub bounds: Bounds,
-    /// Address ranges that may connect. If this list is empty and `app` is `None`, all addresses
-    /// may connect.
-    pub sources: Vec<IpNet>,
-    /// If set, the app's pods may also connect. This forwarder provides the addresses of these
-    /// pods.
-    pub app: Option<Arc<Forwarder>>,
     /// The valid API tokens. If `None`, no token is required.
     pub tokens: Option<TokenFile>,
     /// The API token that is sent to daprd.
@@ -115,14 +107,6 @@ impl Guard {
         }
         .run(listener)
         .await;
-    }
-
-    fn allows(&self, ip: IpAddr) -> bool {
-        let Settings { sources, app, .. } = &self.settings;
-        let allows_all = sources.is_empty() && app.is_none();
-        allows_all
-            || sources.iter().any(|range| range.contains(&ip))
-            || app.as_ref().is_some_and(|app| app.knows_ip(ip))
     }
 
     async fn respond(
@@ -198,10 +182,6 @@ impl App for GuardedPort {
 
     fn accept(&self, ip: IpAddr) -> Option<Client> {
         let guard = &self.guard;
-        if !guard.allows(ip) {
-            guard.metrics.rejected(Side::Api, "source");
-            return None;
-        }
         if guard.limits.lock().connect(ip).is_err() {
             guard.metrics.rejected(Side::Api, "connections");
             return None;

@@ -29,7 +29,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{Instrument, field::Empty};
 use trilby_net::{Listener, Socket};
-use trilby_proxy_core::{age, route, source};
+use trilby_proxy_core::{age, route};
 
 use crate::{
     body::{Body, GuardedBody},
@@ -150,7 +150,8 @@ impl<A: App> Server<A> {
 
     /// Starts serving a new connection, or closes it if the client is not accepted.
     fn handle_socket(self: &Arc<Self>, socket: Socket, connections: &TaskTracker) {
-        let ip = source::canonical(socket.client().address().ip());
+        // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
+        let ip = socket.client().address().ip().to_canonical();
         let Some(connection) = self.app.accept(ip) else {
             return;
         };

@@ -11,7 +11,7 @@ use crate::{
     endpoints::Host,
     exclusive::{self, Exclusive},
     flags::{AppFlags, Flags, GuardFlags},
-    forwarder::{self, AppKind, Checks, Forwarder},
+    forwarder::{self, AppKind, Checks},
     guard::{self, TokenFile},
     headers,
     hosted::{self, HostedApp},
@@ -139,14 +139,12 @@ impl AppFlags {
 // === impl GuardFlags ===
 
 impl GuardFlags {
-    pub(crate) fn settings(&self, forwarder: &Arc<Forwarder>) -> guard::Settings {
+    pub(crate) fn settings(&self) -> guard::Settings {
         guard::Settings {
             bounds: limits::Bounds {
                 connections: self.client_connections,
                 requests: self.client_requests,
             },
-            sources: self.allow_from.clone(),
-            app: self.allow_from_app.then(|| forwarder.clone()),
             tokens: self.tokens(),
             daprd_token: daprd_token(),
         }

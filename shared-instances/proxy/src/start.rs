@@ -221,7 +221,7 @@ impl Proxy {
         process: &Process,
     ) -> Result<(), StartError> {
         let flags = &self.flags.guard;
-        let settings = flags.settings(&self.forwarder);
+        let settings = flags.settings();
         if let Some(tokens) = settings.tokens.clone() {
             tokens.read().await;
             spawn(process, "api-tokens", tokens.follow(process.stopping()));

@@ -18,7 +18,7 @@
 //!
 //! Calls from apps to daprd:
 //!
-//! - [`source`] and [`limits`] restrict client addresses and the load of each client.
+//! - [`limits`] restricts the load of each client.
 //! - [`token`] validates API tokens.
 //! - [`route`] recognizes requests that must not reach daprd.
 //! - [`age`] limits the lifetime of connections.
@@ -44,7 +44,6 @@ pub mod pool;
 pub mod rendezvous;
 pub mod route;
 pub mod slices;
-pub mod source;
 pub mod streams;
 pub mod token;
 pub mod tunnels;

@@ -284,12 +284,6 @@ impl Pool {
         counts
     }
 
-    /// Returns true if any endpoint has this IP address.
-    pub fn has_ip(&self, ip: std::net::IpAddr) -> bool {
-        let mut members = self.members.iter();
-        members.any(|member| member.endpoint.address.ip() == ip)
-    }
-
     fn member(&mut self, address: SocketAddr) -> Option<&mut Member> {
         let index = self.index(address)?;
         self.members.get_mut(index)

@@ -101,14 +101,15 @@ pub fn app_call<'a>(
     headers: &HeaderMap,
     health: Option<&str>,
 ) -> AppCall<'a> {
+    // An invocation can have any method and path, so only its headers identify it.
+    let is_invoked = is_invoked(headers);
     let route = match actor_call(method, path, headers.contains_key(REENTRANCY)) {
         Some(call) => Route::Actor(call),
         None if is_health_check(method, path, health) => return AppCall::Health,
-        None if is_sent_once(method, path) => Route::Once,
+        None if !is_invoked && is_sent_once(method, path) => Route::Once,
         None => Route::Any,
     };
-    // An invocation can have any method and path, so only its headers identify it.
-    if is_invoked(headers) {
+    if is_invoked {
         AppCall::Other(route)
     } else if route == Route::Once || is_binding_query(method) {
         AppCall::Startup(route)

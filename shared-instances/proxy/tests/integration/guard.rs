@@ -10,7 +10,7 @@ use trilby_proxy::{
 use crate::{
     backend::{Backend, unused_address},
     client::{Caller, Http},
-    setup::{forwarder_for, guarding, no_max_age, open_guard, until},
+    setup::{guarding, no_max_age, open_guard, until},
 };
 
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
@@ -213,41 +213,6 @@ async fn returns_unavailable_when_daprd_is_down() {
     assert_eq!(caller.get("/v1.0/metadata").await.status, 503);
     let response = caller.call("POST", PUBLISH, &[GRPC], "").await;
     assert_eq!(response.headers["grpc-status"], "14");
-}
-
-#[rstest]
-#[case::inside("127.0.0.0/8", true)]
-#[case::outside("10.0.0.0/8", false)]
-#[tokio::test]
-async fn accepts_only_allowed_source_addresses(#[case] range: &str, #[case] allowed: bool) {
-    let settings = guard::Settings {
-        sources: vec![range.parse().unwrap()],
-        ..open_guard()
-    };
-    let address = guarding(settings, Backend::echo().await.address, no_max_age()).await;
-    assert_eq!(is_served(address).await, allowed);
-}
-
-#[tokio::test]
-async fn can_accept_only_app_pods() {
-    let app = forwarder_for(&[]).await;
-    let settings = guard::Settings {
-        app: Some(app.forwarder.clone()),
-        ..open_guard()
-    };
-    let address = guarding(settings, Backend::echo().await.address, no_max_age()).await;
-    assert!(!is_served(address).await);
-    app.forwarder
-        .set_endpoints(crate::setup::bare(&["127.0.0.1:80".parse().unwrap()]));
-    assert!(is_served(address).await);
-}
-
-/// Returns true if a request to `address` receives any response.
-async fn is_served(address: std::net::SocketAddr) -> bool {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
-    let _ = stream.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await;
-    stream.read(&mut [0; 1]).await.is_ok_and(|read| read == 1)
 }
 
 /// Checks that the proxy adds the `trilby-invoked` header only to service invocations. Without this

@@ -96,11 +96,7 @@ async fn runs_drains_and_stops() {
 
 #[test]
 fn rejects_invalid_flags() {
-    for wrong in [
-        "--app-address=http://orders",
-        "--allow-from=pods",
-        "--tls-cert-file=a",
-    ] {
+    for wrong in ["--app-address=http://orders", "--tls-cert-file=a"] {
         let output = program().arg(wrong).stderr(Stdio::null()).status().unwrap();
         assert_eq!(output.code(), Some(2), "{wrong}");
     }

@@ -118,8 +118,6 @@ pub(crate) fn open_guard() -> guard::Settings {
             connections: 100,
             requests: 100,
         },
-        sources: Vec::new(),
-        app: None,
         tokens: None,
         daprd_token: DaprdToken::default(),
     }

@@ -4,11 +4,9 @@ use std::{
 };
 
 use proptest::prelude::*;
-use rstest::rstest;
 use trilby_proxy_core::{
     age::lifetime,
     limits::{Bounds, LimitExceeded, Limits},
-    source::{canonical, parse_range},
     token::Tokens,
 };
 
@@ -67,35 +65,6 @@ fn empty_token_set_rejects_empty_token() {
 fn debug_output_hides_tokens() {
     let output = format!("{:?}", tokens("hunter2", now()));
     assert!(!output.contains("hunter2"), "{output}");
-}
-
-#[rstest]
-#[case::inside("10.244.0.0/16", "10.244.3.7", true)]
-#[case::outside("10.244.0.0/16", "10.245.0.1", false)]
-#[case::host_bits("10.244.9.9/16", "10.244.3.7", true)]
-#[case::one("10.0.0.1", "10.0.0.1", true)]
-#[case::other("10.0.0.1", "10.0.0.2", false)]
-#[case::all("0.0.0.0/0", "192.0.2.1", true)]
-#[case::mapped("10.0.0.0/8", "::ffff:10.1.2.3", true)]
-#[case::v6("fd00::/8", "fd12::1", true)]
-#[case::families("0.0.0.0/0", "fd12::1", false)]
-fn range_contains_matching_addresses(
-    #[case] range: &str,
-    #[case] ip: IpAddr,
-    #[case] inside: bool,
-) {
-    let range = parse_range(range).unwrap();
-    assert_eq!(range.contains(&canonical(ip)), inside);
-}
-
-#[rstest]
-#[case("10.0.0.0/33")]
-#[case("10.0.0/8")]
-#[case("10.0.0.0/")]
-#[case("010.0.0.0/8")]
-#[case("pods")]
-fn rejects_invalid_range(#[case] text: &str) {
-    assert!(parse_range(text).is_err());
 }
 
 #[test]

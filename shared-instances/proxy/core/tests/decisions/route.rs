@@ -63,6 +63,15 @@ fn invocation_is_neither_an_event_nor_a_startup_request(
     assert_eq!(call, AppCall::Other(Route::Any));
 }
 
+/// A [`Route::Once`] request is exempt from the limit on held calls.
+#[rstest]
+fn invocation_cannot_pose_as_a_request_that_is_sent_once(
+    #[values("/dapr/subscribe", "/dapr/config")] path: &str,
+) {
+    let call = app_call("GET", path, &header("dapr-caller-app-id"), HEALTH);
+    assert_eq!(call, AppCall::Other(Route::Any));
+}
+
 #[test]
 fn forwards_health_checks_unless_proxy_handles_them() {
     assert_eq!(
