@@ -8,5 +8,5 @@ type: application
 # newest chart.
 version: 1.0.0
 # Default tag of the console image.
-appVersion: 1.18.2-trilby.2
+appVersion: 1.18.2-trilby.1
 keywords: [dapr, trilby, dashboard]

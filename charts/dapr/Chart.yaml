@@ -6,8 +6,8 @@ type: application
 # The chart version equals the image tag: the compatible Dapr runtime version plus a Trilby suffix.
 # The dapr CLI reads the version from the operator's image and downloads the chart with that
 # version, so the version must not exist in Dapr's chart repository.
-version: 1.18.2-trilby.2
-appVersion: 1.18.2-trilby.2
+version: 1.18.2-trilby.1
+appVersion: 1.18.2-trilby.1
 keywords: [dapr, trilby, sidecar, microservices]
 dependencies:
   - {name: dapr_config, version: 1.18.2, repository: "file://charts/dapr_config"}

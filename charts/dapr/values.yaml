@@ -10,7 +10,7 @@ global:
   # Tag of the control plane images. It also sets the `app.kubernetes.io/version` label on every
   # object. The `dapr` CLI reads the control plane version from this tag. The chart rejects a Dapr
   # version without `trilby`, such as `1.18.2`.
-  tag: 1.18.2-trilby.2
+  tag: 1.18.2-trilby.1
   # Image pull policy of the control plane containers: `Always`, `IfNotPresent` or `Never`.
   imagePullPolicy: IfNotPresent
   # Secrets for pulling the control plane images: one name, a list of names, or a list of

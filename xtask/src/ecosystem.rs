@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
-use trilby_cluster::{Group, Progress, Tools, prometheus};
+use trilby_cluster::{Group, Progress, Tools, browser, prometheus};
 
 use crate::{cluster::while_running, helpers::run_command, local};
 
@@ -35,19 +35,22 @@ enum Program {
     Helm,
     /// Prometheus, with the chart's scrape settings, dashboards and alerts
     Prometheus,
+    /// oauth2-proxy, for single sign-on to the console
+    Oauth2Proxy,
 }
 
 impl Program {
-    /// Returns the name of the program's test module, and the binaries that take long to build.
+    /// Returns the path of the program's test module, and the binaries that take long to build.
     const fn tests(self) -> (&'static str, &'static [Group]) {
         match self {
-            Self::Knative => ("knative", &[Group::Knative]),
-            Self::Gateway => ("gateway", &[]),
-            Self::Keda => ("keda", &[Group::Keda]),
-            Self::CertManager => ("cert_manager", &[Group::CertManager]),
-            Self::Consul => ("consul", &[Group::Cli]),
-            Self::Helm => ("helm", &[]),
-            Self::Prometheus => ("prometheus", &[]),
+            Self::Knative => ("ecosystem::knative::", &[Group::Knative]),
+            Self::Gateway => ("ecosystem::gateway::", &[]),
+            Self::Keda => ("ecosystem::keda::", &[Group::Keda]),
+            Self::CertManager => ("ecosystem::cert_manager::", &[Group::CertManager]),
+            Self::Consul => ("ecosystem::consul::", &[Group::Cli]),
+            Self::Helm => ("ecosystem::helm::", &[]),
+            Self::Prometheus => ("ecosystem::prometheus::", &[]),
+            Self::Oauth2Proxy => ("single_sign_on::", &[]),
         }
     }
 }
@@ -64,13 +67,12 @@ pub(crate) fn run(workspace: &Path, args: &Ecosystem) -> Result<()> {
     if selected.contains(&Program::Prometheus) {
         prometheus::ensure(Progress)?;
     }
+    if selected.contains(&Program::Oauth2Proxy) {
+        browser::ensure(workspace, Progress)?;
+    }
     while_running(workspace, args.keep_cluster, || {
         let mut nextest = local::nextest(workspace, "ecosystem", 1)?;
-        nextest.args(
-            modules
-                .iter()
-                .map(|module| format!("ecosystem::{module}::")),
-        );
+        nextest.args(modules);
         run_command(
             &mut nextest,
             "add --keep-cluster to keep the cluster for debugging",

@@ -55,7 +55,7 @@ enum Command {
     Conformance(conformance::Conformance),
     /// Run the same scenarios on Dapr's and Trilby's control plane, and fail where Trilby is worse
     Parity(parity::Parity),
-    /// Test Trilby with Knative, KEDA, cert-manager, Consul, Helm 3 and Prometheus
+    /// Test Trilby with Knative, KEDA, cert-manager, Consul, Helm 3, Prometheus and oauth2-proxy
     Ecosystem(ecosystem::Ecosystem),
     /// Benchmark Trilby against Dapr: startup time, memory, CPU and behavior under load
     Bench(bench::Bench),

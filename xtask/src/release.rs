@@ -8,20 +8,13 @@ use trilby_cluster::output;
 
 /// Paths in which the release version is updated. Other paths are excluded, because their tests
 /// contain version numbers that must not change.
-const VERSIONED_PATHS: [&str; 6] = [
-    "Cargo.toml",
-    "Cargo.lock",
-    "charts",
-    "crds",
-    "docs",
-    "README.md",
-];
+const VERSIONED_PATHS: [&str; 5] = ["Cargo.toml", "Cargo.lock", "charts", "docs", "README.md"];
 const CHANGELOG: &str = "CHANGELOG.md";
 
 /// Arguments of `cargo xtask release`.
 #[derive(Debug, Args)]
 pub(crate) struct Release {
-    /// New version: the Dapr version plus Trilby's release number, such as 1.18.2-trilby.3
+    /// New version: the Dapr version plus Trilby's release number, such as 1.18.2-trilby.2
     version: String,
 }
 
@@ -31,7 +24,7 @@ pub(crate) fn run(workspace: &Path, release: &Release) -> Result<()> {
     let new = &*release.version;
     ensure!(
         is_version(new),
-        "invalid version {new}: expected a version such as 1.18.2-trilby.3"
+        "invalid version {new}: expected a version such as 1.18.2-trilby.2"
     );
     let heading = format!("## {new}, ");
     let changelog =

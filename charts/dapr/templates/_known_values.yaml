@@ -535,6 +535,6 @@ global:
     soakTime: ["other","1m"]
     window: ["other","always"]
   strictValues: ["boolean",false]
-  tag: ["other","1.18.2-trilby.2"]
+  tag: ["other","1.18.2-trilby.1"]
   tolerations: ["array",[]]
 # {{ end }}

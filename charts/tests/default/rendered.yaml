@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   maxUnavailable: 25%
   selector:
@@ -29,7 +29,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 ---
 # Source: dapr/charts/dapr_rbac/templates/operator.yaml
 apiVersion: v1
@@ -42,7 +42,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 ---
 # Source: dapr/charts/dapr_rbac/templates/placement.yaml
 apiVersion: v1
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 ---
 # Source: dapr/charts/dapr_rbac/templates/scheduler.yaml
 apiVersion: v1
@@ -68,7 +68,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 ---
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
 apiVersion: v1
@@ -81,7 +81,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 ---
 # Source: dapr/charts/dapr_sentry/templates/dapr_sentry_trust_bundle.yaml
 apiVersion: v1
@@ -95,7 +95,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
@@ -113,7 +113,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     helm.sh/resource-policy: keep
 data: {}
@@ -128,7 +128,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [serviceaccounts]
@@ -160,7 +160,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [dapr.io]
     resources: [components, configurations, httpendpoints, mcpservers, resiliencies, subscriptions, workflowaccesspolicies]
@@ -233,7 +233,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -249,7 +249,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [namespaces]
@@ -265,7 +265,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
@@ -293,7 +293,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-injector
@@ -313,7 +313,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-operator
@@ -333,7 +333,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-placement
@@ -353,7 +353,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-scheduler
@@ -373,7 +373,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-sentry
@@ -394,7 +394,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [dapr.io]
     resources: [configurations]
@@ -415,7 +415,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -443,7 +443,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -464,7 +464,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -489,7 +489,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [secrets, configmaps]
@@ -511,7 +511,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-injector
@@ -532,7 +532,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-operator
@@ -553,7 +553,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-placement
@@ -574,7 +574,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-scheduler
@@ -595,7 +595,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-sentry
@@ -616,7 +616,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -653,7 +653,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   type: ClusterIP
   selector:
@@ -676,7 +676,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -721,7 +721,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     # Running sidecars keep using this Service, even after a switch back to Dapr's chart.
     helm.sh/resource-policy: keep
@@ -747,7 +747,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -793,7 +793,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -838,7 +838,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -870,7 +870,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -903,7 +903,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   replicas: 1
   selector:
@@ -917,7 +917,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.2'
+        app.kubernetes.io/version: '1.18.2-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -938,7 +938,7 @@ spec:
                 values: ["linux"]
       containers:
         - name: dapr-operator
-          image: "ghcr.io/trilby-dev/operator:1.18.2-trilby.2"
+          image: "ghcr.io/trilby-dev/operator:1.18.2-trilby.1"
           command: ["/operator"]
           args:
             - --watch-interval
@@ -1027,7 +1027,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   replicas: 1
   selector:
@@ -1041,7 +1041,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.2'
+        app.kubernetes.io/version: '1.18.2-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -1062,7 +1062,7 @@ spec:
                 values: ["linux"]
       containers:
         - name: dapr-sentry
-          image: "ghcr.io/trilby-dev/sentry:1.18.2-trilby.2"
+          image: "ghcr.io/trilby-dev/sentry:1.18.2-trilby.1"
           command: ["/sentry"]
           args:
             - --mode
@@ -1136,7 +1136,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   replicas: 1
   selector:
@@ -1150,7 +1150,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.2'
+        app.kubernetes.io/version: '1.18.2-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -1171,7 +1171,7 @@ spec:
                 values: ["linux"]
       containers:
         - name: dapr-sidecar-injector
-          image: "ghcr.io/trilby-dev/injector:1.18.2-trilby.2"
+          image: "ghcr.io/trilby-dev/injector:1.18.2-trilby.1"
           command: ["/injector"]
           args:
             - --log-level
@@ -1288,7 +1288,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   replicas: 1
   serviceName: dapr-placement-server
@@ -1304,7 +1304,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.2'
+        app.kubernetes.io/version: '1.18.2-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -1327,7 +1327,7 @@ spec:
                 values: ["linux"]
       containers:
         - name: dapr-placement-server
-          image: "ghcr.io/trilby-dev/placement:1.18.2-trilby.2"
+          image: "ghcr.io/trilby-dev/placement:1.18.2-trilby.1"
           command: ["/placement"]
           args:
             - --log-level
@@ -1434,7 +1434,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   replicas: 3
   serviceName: dapr-scheduler-server
@@ -1460,7 +1460,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.2'
+        app.kubernetes.io/version: '1.18.2-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -1493,7 +1493,7 @@ spec:
                   values: [dapr-scheduler-server]
       containers:
         - name: dapr-scheduler-server
-          image: "ghcr.io/trilby-dev/scheduler:1.18.2-trilby.2"
+          image: "ghcr.io/trilby-dev/scheduler:1.18.2-trilby.1"
           command: ["/scheduler"]
           args:
             - --id
@@ -1625,7 +1625,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 webhooks:
   - name: sidecar-injector.dapr.io
     # The injector sets caBundle at run time. Helm preserves fields that were never in a manifest.
@@ -1670,7 +1670,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 webhooks:
   - name: resources.dapr.io
     # The operator sets caBundle at run time. Helm preserves fields that were never in a manifest.
@@ -1701,7 +1701,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   mtls:
     # Always set this field, because the dapr CLI reads it without checking that it exists.
@@ -1721,7 +1721,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1766,7 +1766,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.2'
+    app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   policyName: dapr-webhook-configurations
   validationActions: [Deny]

@@ -24,14 +24,12 @@ const PACKAGES: [Requirement; 4] = [
     ("/usr/sbin/nginx", "nginx"),
 ];
 
-/// Installs the browser from Debian, oauth2-proxy from conda-forge, and the npm packages that the
-/// console's tests need.
+/// Installs the browser from Debian, and the npm packages that the console's tests need.
 ///
 /// # Errors
 /// Fails if a package cannot be installed.
 pub fn ensure(workspace: &Path, progress: Progress) -> Result<()> {
     debian::ensure(&PACKAGES, progress)?;
-    oauth2_proxy(workspace)?;
     let folder = workspace.join("cli/console/tests/browser");
     let modified = |file: &str| folder.join(file).metadata()?.modified();
     // npm writes `node_modules/.package-lock.json` last, so it marks a complete installation.

@@ -38,7 +38,7 @@ use anyhow::{Context, Result};
 use trilby_cluster::{output, until};
 use trilby_e2e::{
     Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks, hosted,
-    steps::{STEPS, pod},
+    steps::{SLOW_STEPS, STEPS, pod},
 };
 
 use stage::{with_apps, with_own_control_plane, without_apps, workspace};
@@ -46,7 +46,7 @@ use stage::{with_apps, with_own_control_plane, without_apps, workspace};
 #[test]
 fn all_demo_steps_pass() {
     with_apps(|_, apps| {
-        for (claim, step) in STEPS {
+        for (claim, step) in STEPS.into_iter().chain(SLOW_STEPS) {
             let proof = step(apps).unwrap_or_else(|error| panic!("{claim}: {error:#}"));
             println!("{claim}: {proof}");
         }

@@ -34,20 +34,24 @@ impl FromStr for Glob {
 }
 
 /// Converts Go's syntax to that of globset, so that a pattern never allows more accounts than it
-/// does in Dapr. In Go, braces and `[!` are not special, and escapes also work inside a class.
-/// globset cannot escape there, so the replacements use `"` and `,`, which no name contains.
+/// does in Dapr. In Go, braces, `**` and `[!` are not special, and escapes also work inside a
+/// class. globset cannot escape there, so an escaped character becomes a neighbor in ASCII order
+/// that no name contains either.
 fn translate(pattern: &str) -> String {
     let mut translated = String::new();
     let mut in_class = false;
+    let mut previous = None;
     let mut rest = pattern.chars();
     while let Some(next) = rest.next() {
         match (next, in_class) {
             ('\\', true) => match rest.next() {
                 Some('-') => translated.push_str(",--"),
-                Some('!' | '^' | ']') => translated.push('"'),
+                Some('!') => translated.push('"'),
+                Some('^' | ']') => translated.push('_'),
                 escaped => translated.extend(escaped),
             },
             ('\\', false) => translated.extend([Some(next), rest.next()].into_iter().flatten()),
+            ('*', false) if previous == Some('*') => {}
             ('!', true) => translated.push('"'),
             ('{' | '}', false) => translated.extend(['\\', next]),
             ('[' | ']', _) => {
@@ -56,6 +60,7 @@ fn translate(pattern: &str) -> String {
             }
             _ => translated.push(next),
         }
+        previous = Some(next);
     }
     translated
 }
@@ -90,6 +95,9 @@ mod tests {
     #[case::escaped_dash_is_no_range(r"[a\-z]", "b", false)]
     #[case::range_after_escaped_dash(r"[\-a-z]", "b", true)]
     #[case::escaped_caret(r"[\^x]", "y", false)]
+    #[case::range_from_escaped_caret(r"[\^-z]", "7", false)]
+    #[case::range_to_escaped_bracket(r"[0-\]]", "7", true)]
+    #[case::double_star_needs_its_slash("**/*", "a", false)]
     #[case::case_sensitive("NS", "ns", false)]
     #[case::empty("", "", true)]
     #[case::empty_pattern("", "a", false)]

@@ -33,6 +33,8 @@ const MAX_HEADER_BYTES: usize = 16 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a handler to respond. The API server never waits longer than this for a webhook.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Clients choose the path, so only this many of its bytes appear in logs.
+const MAX_LOGGED_PATH_BYTES: usize = 128;
 /// Time that in-flight requests get to complete during shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a request body that counts as small, in bytes. Small bodies are read without
@@ -121,8 +123,9 @@ impl Server {
         parts.extensions.insert(ConnectInfo(client.address()));
         let _call = client.call();
         // The span omits the query, which can contain credentials.
-        let span =
-            tracing::info_span!("request", path = parts.uri.path(), peer = %client.address());
+        let path = parts.uri.path();
+        let path = &path[..path.floor_char_boundary(MAX_LOGGED_PATH_BYTES)];
+        let span = tracing::info_span!("request", path, peer = %client.address());
         let response = self
             .router
             .clone()

@@ -22,7 +22,7 @@ struct Rejection {
 
 /// Set `UPDATE_EXPECT=1` to regenerate the file.
 #[test]
-fn default_output_matches_committed_rendering() {
+fn default_rendering_is_up_to_date() {
     let file = workspace().join("charts/tests/default/rendered.yaml");
     expect_test::expect_file![file].assert_eq(&render(&[]).unwrap());
 }

@@ -1,9 +1,10 @@
 //! Checks that the chart does not expose secrets or grant unnecessary privileges.
 
+use expect_test::expect_file;
 use rstest::rstest;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::chart::{named, objects, variable};
+use crate::chart::{named, objects, variable, workspace};
 
 #[test]
 fn an_etcd_password_from_a_secret_is_not_in_the_pod_spec() {
@@ -29,4 +30,25 @@ fn sidecar_logs_can_be_kept_out_of_the_pod_status(
     ]);
     let policy = variable(&objects, deployment, "SIDECAR_TERMINATION_MESSAGE_POLICY");
     assert_eq!(policy.as_deref(), Some("File"));
+}
+
+/// Makes every change to the rights of the optional controllers visible in a review. The default
+/// rendering does the same for the five services.
+#[test]
+fn list_of_optional_permissions_is_up_to_date() {
+    let default = objects(&[]);
+    let all = objects(&[
+        "global.sharedInstances.enabled=true",
+        "global.sidecarRollouts.enabled=true",
+        "dapr_sidecar_injector.shutdownDelaySeconds=25",
+    ]);
+    let added = all.iter().filter(|object| !default.contains(object));
+    let list: String = added.flat_map(permissions).collect();
+    expect_file![workspace().join("charts/tests/optional-permissions.txt")].assert_eq(&list);
+}
+
+/// Returns one line for each rule of a Role or a `ClusterRole`.
+fn permissions(role: &Value) -> impl Iterator<Item = String> {
+    let rules = role["rules"].as_array().into_iter().flatten();
+    rules.map(|rule| format!("{} {} {rule}\n", role["kind"], role["metadata"]["name"]))
 }

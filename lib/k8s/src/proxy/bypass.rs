@@ -25,7 +25,8 @@ pub(super) fn applies(server: &Uri, no_proxy: &str) -> bool {
 
 fn is_loopback(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
+    host.eq_ignore_ascii_case("localhost")
+        || address.is_ok_and(|address| address.to_canonical().is_loopback())
 }
 
 /// Converts an entry to curl's syntax, which hyper-util reads. That syntax has no ports and no `*.`
@@ -36,7 +37,11 @@ fn translate<'e>(entry: &'e str, host: &str, port: u16) -> Option<&'e str> {
         Some((name, only)) => (only.parse() == Ok(port)).then_some(name)?,
         None => entry,
     };
-    let name = name.trim_matches(['[', ']']).trim_start_matches('*');
+    let name = name.trim_matches(['[', ']']);
+    let name = name
+        .strip_prefix('*')
+        .filter(|rest| rest.starts_with('.'))
+        .unwrap_or(name);
     let parent = name.strip_prefix('.');
     (!parent.is_some_and(|parent| parent.eq_ignore_ascii_case(host))).then_some(name)
 }
@@ -59,6 +64,7 @@ mod tests {
     #[case("api.example", "*.example", true)]
     #[case("api.example", ".api.example", false)]
     #[case("api.example", "ample", false)]
+    #[case("api.example", "*example", false)]
     #[case("api.example", "example:6443", true)]
     #[case("api.example", "example:443", false)]
     #[case("10.96.0.1", "10.96.0.1", true)]

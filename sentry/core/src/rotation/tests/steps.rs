@@ -34,7 +34,8 @@ fn replaces_ca_that_expired_while_sentry_was_down() {
     let older = cluster.anchors();
     cluster.step(10);
     let younger = cluster.anchors();
-    cluster.step(35);
+    let reasons = cluster.step(35);
+    assert!(reasons.contains(&"RootNotCrossSigned"), "{reasons:?}");
     assert!(
         cluster.is_trusted_by(&younger, 35),
         "newer sidecars trust the next root"
