@@ -25,6 +25,9 @@ pub const LOAD_TIME: SignedDuration = SignedDuration::from_secs(12);
 /// A sidecar that was unready for this long before a change has an unrelated problem.
 const START_TIME: SignedDuration = SignedDuration::from_mins(1);
 
+/// Maximum time from a failing sidecar's becoming unready until its exit appears in the pod's status.
+const EXIT_TIME: SignedDuration = SignedDuration::from_secs(30);
+
 /// How long a pod list is cached. All sidecars of a namespace need the list at about the same time.
 const CACHE_TIME: SignedDuration = SignedDuration::from_secs(5);
 
@@ -155,6 +158,20 @@ impl App {
         })
     }
 
+    /// Returns true if the canary of a change at the time `written` has just become unready. A
+    /// sidecar that fails to load a Component is unready for some seconds before its exit appears
+    /// in the pod's status, and no other sidecar may replace it as the canary meanwhile.
+    fn is_canary_in_doubt(&self, written: Timestamp, now: Timestamp) -> bool {
+        let next = self.ready().map(|sidecar| &sidecar.pod).min();
+        let is_recent = |since| since >= written && now.duration_since(since) < EXIT_TIME;
+        let is_in_doubt = |sidecar: &SidecarStatus| {
+            Some(&sidecar.pod) < next
+                && sidecar.started.is_some_and(|started| started <= written)
+                && sidecar.unready.is_some_and(is_recent)
+        };
+        !self.has_started_with(written) && self.sidecars.iter().any(is_in_doubt)
+    }
+
     /// Returns true if the ready sidecar at `address` may load a resource.
     fn may_load(
         &mut self,
@@ -169,7 +186,7 @@ impl App {
         if resource.kind().restarts_sidecars() {
             return !has_failed;
         }
-        if has_failed {
+        if has_failed || self.is_canary_in_doubt(written, now) {
             self.held_back.insert(name.into(), now);
             return false;
         }

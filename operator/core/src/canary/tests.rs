@@ -169,6 +169,21 @@ fn an_unready_sidecar_that_has_not_exited_holds_nothing(#[case] containers: Valu
 }
 
 #[rstest]
+#[case::before_the_load_time(14, &[1])]
+#[case::after_the_load_time(25, &[1])]
+#[case::never_exits(45, &[1, 2, 3])]
+fn canary_that_became_unready_is_not_replaced_while_it_may_still_exit(
+    #[case] second: i64,
+    #[case] expected: &[u8],
+) {
+    let mut pods = [pod(1, Some(13)), pod(2, None), pod(3, None)];
+    let canary = &mut pods[0]["status"]["containerStatuses"][0];
+    canary["lastState"] = json!({});
+    canary["state"] = json!({"running": {"startedAt": at(0)}});
+    assert_eq!(allowed_pods(&pods, second), expected);
+}
+
+#[rstest]
 #[case::loaded([None, None], true)]
 #[case::held([Some(15), None], false)]
 #[case::no_sidecar_was_ready([Some(-50), Some(-50)], false)]
