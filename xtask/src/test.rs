@@ -62,11 +62,16 @@ const BUILD: Stage = Stage {
 /// These tests never run next to the cluster tests, whose pods would leave them too little CPU.
 const WITHOUT_CLUSTER: Stage = Stage {
     foreground: &[checks::UNIT, checks::API_SERVER],
-    background: &[checks::LINTS],
+    background: &[],
 };
+const LINTS: Stage = Stage {
+    foreground: &[checks::LINTS],
+    background: &[],
+};
+/// The first minutes of these tests leave about one core idle.
 const WITH_CLUSTER: Stage = Stage {
     foreground: &[checks::PARITY, checks::CLUSTER],
-    background: &[checks::BUILD_DAPR_SUITES],
+    background: &[checks::LINTS, checks::BUILD_DAPR_SUITES],
 };
 const DAPR_SUITES: Stage = Stage {
     foreground: &[checks::DAPR_SUITES],
@@ -88,7 +93,7 @@ impl Test {
             Self { quick: true, .. } => &[QUICK],
             Self {
                 no_cluster: true, ..
-            } => &[BUILD, WITHOUT_CLUSTER],
+            } => &[BUILD, LINTS, WITHOUT_CLUSTER],
             Self { long: true, .. } => &[BUILD, WITHOUT_CLUSTER, WITH_CLUSTER, DAPR_SUITES, LONG],
             _ => &[BUILD, WITHOUT_CLUSTER, WITH_CLUSTER, DAPR_SUITES],
         }

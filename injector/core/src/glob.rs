@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use globset::{GlobBuilder, GlobMatcher};
+use globset::{GlobBuilder, GlobSet};
 
 /// A compiled glob pattern for the names of namespaces and service accounts.
 ///
@@ -11,7 +11,7 @@ use globset::{GlobBuilder, GlobMatcher};
 /// - `[a-z]` and `[^x]` match one character of a class.
 /// - `\` escapes the next character.
 #[derive(Clone, Debug)]
-pub(crate) struct Glob(GlobMatcher);
+pub(crate) struct Glob(GlobSet);
 
 // === impl Glob ===
 
@@ -29,7 +29,8 @@ impl FromStr for Glob {
         let pattern = translate(pattern);
         let mut glob = GlobBuilder::new(&pattern);
         glob.literal_separator(true).backslash_escape(true);
-        Ok(Self(glob.build()?.compile_matcher()))
+        // Unlike a single matcher, a set compiles no regular expression for a literal pattern.
+        Ok(Self(GlobSet::builder().add(glob.build()?).build()?))
     }
 }
 

@@ -67,11 +67,35 @@ pub(crate) fn run_isolated_without_init() -> Option<Host> {
     unshare.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     unshare.arg(env::current_exe().unwrap());
     unshare.args(["--exact", test, "--nocapture"]);
-    // Each test packs a bundle, which takes three times as long at the default compression level.
+    // Packing the bundle takes three times as long at the default compression level.
     unshare.env("GZIP", "--fast");
     let status = unshare.env(INSIDE, "").status().unwrap();
     assert!(status.success(), "{test} failed on its isolated host");
     None
+}
+
+/// Copies the offline installation bundle to `folder`. Packing the bundle takes ten seconds, so the
+/// tests of one nextest run share it.
+fn copy_bundle(folder: &Path) {
+    let shared = Path::new(env!("CARGO_TARGET_TMPDIR")).join("bundle");
+    let lock = File::create(shared.with_extension("lock")).unwrap();
+    lock.lock().unwrap();
+    let stamp = shared.with_extension("run");
+    let run = env::var("NEXTEST_RUN_ID").ok();
+    if run.is_none() || run != fs::read_to_string(&stamp).ok() {
+        let trilby = program("trilby");
+        let tools = tools(&[Group::Daprd, Group::Etcd]);
+        let base = Base::build(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+        bundle::write(&shared, &base, &tools.binaries(trilby.parent().unwrap())).unwrap();
+        fs::write(stamp, run.unwrap_or_default()).unwrap();
+    }
+    output(
+        Command::new("cp")
+            .arg("--recursive")
+            .arg(shared)
+            .arg(folder),
+    )
+    .unwrap();
 }
 
 // === impl Host ===
@@ -84,11 +108,7 @@ impl Host {
             home: tempfile::tempdir().unwrap(),
             dapr: tool(Group::Cli, "dapr"),
         };
-        let trilby = program("trilby");
-        let tools = tools(&[Group::Daprd, Group::Etcd]);
-        let base = Base::build(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
-        let binaries = tools.binaries(trilby.parent().unwrap());
-        bundle::write(&host.bundle(), &base, &binaries).unwrap();
+        copy_bundle(&host.bundle());
         host
     }
 

@@ -34,8 +34,7 @@ fn replaces_ca_that_expired_while_sentry_was_down() {
     let older = cluster.anchors();
     cluster.step(10);
     let younger = cluster.anchors();
-    let reasons = cluster.step(35);
-    assert!(reasons.contains(&"RootNotCrossSigned"), "{reasons:?}");
+    cluster.step(35);
     assert!(
         cluster.is_trusted_by(&younger, 35),
         "newer sidecars trust the next root"
@@ -145,6 +144,10 @@ fn rotates_only_on_request_if_automatic_rotation_is_disabled() {
 
 /// Returns a CA that resembles a user's own CA, created with external tools.
 fn supplied(name: &str) -> Parts {
+    supplied_with(name, BasicConstraints::Unconstrained)
+}
+
+fn supplied_with(name: &str, issuer_constraints: BasicConstraints) -> Parts {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
@@ -152,6 +155,7 @@ fn supplied(name: &str) -> Parts {
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let key = || KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let root = CertifiedIssuer::self_signed(params.clone(), key()).unwrap();
+    params.is_ca = IsCa::Ca(issuer_constraints);
     // The root and the issuer share a subject, as with the tool in Dapr's documentation.
     let issuer = CertifiedIssuer::signed_by(params, key(), &root).unwrap();
     Parts {
@@ -188,6 +192,16 @@ fn adopts_and_cross_signs_manually_replaced_ca(#[case] name: Option<&str>, #[cas
     assert!(cluster.step(6).is_empty());
     assert_eq!(*cluster.parts(), before);
     assert_eq!(cluster.anchors().len(), anchors);
+}
+
+#[test]
+fn warns_if_the_replaced_ca_may_not_sign_other_cas() {
+    let mut cluster = cluster();
+    cluster.put(&supplied_with("old", BasicConstraints::Constrained(0)));
+    cluster.step(0);
+    cluster.put(&supplied("new"));
+    let steps = cluster.step(5);
+    assert!(steps.contains(&"RootNotCrossSigned"), "{steps:?}");
 }
 
 #[test]
