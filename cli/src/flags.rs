@@ -37,7 +37,7 @@ pub(crate) enum Command {
     /// once. The restart makes daprd load the subscriptions, bindings and actor types of the local
     /// process.
     Connect(trilby_connect::ConnectFlags),
-    /// Print the calls and events of an app as lines of JSON
+    /// Consume an app's calls and events, and print them as lines of JSON
     ///
     /// Each printed event is acknowledged, so no other process of the same app ID receives it.
     Listen(trilby_connect::ListenFlags),

@@ -20,10 +20,17 @@ pub(crate) struct Chaos {
 
 /// Builds and runs the fault test. Fails if the test finds a violation.
 pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
-    Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
-    let profile = Profile::Release;
-    let programs = ["chaos", "placement", "scheduler", "sentry"];
-    build::programs(workspace, profile, "the fault test", &programs, Progress)?;
+    let wants_help = |option: &String| option == "--help" || option == "-h";
+    let (profile, programs): (_, &[_]) = if chaos.options.iter().any(wants_help) {
+        (Profile::Dev, &["chaos"])
+    } else {
+        Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
+        (
+            Profile::Release,
+            &["chaos", "placement", "scheduler", "sentry"],
+        )
+    };
+    build::programs(workspace, profile, "the fault test", programs, Progress)?;
     let mut test = Command::new(profile.folder(workspace).join("chaos"));
     test.current_dir(workspace).args(&chaos.options);
     let status = test.status().context("failed to start the fault test")?;

@@ -45,7 +45,7 @@ pub(crate) fn run(workspace: &Path, release: &Release) -> Result<()> {
         fs::write(&path, fs::read_to_string(&path)?.replace(old, new))?;
         println!("{file}");
     }
-    println!("Continue with the second step of \"Releases\" in CONTRIBUTING.md.");
+    println!("Continue with the rest of step 2 of \"Releases\" in CONTRIBUTING.md.");
     Ok(())
 }
 

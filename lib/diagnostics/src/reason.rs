@@ -768,7 +768,7 @@ reasons! { findings {
         "with the new sidecar, the share of failed calls rose by more than 5 percentage points",
         "if the errors have another cause, run `trilby rollout resume`. Otherwise, run `helm rollback`";
     UnexpectedImage Warning
-        "the injector gave a new pod another sidecar image than the rollout selected",
+        "the injector gave a new pod a sidecar image that the rollout did not select",
         "check in the injector's log that it can read the ConfigMap `dapr-sidecar-images`, and run \
          `trilby rollout resume`";
     TooManyExcluded Warning
@@ -867,7 +867,7 @@ reasons! { findings {
         "a shared instance conflicts with no other object";
     Issued Info
         "the Secret of an API key exists, and the key's shared instance is ready";
-    TooMany Critical
+    TooManyApiKeys Critical
         "an API key is not issued, because its app already has 100 older keys",
         "delete a key that is unused or has expired";
     SecretNameTaken Critical
@@ -902,7 +902,7 @@ reasons! { findings {
     HostnameTooLong Warning
         "an app's host name is too long for DNS, so the app's API keys work only inside the cluster",
         "set a shorter `spec.hostAlias` on the SharedInstance";
-    Allowed Info
+    ReceiveAllowed Info
         "the clients of an API key can receive the app's calls with `trilby connect`";
     FixedHost Warning
         "an app's calls go to `spec.app.host` or to a Knative Service, so the clients of an API \
@@ -938,7 +938,7 @@ reasons! { findings {
         "fix the cause that the message reports, such as a quota, an admission policy, or an app \
          ID that starts with a digit";
     SidecarSkipped Critical
-        "the injector admitted a pod unchanged although the pod seems to request a sidecar",
+        "the injector added no sidecar to a pod that seems to request one",
         "fix the cause that the message reports. Most often, the account that creates the pod is \
          missing from `dapr_sidecar_injector.allowedServiceAccounts`";
     SentryNotReady Critical

@@ -72,7 +72,7 @@ fn stage(app: &App<'_>, index: usize, key: &ApiKey, instance: Option<&SharedInst
             "app {app_id} has {MAX_KEYS} older API keys, which is the maximum, so this key is \
              not issued; delete a key that is unused or has expired"
         );
-        return Stage::Withheld(not_ready(Reason::TooMany, message));
+        return Stage::Withheld(not_ready(Reason::TooManyApiKeys, message));
     }
     if let Some(expiry) = key.expires_at().filter(|_| key.is_expired(app.now)) {
         let message = format!("the key expired at {expiry}; create a new key, and delete this one");
@@ -143,7 +143,7 @@ fn can_receive(protocol: ReceiveProtocol, plan: &Plan) -> ConditionValue {
         ),
         _ => (
             "True",
-            Reason::Allowed,
+            Reason::ReceiveAllowed,
             "run `trilby connect` to receive the app's calls".to_owned(),
         ),
     };

@@ -24,8 +24,8 @@ const DEFAULT_CONFIG: &str = "/etc/trilby/config.yaml";
 /// The flag that selects the configuration file.
 #[derive(Args, Clone, Debug)]
 pub(super) struct ConfigFlag {
-    /// Read the server settings from this file (see docs/guides/self-hosted.md). If the default
-    /// file does not exist, default settings apply
+    /// Read the server settings from this file. If the default file does not exist, default
+    /// settings apply
     #[arg(long, default_value = DEFAULT_CONFIG, value_name = "FILE")]
     config: PathBuf,
 }

@@ -203,7 +203,7 @@ fn only_the_newest_of_101_keys_is_withheld() {
     let withheld: Vec<_> = plans.iter().filter(|plan| !plan.has_secret()).collect();
     assert_eq!(withheld.len(), 1);
     assert_eq!(withheld[0].key.metadata.uid.as_deref(), Some("uid-laptop"));
-    assert_eq!(reason(&status(withheld[0]), READY), "TooMany");
+    assert_eq!(reason(&status(withheld[0]), READY), "TooManyApiKeys");
 }
 
 #[test]
@@ -312,7 +312,7 @@ fn long_host_name_names_the_field_to_set() {
 }
 
 #[rstest]
-#[case(json!({}), "Allowed", "--clients-only")]
+#[case(json!({}), "ReceiveAllowed", "--clients-only")]
 #[case(json!({"app": {"port": 80}}), "ProtocolMismatch", "--app-service")]
 #[case(json!({"app": {"host": "a.example", "port": 80}}), "FixedHost", "--app-address")]
 fn receiving_key_gives_daprd_an_app_unless_it_has_one(
@@ -331,7 +331,7 @@ fn receiving_key_gives_daprd_an_app_unless_it_has_one(
     assert!(pods.contains(flag), "{pods}");
     assert_eq!(
         pods.contains(r#""--app-protocol","grpc""#),
-        expected == "Allowed"
+        expected == "ReceiveAllowed"
     );
 }
 
