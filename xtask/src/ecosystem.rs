@@ -69,6 +69,8 @@ pub(crate) fn run(workspace: &Path, args: &Ecosystem) -> Result<()> {
     }
     if selected.contains(&Program::Oauth2Proxy) {
         browser::ensure(workspace, Progress)?;
+        // The test has no network, so it cannot install the proxy itself.
+        browser::oauth2_proxy(workspace)?;
     }
     while_running(workspace, args.keep_cluster, || {
         let mut nextest = local::nextest(workspace, "ecosystem", 1)?;
