@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{UserInfo, glob::Glob};
+use crate::{Glob, GlobError, UserInfo};
 
 /// Service accounts of the controllers that create pods on behalf of users (Dapr:
 /// `pkg/injector/service/injector.go`).
@@ -56,7 +56,7 @@ pub enum PatternError {
         entry: String,
         /// The syntax error in the pattern.
         #[source]
-        source: globset::Error,
+        source: GlobError,
     },
 }
 

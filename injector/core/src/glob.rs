@@ -1,69 +1,144 @@
 //! Glob patterns in the syntax of Go's `path.Match`. A pattern must match the entire string.
+//!
+//! globset has another syntax, in which some patterns would allow more service accounts.
 
 use std::str::FromStr;
 
-use globset::{GlobBuilder, GlobSet};
-
-/// A compiled glob pattern for the names of namespaces and service accounts.
+/// A compiled glob pattern.
 ///
 /// - `*` matches any sequence of characters except `/`.
 /// - `?` matches one character except `/`.
 /// - `[a-z]` and `[^x]` match one character of a class.
 /// - `\` escapes the next character.
-#[derive(Clone, Debug)]
-pub(crate) struct Glob(GlobSet);
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Glob(Vec<Token>);
+
+/// A syntax error in a glob pattern.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum GlobError {
+    /// A character class is not closed, is empty, or contains an incomplete range.
+    #[error("\"{0}\" has a character class that is empty or not closed")]
+    Class(String),
+    /// The pattern ends with a backslash that escapes nothing.
+    #[error("\"{0}\" ends with an unescaped backslash")]
+    Escape(String),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Token {
+    Literal(char),
+    Any,
+    Star,
+    Class {
+        negated: bool,
+        ranges: Vec<(char, char)>,
+    },
+}
 
 // === impl Glob ===
 
 impl Glob {
     /// Returns true if the pattern matches all of `text`.
-    pub(crate) fn matches(&self, text: &str) -> bool {
-        self.0.is_match(text)
+    pub fn matches(&self, text: &str) -> bool {
+        let text: Vec<char> = text.chars().collect();
+        matches(&self.0, &text)
     }
 }
 
 impl FromStr for Glob {
-    type Err = globset::Error;
+    type Err = GlobError;
 
     fn from_str(pattern: &str) -> Result<Self, Self::Err> {
-        let pattern = translate(pattern);
-        let mut glob = GlobBuilder::new(&pattern);
-        glob.literal_separator(true).backslash_escape(true);
-        // Unlike a single matcher, a set compiles no regular expression for a literal pattern.
-        Ok(Self(GlobSet::builder().add(glob.build()?).build()?))
+        let mut rest = pattern.chars().peekable();
+        let mut tokens = Vec::new();
+        while let Some(next) = rest.next() {
+            tokens.push(match next {
+                '*' => Token::Star,
+                '?' => Token::Any,
+                '[' => class(&mut rest).ok_or_else(|| GlobError::Class(pattern.into()))?,
+                '\\' => Token::Literal(
+                    rest.next()
+                        .ok_or_else(|| GlobError::Escape(pattern.into()))?,
+                ),
+                literal => Token::Literal(literal),
+            });
+        }
+        Ok(Self(tokens))
     }
 }
 
-/// Converts Go's syntax to that of globset, so that a pattern never allows more accounts than it
-/// does in Dapr. In Go, braces, `**` and `[!` are not special, and escapes also work inside a
-/// class. globset cannot escape there, so an escaped character becomes a neighbor in ASCII order
-/// that no name contains either.
-fn translate(pattern: &str) -> String {
-    let mut translated = String::new();
-    let mut in_class = false;
-    let mut previous = None;
-    let mut rest = pattern.chars();
-    while let Some(next) = rest.next() {
-        match (next, in_class) {
-            ('\\', true) => match rest.next() {
-                Some('-') => translated.push_str(",--"),
-                Some('!') => translated.push('"'),
-                Some('^' | ']') => translated.push('_'),
-                escaped => translated.extend(escaped),
-            },
-            ('\\', false) => translated.extend([Some(next), rest.next()].into_iter().flatten()),
-            ('*', false) if previous == Some('*') => {}
-            ('!', true) => translated.push('"'),
-            ('{' | '}', false) => translated.extend(['\\', next]),
-            ('[' | ']', _) => {
-                in_class = next == '[';
-                translated.push(next);
-            }
-            _ => translated.push(next),
-        }
-        previous = Some(next);
+type Chars<'a> = std::iter::Peekable<std::str::Chars<'a>>;
+
+/// Parses a character class such as `[a-z]`, starting after the opening bracket. Returns `None` if
+/// the class is malformed.
+fn class(rest: &mut Chars<'_>) -> Option<Token> {
+    let negated = rest.next_if_eq(&'^').is_some();
+    let mut ranges = Vec::new();
+    while ranges.is_empty() || rest.peek() != Some(&']') {
+        let low = class_char(rest)?;
+        let high = if rest.next_if_eq(&'-').is_some() {
+            class_char(rest)?
+        } else {
+            low
+        };
+        ranges.push((low, high));
     }
-    translated
+    rest.next();
+    Some(Token::Class { negated, ranges })
+}
+
+fn class_char(rest: &mut Chars<'_>) -> Option<char> {
+    match rest.next()? {
+        '-' | ']' => None,
+        '\\' => rest.next(),
+        plain => Some(plain),
+    }
+}
+
+// === impl Token ===
+
+impl Token {
+    fn accepts(&self, c: char) -> bool {
+        match self {
+            Self::Literal(literal) => *literal == c,
+            Self::Any | Self::Star => c != '/',
+            Self::Class { negated, ranges } => {
+                ranges.iter().any(|(low, high)| (*low..=*high).contains(&c)) != *negated
+            }
+        }
+    }
+}
+
+/// Matches `tokens` against `text` from left to right. On a mismatch, the search backtracks to the
+/// most recent `*`, which then consumes one more character.
+fn matches(tokens: &[Token], text: &[char]) -> bool {
+    let mut token = 0;
+    let mut at = 0;
+    let mut star: Option<(usize, usize)> = None;
+    while at < text.len() || token < tokens.len() {
+        match tokens.get(token) {
+            Some(Token::Star) => {
+                star = Some((token, at));
+                token += 1;
+                continue;
+            }
+            Some(expected) if text.get(at).is_some_and(|c| expected.accepts(*c)) => {
+                token += 1;
+                at += 1;
+                continue;
+            }
+            _ => {}
+        }
+        let can_grow = |(_, end): &(usize, usize)| text.get(*end).is_some_and(|c| *c != '/');
+        let Some((run, end)) = star.filter(can_grow) else {
+            return false;
+        };
+        star = Some((run, end + 1));
+        token = run + 1;
+        at = end + 1;
+    }
+    true
 }
 
 #[cfg(test)]
@@ -99,6 +174,7 @@ mod tests {
     #[case::range_from_escaped_caret(r"[\^-z]", "7", false)]
     #[case::range_to_escaped_bracket(r"[0-\]]", "7", true)]
     #[case::double_star_needs_its_slash("**/*", "a", false)]
+    #[case::reversed_range("[z-a]", "m", false)]
     #[case::case_sensitive("NS", "ns", false)]
     #[case::empty("", "", true)]
     #[case::empty_pattern("", "a", false)]
@@ -114,16 +190,11 @@ mod tests {
     #[case("[")]
     #[case("[]")]
     #[case("[a")]
+    #[case("[a-]")]
+    #[case("[-a]")]
     #[case("a\\")]
     fn rejects_malformed_pattern(#[case] pattern: &str) {
         assert!(pattern.parse::<Glob>().is_err());
-    }
-
-    /// Go rejects these patterns, so no configuration of Dapr contains them.
-    #[rstest]
-    fn dash_at_the_edge_of_a_class_is_literal(#[values("[a-]", "[-a]")] pattern: &str) {
-        let glob: Glob = pattern.parse().unwrap();
-        assert!(glob.matches("-") && glob.matches("a") && !glob.matches("b"));
     }
 
     proptest! {

@@ -11,5 +11,6 @@ mod review;
 
 pub use admission::admit;
 pub use callers::{Account, Callers, PatternError};
+pub use glob::{Glob, GlobError};
 pub use notice::{BarePod, Notice, PodOwner, WITHOUT_DAPR};
 pub use review::{GroupVersionKind, Request, Response, Review, ReviewError, UserInfo};

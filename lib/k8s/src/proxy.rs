@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tower::{ServiceExt, util::BoxCloneSyncService};
 use trilby_runtime::BoxError;
 
-use self::url::{is_plaintext, with_port};
+use self::url::{is_plaintext, port, with_port};
 use super::{ClientError, connection::tcp};
 
 /// A connector that opens a byte stream to the API server, directly or through a proxy.
@@ -89,7 +89,7 @@ impl Proxy {
         };
         let from_environment = || {
             let (_, no_proxy) = first_set(["NO_PROXY", "no_proxy"]).unwrap_or_default();
-            if bypass::applies(server, &no_proxy) {
+            if bypass::applies(server.host()?, port(server), &no_proxy) {
                 None
             } else if is_plaintext(server) {
                 first_set(["HTTP_PROXY", "http_proxy"])

@@ -1,49 +1,63 @@
 //! Decides which servers bypass the proxy from the environment. The rules are those of Go's HTTP
-//! client, which kubectl uses.
+//! client, which kubectl uses. hyper-util's matcher follows curl's rules instead.
 
 use std::net::IpAddr;
 
-use http::Uri;
-use hyper_util::client::proxy::matcher::Matcher;
+/// Returns true if `host` is a loopback address or matches an entry of the comma-separated
+/// `no_proxy`. Invalid entries match nothing.
+pub(super) fn applies(host: &str, port: u16, no_proxy: &str) -> bool {
+    let host = host.to_ascii_lowercase();
+    let no_proxy = no_proxy.to_ascii_lowercase();
+    let mut entries = no_proxy.split(',').map(str::trim);
+    host == "localhost"
+        || ip(&host).is_some_and(|address| address.is_loopback())
+        || entries.any(|entry| entry == "*" || matches(&host, port, entry))
+}
 
-/// Returns true if `server` is a loopback address or matches an entry of `no_proxy`. Entries are
-/// separated by commas. Invalid entries match nothing.
-pub(super) fn applies(server: &Uri, no_proxy: &str) -> bool {
-    let host = server.host().unwrap_or_default();
-    let entries = no_proxy.split(',').map(str::trim);
-    // hyper-util's `*` does not match IP addresses, and a pod reaches the API server by address.
-    if is_loopback(host) || entries.clone().any(|entry| entry == "*") {
-        return true;
+fn matches(host: &str, port: u16, entry: &str) -> bool {
+    if let Some((network, prefix)) = entry.split_once('/') {
+        return is_in_network(host, network, prefix).unwrap_or(false);
     }
-    let port = super::url::port(server);
-    let entries: Vec<_> = entries
-        .filter_map(|entry| translate(entry, host, port))
-        .collect();
-    let matcher = Matcher::builder().all("http://proxy").no(entries.join(","));
-    matcher.build().intercept(server).is_none()
-}
-
-fn is_loopback(host: &str) -> bool {
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost")
-        || address.is_ok_and(|address| address.to_canonical().is_loopback())
-}
-
-/// Converts an entry to curl's syntax, which hyper-util reads. That syntax has no ports and no `*.`
-/// prefix, and `.example` also matches `example` itself. Returns `None` if the entry cannot match.
-fn translate<'e>(entry: &'e str, host: &str, port: u16) -> Option<&'e str> {
-    let is_bare_ipv6 = entry.matches(':').count() > 1 && !entry.contains("]:");
-    let name = match entry.rsplit_once(':').filter(|_| !is_bare_ipv6) {
-        Some((name, only)) => (only.parse() == Ok(port)).then_some(name)?,
+    // The last group of an IPv6 address without brackets is not a port.
+    let with_port = entry.rsplit_once(':').filter(|_| ip(entry).is_none());
+    let name = match with_port {
+        Some((name, only)) if only.parse() == Ok(port) => name,
+        Some(_) => return false,
         None => entry,
     };
-    let name = name.trim_matches(['[', ']']);
-    let name = name
-        .strip_prefix('*')
-        .filter(|rest| rest.starts_with('.'))
-        .unwrap_or(name);
-    let parent = name.strip_prefix('.');
-    (!parent.is_some_and(|parent| parent.eq_ignore_ascii_case(host))).then_some(name)
+    match ip(host) {
+        Some(address) => ip(name) == Some(address),
+        None => is_in_domain(host, name),
+    }
+}
+
+/// Returns true if `host` is `domain` or one of its subdomains. A domain that starts with `.` or
+/// `*.` matches only subdomains.
+fn is_in_domain(host: &str, domain: &str) -> bool {
+    let parent = domain
+        .strip_prefix("*.")
+        .or_else(|| domain.strip_prefix('.'));
+    let labels = host.strip_suffix(parent.unwrap_or(domain));
+    !domain.is_empty() && (host == domain || labels.is_some_and(|labels| labels.ends_with('.')))
+}
+
+fn is_in_network(host: &str, network: &str, prefix: &str) -> Option<bool> {
+    let common_bits = match (ip(host)?, ip(network)?) {
+        (IpAddr::V4(host), IpAddr::V4(network)) => {
+            (host.to_bits() ^ network.to_bits()).leading_zeros()
+        }
+        (IpAddr::V6(host), IpAddr::V6(network)) => {
+            (host.to_bits() ^ network.to_bits()).leading_zeros()
+        }
+        _ => return None,
+    };
+    Some(common_bits >= prefix.parse().ok()?)
+}
+
+/// Parses an IP address. An IPv6 address may be in brackets.
+fn ip(text: &str) -> Option<IpAddr> {
+    let address: IpAddr = text.trim_matches(['[', ']']).parse().ok()?;
+    Some(address.to_canonical())
 }
 
 #[cfg(test)]
@@ -70,6 +84,7 @@ mod tests {
     #[case("10.96.0.1", "10.96.0.1", true)]
     #[case("10.96.0.1", "0.1", false)]
     #[case("10.96.0.1", "*", true)]
+    #[case("[::ffff:10.96.0.1]", "10.96.0.0/12", true)]
     #[case("10.96.0.1", "10.96.0.0/12", true)]
     #[case("10.112.0.1", "10.96.0.0/12", false)]
     #[case("10.96.0.1", "0.0.0.0/0", true)]
@@ -82,7 +97,6 @@ mod tests {
         #[case] no_proxy: &str,
         #[case] expected: bool,
     ) {
-        let server = format!("https://{host}:6443").parse().unwrap();
-        assert_eq!(applies(&server, no_proxy), expected);
+        assert_eq!(applies(host, 6443, no_proxy), expected);
     }
 }

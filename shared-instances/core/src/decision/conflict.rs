@@ -94,7 +94,7 @@ pub(super) fn reject_duplicates(
     }
 }
 
-/// Returns the names of the annotations that differ between two workloads, separated by commas.
+/// Returns the comma-separated names of the annotations that differ between two workloads.
 fn differences((first, mode): (&Binding, Mode), (other, other_mode): (&Binding, Mode)) -> String {
     let keys = first.settings.keys().chain(other.settings.keys());
     let differs = |key: &&String| first.settings.get(*key) != other.settings.get(*key);
