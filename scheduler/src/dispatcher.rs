@@ -24,11 +24,14 @@ use tokio::{
     time::{Instant, sleep},
 };
 use trilby_k8s::PodEvents;
-use trilby_model::job_list::{JobList, JobSearch};
+use trilby_model::{
+    NamespacedName,
+    job_list::{JobList, JobSearch},
+};
 use trilby_runtime::{chain, now};
 use trilby_scheduler_core::{
-    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, engine::Delivery,
-    streams::SubscriptionError,
+    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, backlog::Share,
+    engine::Delivery, streams::SubscriptionError,
 };
 
 use self::mailbox::{Delivered, Mailbox};
@@ -59,6 +62,11 @@ enum Message {
     Event(Event, Option<OwnedSemaphorePermit>),
     Open(StreamId, Subscription, Arc<Mailbox>),
     List(JobSearch, oneshot::Sender<JobList>),
+    Backlog(
+        NamespacedName,
+        oneshot::Sender<Option<Share>>,
+        OwnedSemaphorePermit,
+    ),
 }
 
 /// A stream of due jobs for one sidecar. Dropping it closes the stream.
@@ -117,6 +125,15 @@ impl DispatcherHandle {
         let (sender, list) = oneshot::channel();
         let _ = self.messages.send(Message::List(search, sender));
         list.await.ok()
+    }
+
+    /// Returns this replica's share of an app's backlog, or `None` if the count could be too low.
+    /// Waits first if this source has too many unhandled events.
+    pub(crate) async fn backlog(&self, app: NamespacedName) -> Option<Share> {
+        let room = Arc::clone(&self.room).acquire_owned().await.ok()?;
+        let (sender, share) = oneshot::channel();
+        let _ = self.messages.send(Message::Backlog(app, sender, room));
+        share.await.ok()?
     }
 
     /// Opens a stream of the due jobs that match a subscription.
@@ -264,12 +281,23 @@ impl Dispatcher {
         jobs
     }
 
+    fn backlog(&mut self, app: &NamespacedName) -> Option<Share> {
+        let now = now();
+        let commands = self.scheduler.fire_due(now);
+        self.execute(commands);
+        self.scheduler.backlog(app, now)
+    }
+
     fn handle(&mut self, message: Message) {
         let event = match message {
             Message::Event(event, _room) => event,
             Message::List(search, sender) => {
                 // The client may have given up.
                 let _ = sender.send(listing::list(&self.scheduler, &search));
+                return;
+            }
+            Message::Backlog(app, sender, _room) => {
+                let _ = sender.send(self.backlog(&app));
                 return;
             }
             Message::Open(stream, subscription, deliveries) => {

@@ -28,6 +28,10 @@ pub struct Flags {
     /// not set
     #[arg(long)]
     pub job_list_port: Option<u16>,
+    /// Port at which autoscalers can read each app's number of due jobs, without authentication;
+    /// disabled if not set
+    #[arg(long)]
+    pub backlog_port: Option<u16>,
     /// Address (host:port) to advertise to sidecars instead of the detected address
     #[arg(long)]
     pub override_broadcast_host_port: Option<String>,

@@ -18,6 +18,7 @@
 
 mod address;
 mod api;
+mod backlog;
 mod dispatcher;
 mod etcd;
 mod events;

@@ -9,10 +9,7 @@ mod join;
 mod scaler;
 mod stateful_set;
 
-use std::time::Duration;
-
 use tonic::{Status, transport::Channel};
-use trilby_identity::{channel, tls};
 use trilby_k8s::PodEvents;
 use trilby_proto::{etcd::Member, replicas::v1::replicas_client::ReplicasClient};
 use trilby_runtime::Process;
@@ -21,12 +18,10 @@ use self::stateful_set::StatefulSet;
 use crate::{
     etcd::{Client, ClusterError, Members, Peer, is_at, peers},
     flags::Flags,
-    security::Security,
+    security::{Security, connect_to_replica},
 };
 
 pub(crate) use self::{api::ReplicasApi, scaler::Scaler};
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The configured set of scheduler replicas, and the credentials for connecting to them.
 #[derive(Clone, Debug)]
@@ -101,16 +96,9 @@ impl Topology {
 
     /// Connects to another replica. Fails with `UNAVAILABLE` if it is unreachable.
     async fn connect(&self, host: &str) -> Result<ReplicasClient<Channel>, Status> {
-        let Security { identity, anchors } = &self.security;
-        let own = identity
-            .current()
-            .ok_or_else(|| Status::unavailable("this replica has no certificate yet"))?;
-        let tls = tls::client(Some(identity), anchors, own.spiffe_id().clone());
-        let tls = tls.map_err(|error| Status::internal(error.to_string()))?;
         let address = format!("{host}:{}", self.port);
-        let channel = channel(&address, Some(tls), CONNECT_TIMEOUT).await;
-        let unreachable = |_| Status::unavailable(format!("failed to connect to {address}"));
-        Ok(ReplicasClient::new(channel.map_err(unreachable)?))
+        let channel = connect_to_replica(&address, Some(&self.security)).await?;
+        Ok(ReplicasClient::new(channel))
     }
 }
 

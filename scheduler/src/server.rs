@@ -11,11 +11,13 @@ use trilby_identity::{
 };
 use trilby_net::CallLimit;
 use trilby_proto::{
-    replicas::v1::replicas_server::ReplicasServer, scheduler::v1::scheduler_server::SchedulerServer,
+    replicas::v1::{backlogs_server::BacklogsServer, replicas_server::ReplicasServer},
+    scheduler::v1::scheduler_server::SchedulerServer,
 };
 
 use crate::{
     api::{Api, QUEUE_TIMEOUT},
+    backlog::BacklogApi,
     flags::Flags,
     replicas::ReplicasApi,
     security::Security,
@@ -57,6 +59,7 @@ pub(crate) async fn listen(flags: &Flags, security: Option<&Security>) -> Result
 pub(crate) async fn serve(
     listener: Listener,
     api: Api,
+    backlogs: BacklogApi,
     replicas: Option<ReplicasServer<ReplicasApi>>,
     request_bytes: usize,
     stopping: CancellationToken,
@@ -68,6 +71,7 @@ pub(crate) async fn serve(
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .add_service(SchedulerServer::new(api))
+        .add_service(BacklogsServer::new(backlogs))
         .add_optional_service(replicas)
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
     let drain_timeout = async {

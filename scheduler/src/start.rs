@@ -12,12 +12,13 @@ use trilby_scheduler_core::Write;
 use crate::{
     address,
     api::{Api, Budgets},
+    backlog::{self, BacklogApi, Collector},
     dispatcher::{Dispatcher, DispatcherHandle},
     etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
     flags::Flags,
     job_list,
     job_store::JobStore,
-    jobs::Jobs,
+    jobs::{Hosts, Jobs},
     membership::Membership,
     metrics::{Metrics, NamespaceUsage},
     migration::Migration,
@@ -167,6 +168,7 @@ impl Scheduler {
         let jobs = self.join(&etcd, &handle, &stops);
         let hosts = jobs.hosts();
         let budgets = self.budgets(&jobs);
+        let backlogs = self.serve_backlogs(&handle, jobs.hosts())?;
         let left = stops.left.clone();
         self.process.spawn::<Infallible>("jobs", async move {
             jobs.run(left).await;
@@ -182,6 +184,7 @@ impl Scheduler {
         let served = server::serve(
             listener,
             api,
+            backlogs,
             replicas,
             self.flags.limits.limits().memory.requests,
             stops.left,
@@ -291,6 +294,17 @@ impl Scheduler {
             jobs.hosts(),
             self.pod_events.clone(),
         )
+    }
+
+    /// Starts the port for autoscalers if it is enabled. Returns the API through which other
+    /// replicas read this replica's share, which they need even if this replica has no such port.
+    fn serve_backlogs(&self, dispatcher: &DispatcherHandle, hosts: Hosts) -> Result<BacklogApi> {
+        if let Some(port) = self.flags.backlog_port {
+            let address = self.address.clone();
+            let collector = Collector::new(address, dispatcher, hosts, self.security.clone());
+            backlog::start(&self.process, &self.flags.listen_address, port, collector)?;
+        }
+        Ok(BacklogApi::new(dispatcher, self.security.clone()))
     }
 
     fn follow_namespaces(&self, store: &JobStore) {

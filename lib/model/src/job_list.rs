@@ -37,7 +37,7 @@ pub struct ListedJob {
     pub target: String,
     /// True for an actor reminder.
     pub is_reminder: bool,
-    /// One of `scheduled`, `retrying`, `overdue` and `undeliverable`.
+    /// One of `scheduled`, `running`, `retrying`, `overdue` and `undeliverable`.
     pub state: String,
     /// The time of the next delivery, which can be in the past.
     pub due: Timestamp,

@@ -35,12 +35,18 @@ use std::{
 };
 
 use jiff::{SignedDuration, Timestamp};
+use trilby_model::NamespacedName;
 
 pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger};
 use self::entry::{Entry, State};
 pub use self::summary::{JobState, JobStatus, Summary};
 pub use self::write::{Change, Version, Write};
-use crate::{job::Outcome, membership::Partition, name};
+use crate::{
+    backlog::{Backlogs, Share},
+    job::Outcome,
+    membership::Partition,
+    name,
+};
 
 /// The result of a [`Write`].
 #[derive(Clone, Debug, PartialEq)]
@@ -70,6 +76,9 @@ pub struct Engine {
     queue: BTreeSet<(Timestamp, Version)>,
     /// Names of the due jobs that no stream accepts.
     staged: BTreeSet<Arc<str>>,
+    /// Counts the staged jobs and the unresolved triggers. The trigger of a deleted job counts too,
+    /// because the app may still be running that job.
+    backlogs: Backlogs,
     reminder_retry_time: SignedDuration,
 }
 
@@ -129,7 +138,7 @@ impl Engine {
     /// The record stays in the store, and the previous version is still dropped.
     pub fn put(&mut self, job: StoredJob) -> Result<Option<Write>, JobError> {
         let name: Arc<str> = job.name.as_str().into();
-        let found = Entry::new(job, self.partition, self.generation);
+        let found = Entry::new(job, self.partition, self.generation, &mut self.backlogs);
         if let (Ok(Some((entry, _))), Some(known)) = (&found, self.jobs.get_mut(&name))
             && known.is_as_recent_as(entry)
         {
@@ -153,19 +162,24 @@ impl Engine {
         if let Some((name, entry)) = self.jobs.remove_entry(name) {
             match entry.state {
                 State::Queued => drop(self.queue.remove(&(entry.due, entry.version(&name)))),
-                State::Staged => drop(self.staged.remove(&name)),
+                State::Staged => {
+                    self.staged.remove(&name);
+                    self.backlogs.remove(&entry.app);
+                }
                 _ => {}
             }
         }
     }
 
-    /// Returns the next due job, if any, and marks it as in flight.
+    /// Returns the next due job, if any, and marks it as in flight. Pass each trigger exactly once
+    /// to either [`Engine::resolve`] or [`Engine::abandon`].
     pub fn next_due(&mut self, now: Timestamp) -> Option<Trigger> {
         self.deadline().filter(|due| *due <= now)?;
         let (_, version) = self.queue.pop_first()?;
         let entry = self.jobs.get_mut(&version.name)?;
         self.deliveries += 1;
         entry.state = State::InFlight(self.deliveries);
+        self.backlogs.add(&entry.app);
         Some(entry.trigger(version, self.deliveries))
     }
 
@@ -199,6 +213,7 @@ impl Engine {
         trigger: &Trigger,
         outcome: Outcome,
     ) -> Option<Write> {
+        self.backlogs.complete(&trigger.app, now);
         let entry = self.jobs.get_mut(&trigger.version.name);
         let entry = entry.filter(|entry| entry.has_delivered(trigger))?;
         let extra_retry_time = if name::is_app(trigger.consumer()) {
@@ -209,11 +224,17 @@ impl Engine {
         let change = entry.resolve(now, outcome, extra_retry_time);
         if entry.state == State::Staged {
             self.staged.insert(trigger.version.name.clone());
+            self.backlogs.add(&entry.app);
         }
         change.map(|change| Write {
             version: trigger.version.clone(),
             change,
         })
+    }
+
+    /// Records that an obsolete trigger was dropped before it was sent.
+    pub fn abandon(&mut self, trigger: &Trigger) {
+        self.backlogs.remove(&trigger.app);
     }
 
     /// Records the result of `write`. Returns a new write if `write` conflicted with a concurrent
@@ -254,6 +275,18 @@ impl Engine {
         }
     }
 
+    /// Returns this replica's share of an app's backlog. Due jobs count only after
+    /// [`Engine::next_due`] has returned them, so the result is `None` while one is still queued.
+    pub fn backlog(&self, app: &NamespacedName, now: Timestamp) -> Option<Share> {
+        let is_counted = self.deadline().is_none_or(|due| due > now);
+        is_counted.then(|| self.backlogs.share(app, self.partition, now))
+    }
+
+    /// Frees the memory of apps that no longer have jobs.
+    pub fn sweep(&mut self, now: Timestamp) {
+        self.backlogs.sweep(now);
+    }
+
     /// Returns a summary of the jobs of each app and actor type, keyed by
     /// [`crate::name::consumer`].
     pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
@@ -274,6 +307,9 @@ impl Engine {
 
     fn enqueue(&mut self, name: &Arc<str>) {
         if let Some(entry) = self.jobs.get_mut(name) {
+            if entry.state == State::Staged {
+                self.backlogs.remove(&entry.app);
+            }
             entry.state = State::Queued;
             self.queue.insert((entry.due, entry.version(name)));
         }

@@ -16,6 +16,7 @@
 //!
 //! The stored messages are byte for byte the same as those of Dapr's scheduler (see [`record`]).
 
+pub mod backlog;
 pub mod commit_queue;
 pub mod engine;
 pub mod job;

@@ -4,6 +4,8 @@
 //! client chooses the plain name, which may itself contain the `||` separator. The plain name is
 //! therefore recovered by using the job's metadata, never by splitting at `||`.
 
+use trilby_model::NamespacedName;
+
 use crate::record::{JobMetadata, Target, TargetActorReminder};
 
 /// Prefix of the etcd keys that store jobs ([`crate::record::Job`]). The rest of the key is the
@@ -82,6 +84,25 @@ pub fn consumer(metadata: &JobMetadata) -> Result<String, NameError> {
         Target::Job(_) => app(namespace, &metadata.app_id),
         Target::Actor(actor) => actor_type(namespace, &actor.r#type),
     })
+}
+
+/// Returns the app that has to execute a job.
+///
+/// That app is usually the one that scheduled the job, because daprd creates reminders only for the
+/// actor types that it hosts. Workflows are the exception: the app that ran an activity can store
+/// the result as a reminder for another app's workflow. The actor type then names the app.
+pub(crate) fn executor(metadata: &JobMetadata) -> NamespacedName {
+    let workflow_app = || {
+        let Ok(Target::Actor(actor)) = target(metadata) else {
+            return None;
+        };
+        let qualified = actor.r#type.strip_prefix(WORKFLOW_TYPE_PREFIX)?;
+        let local = qualified.strip_prefix(&metadata.namespace)?;
+        let (app_id, _kind) = local.strip_prefix('.')?.rsplit_once('.')?;
+        Some(app_id)
+    };
+    let app_id = workflow_app().unwrap_or(&metadata.app_id);
+    NamespacedName::new(&metadata.namespace, app_id)
 }
 
 /// Returns the name prefix that selects the jobs for a list or bulk delete request. An actor target

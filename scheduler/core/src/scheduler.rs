@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
+use trilby_model::NamespacedName;
 
 use crate::{
+    backlog::Share,
     engine::{Engine, JobError, StoredJob, Summary, Trigger, Write, WriteResult},
     job::Outcome,
     membership::Quorum,
@@ -195,12 +197,21 @@ impl Scheduler {
     pub fn sweep(&mut self, now: Timestamp) -> Vec<Command> {
         self.streams.sweep(now);
         self.settle(now);
+        self.engine.sweep(now);
         std::mem::take(&mut self.commands)
     }
 
     /// Returns the number of open streams.
     pub fn streams(&self) -> usize {
         self.streams.count()
+    }
+
+    /// Returns this replica's share of an app's backlog. Call [`Scheduler::fire_due`] first.
+    ///
+    /// Returns `None` if the count could be too low: the replica has no lease or quorum, is loading
+    /// its jobs, or has more due jobs than it could fire at once.
+    pub fn backlog(&self, app: &NamespacedName, now: Timestamp) -> Option<Share> {
+        self.engine.backlog(app, now).filter(|_| self.can_fire(now))
     }
 
     /// Returns a summary of this replica's jobs for each app and actor type
@@ -286,6 +297,7 @@ impl Scheduler {
                 outcome,
                 latency,
             } => self.resolve(now, &trigger, outcome, latency),
+            Output::Abandoned(trigger) => self.engine.abandon(&trigger),
             Output::Gate(metric) => self.commands.push(Command::Gate(metric)),
         }
     }

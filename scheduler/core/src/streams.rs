@@ -49,6 +49,8 @@ pub enum Output {
         /// concurrency limit.
         latency: SignedDuration,
     },
+    /// A job was overwritten or deleted while it waited for a concurrency limit, and is not sent.
+    Abandoned(Trigger),
     /// A metric of a concurrency limit has changed.
     Gate(GateMetric),
 }
@@ -211,7 +213,13 @@ impl Streams {
     pub(crate) fn sweep(&mut self, now: Timestamp) {
         for consumer in self.gates.keys().cloned().collect::<Vec<_>>() {
             if let Some(gates) = self.gates.get_mut(&consumer) {
-                gates.retain_waiting(|handover| !handover.trigger.is_obsolete());
+                gates.retain_waiting(|Handover { trigger, .. }| {
+                    let is_obsolete = trigger.is_obsolete();
+                    if is_obsolete {
+                        self.outputs.push(Output::Abandoned(trigger.clone()));
+                    }
+                    !is_obsolete
+                });
             }
             self.report(&consumer);
         }

@@ -95,6 +95,7 @@ pub(super) fn type_name(target: Option<TargetType>) -> &'static str {
 pub(crate) fn state_name(state: JobState) -> &'static str {
     match state {
         JobState::Scheduled => "scheduled",
+        JobState::Running => "running",
         JobState::Retrying => "retrying",
         JobState::Overdue => "overdue",
         JobState::Undeliverable => "undeliverable",

@@ -3,8 +3,6 @@
 use std::path::PathBuf;
 
 use tonic::{Request, Response, Status};
-use trilby_identity::Identity;
-use trilby_net::Peer;
 use trilby_proto::replicas::v1::{
     JoinRequest, JoinResponse, ListPeersRequest, ListPeersResponse,
     replicas_server::{Replicas, ReplicasServer},
@@ -61,7 +59,7 @@ impl ReplicasApi {
 #[tonic::async_trait]
 impl Replicas for ReplicasApi {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
-        authorize(&self.topology.security.identity, &request)?;
+        self.topology.security.authorize_replica(&request)?;
         let is_existing = !data_dir::is_new(&self.data_dir)?;
         let members = if is_existing {
             let name = self.desired_name(request.get_ref()).await?;
@@ -80,18 +78,10 @@ impl Replicas for ReplicasApi {
         &self,
         request: Request<ListPeersRequest>,
     ) -> Result<Response<ListPeersResponse>, Status> {
-        authorize(&self.topology.security.identity, &request)?;
+        self.topology.security.authorize_replica(&request)?;
         let peers = self.topology.entries();
         Ok(Response::new(ListPeersResponse { peers }))
     }
-}
-
-fn authorize<T>(identity: &Identity, request: &Request<T>) -> Result<(), Status> {
-    let own = identity.current();
-    let caller = request.extensions().get::<Peer>().and_then(Peer::spiffe_id);
-    let is_replica = own.is_some_and(|own| caller == Some(own.spiffe_id()));
-    let denied = || Status::permission_denied("only scheduler replicas may join");
-    is_replica.then_some(()).ok_or_else(denied)
 }
 
 /// Converts an etcd error to `FAILED_PRECONDITION`. The caller must not mistake etcd's status code

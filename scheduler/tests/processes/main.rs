@@ -8,6 +8,7 @@
     reason = "tests may panic on failure"
 )]
 
+mod backlog;
 mod capacity;
 mod cli;
 mod client_api;

@@ -29,6 +29,7 @@ pub(crate) struct Replica {
     port: u16,
     healthz: u16,
     metrics: u16,
+    backlog: u16,
     child: Option<Child>,
 }
 
@@ -52,7 +53,7 @@ impl Replica {
     /// ports.
     pub(crate) fn with(given: Vec<String>, environment: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let [port, healthz, metrics, client] = free_ports().unwrap();
+        let [port, healthz, metrics, backlog, client] = free_ports().unwrap();
         // The scheduler looks for the etcd binary in its own directory.
         copy(
             &[env!("CARGO_BIN_EXE_scheduler").into(), etcd()],
@@ -63,6 +64,7 @@ impl Replica {
             "--listen-address=127.0.0.1".to_owned(),
             format!("--healthz-port={healthz}"),
             format!("--metrics-port={metrics}"),
+            format!("--backlog-port={backlog}"),
             format!("--etcd-data-dir={}", folder.path().join("data").display()),
             format!("--etcd-client-port={client}"),
         ];
@@ -75,6 +77,7 @@ impl Replica {
             port,
             healthz,
             metrics,
+            backlog,
             child: None,
         };
         replica.restart();
@@ -184,6 +187,19 @@ impl Replica {
     /// Returns the HTTP response from the replica's metrics endpoint.
     pub(crate) async fn metrics(&self) -> String {
         http(self.metrics, "GET /metrics", "").await.unwrap()
+    }
+
+    /// Returns the backlog of an app in the namespace `default`, or `None` if the replica responds
+    /// with status 503.
+    pub(crate) async fn backlog(&self, app_id: &str) -> Option<u64> {
+        let request = format!("GET /backlog/default/{app_id}");
+        let response = http(self.backlog, &request, "").await.unwrap();
+        if response.starts_with("HTTP/1.1 503 ") {
+            return None;
+        }
+        let (_, body) = response.split_once("\r\n\r\n").unwrap();
+        let body: serde_json::Value = serde_json::from_str(body).expect(&response);
+        Some(body["backlog"].as_u64().expect(&response))
     }
 
     /// Waits until the replica advertises exactly `count` replicas through `WatchHosts`.

@@ -12,7 +12,10 @@ use trilby_faults::{ApiServer, Authority, Sentry};
 use trilby_identity::{Identity, tls};
 use trilby_proto::{
     etcd::{Member, MemberListRequest, cluster_client::ClusterClient},
-    replicas::v1::{JoinRequest, ListPeersRequest, replicas_client::ReplicasClient},
+    replicas::v1::{
+        GetShareRequest, JoinRequest, ListPeersRequest, backlogs_client::BacklogsClient,
+        replicas_client::ReplicasClient,
+    },
     scheduler::v1::{ListJobsRequest, scheduler_client::SchedulerClient},
 };
 
@@ -390,4 +393,7 @@ async fn rejects_app_calls_to_the_replicas_api() {
     assert_eq!(joined.unwrap_err().code(), Code::PermissionDenied);
     let listed = client.list_peers(ListPeersRequest {}).await;
     assert_eq!(listed.unwrap_err().code(), Code::PermissionDenied);
+    let mut client = BacklogsClient::new(hosts.connect(0).await);
+    let share = client.get_share(GetShareRequest::default()).await;
+    assert_eq!(share.unwrap_err().code(), Code::PermissionDenied);
 }

@@ -8,6 +8,7 @@ use prost_types::Any;
 
 use super::write::{Change, Version, Write};
 use crate::{
+    backlog::{App, Backlogs},
     job::{Outcome, Ticks},
     membership::Partition,
     name::{self, NameError},
@@ -53,6 +54,8 @@ pub struct Trigger {
     /// Time at which the delivery was due. For a retry, this is later than the job's scheduled
     /// time.
     pub due: Timestamp,
+    /// The app that has to execute the job.
+    pub(super) app: App,
     /// Sequence number that distinguishes this delivery from other deliveries for the same
     /// scheduled time.
     delivery: u64,
@@ -93,6 +96,8 @@ pub(super) struct Entry {
     pub(super) state: State,
     /// Time at which the next delivery is due. Valid in every state.
     pub(super) due: Timestamp,
+    /// The app that has to execute the job.
+    pub(super) app: App,
     revision: i64,
     counter: Counter,
     /// The last known modification revision of the counter's key; 0 if the key does not exist.
@@ -169,6 +174,7 @@ impl Entry {
         stored: StoredJob,
         partition: Partition,
         generation: u32,
+        backlogs: &mut Backlogs,
     ) -> Result<Option<(Self, Option<Change>)>, JobError> {
         if !partition.owns(partition_id(&stored.value)?) {
             return Ok(None);
@@ -195,6 +201,7 @@ impl Entry {
             generation,
             state,
             due: due.unwrap_or_default(),
+            app: backlogs.intern(name::executor(&metadata)),
             revision: stored.revision,
             counter,
             counter_revision: stored.counter.map_or(0, |counter| counter.revision),
@@ -245,6 +252,7 @@ impl Entry {
         Trigger {
             version,
             due: self.due,
+            app: Arc::clone(&self.app),
             delivery,
             consumer: self.consumer,
             record: Arc::downgrade(&self.record),

@@ -14,8 +14,10 @@ const OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(1);
 /// The delivery state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum JobState {
-    /// The job waits for its next scheduled time, or for the acknowledgment of a recent delivery.
+    /// The job waits for its next scheduled time.
     Scheduled,
+    /// The job's first delivery waits for a concurrency limit or for its acknowledgment.
+    Running,
     /// A delivery of the job failed and is being retried.
     Retrying,
     /// The job has been due for more than a minute and is not acknowledged. A workflow step that
@@ -53,15 +55,16 @@ pub struct JobStatus<'j> {
 
 impl JobState {
     fn of(entry: &Entry, consumer: &str, now: Timestamp) -> Self {
+        let is_in_flight = matches!(entry.state, State::InFlight(_));
+        let is_late = now.duration_since(entry.due) > OVERDUE_AFTER;
+        // daprd makes each step due at the start of its workflow, and acknowledges an activity only
+        // when it has finished. It also fails a running activity whose actor moves to another pod.
+        let is_running_step = || is_in_flight && name::is_workflow(consumer);
         match entry.state {
             State::Staged => Self::Undeliverable,
-            // daprd makes each step due at the start of its workflow, and acknowledges an activity
-            // only when it has finished.
-            State::InFlight(_) if entry.attempts() == 0 && name::is_workflow(consumer) => {
-                Self::Scheduled
-            }
-            _ if now.duration_since(entry.due) > OVERDUE_AFTER => Self::Overdue,
+            _ if is_late && !is_running_step() => Self::Overdue,
             _ if entry.attempts() > 0 => Self::Retrying,
+            State::InFlight(_) => Self::Running,
             _ => Self::Scheduled,
         }
     }

@@ -149,7 +149,7 @@ impl<T> Gates<T> {
     }
 
     /// Removes the waiting reminders for which `keep` returns false.
-    pub(super) fn retain_waiting(&mut self, keep: impl Fn(&T) -> bool) {
+    pub(super) fn retain_waiting(&mut self, mut keep: impl FnMut(&T) -> bool) {
         let mut changed = Vec::new();
         self.waiting.retain(|key, queue| {
             let before = queue.len();

@@ -1,5 +1,6 @@
 //! Tests for how one replica delivers its jobs to streams.
 
+mod backlog;
 mod fixture;
 mod gates;
 mod isolation;
@@ -55,7 +56,7 @@ fn summaries_count_jobs_by_state() {
     let (stream, id, _) = replica.sent[0];
     replica.acknowledge(stream, id, Outcome::Failed);
     replica.write();
-    let recent = [(JobState::Scheduled, 1), (JobState::Retrying, 1)];
+    let recent = [(JobState::Running, 1), (JobState::Retrying, 1)];
     assert_eq!(states(&replica, "app"), recent);
     replica.wait(120);
     assert_eq!(states(&replica, "app"), [(JobState::Overdue, 2)]);

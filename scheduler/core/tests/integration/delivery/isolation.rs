@@ -72,12 +72,21 @@ fn overwrites_behind_a_closed_gate_fail_no_reminder() {
 }
 
 #[rstest]
-#[case::activity("dapr.internal.ns.app.activity", JobState::Scheduled)]
-#[case::reminder("cart", JobState::Overdue)]
-fn a_long_activity_is_not_overdue(#[case] actor_type: &str, #[case] expected: JobState) {
+#[case::activity("dapr.internal.ns.app.activity", 0, JobState::Running)]
+#[case::retried_activity("dapr.internal.ns.app.activity", 1, JobState::Retrying)]
+#[case::reminder("cart", 0, JobState::Overdue)]
+fn a_long_activity_is_not_overdue(
+    #[case] actor_type: &str,
+    #[case] failures: u64,
+    #[case] expected: JobState,
+) {
     let mut replica = Fixture::new();
-    replica.open(subscription("app", &[actor_type]));
+    let stream = replica.open(subscription("app", &[actor_type]));
     replica.put("running", reminder(actor_type, None));
+    for id in 1..=failures {
+        replica.acknowledge(stream, id, Outcome::Failed);
+        replica.write();
+    }
     replica.wait(120);
     let (jobs, _) = replica.scheduler.earliest(("ns", ""), 1, replica.now);
     assert_eq!(jobs[0].state, expected);

@@ -1,0 +1,52 @@
+//! Tests the backlog that autoscalers read.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    replica::{DEADLINE, Replica},
+    sidecar::{Jobs, job, later},
+};
+
+const DUE: u64 = 60;
+
+async fn until(condition: &str, mut check: impl AsyncFnMut() -> bool) {
+    let poll = async {
+        while !check().await {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(DEADLINE, poll).await.expect(condition);
+}
+
+#[tokio::test]
+async fn every_replica_reports_the_whole_backlog_or_fails() {
+    let mut replicas: [Replica; 3] = Replica::cluster(&[]);
+    for replica in &replicas {
+        replica.wait_for_hosts(3).await;
+    }
+    let mut client = replicas[0].client().await;
+    client.schedule_job(later("tomorrow")).await.unwrap();
+    for number in 0..DUE {
+        client.schedule_job(job(&number.to_string())).await.unwrap();
+    }
+    // One replica's jobs are in flight. The others wait for a sidecar.
+    let mut unacknowledged = Jobs::open(&replicas[1]).await;
+    unacknowledged.next().await.unwrap();
+    for replica in &replicas {
+        let is_complete = async || replica.backlog("app").await == Some(DUE);
+        until("the replica counts all due jobs", is_complete).await;
+        let is_idle = async || replica.backlog("other").await == Some(0);
+        until("another app has no backlog", is_idle).await;
+    }
+
+    let [lost, survivor, _] = &mut replicas;
+    lost.kill();
+    until("the other replicas take over", async || {
+        let backlog = survivor.backlog("app").await;
+        assert!(matches!(backlog, None | Some(DUE..)), "{backlog:?}");
+        backlog.is_some()
+    })
+    .await;
+}
