@@ -26,9 +26,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// running, prints that process's ID and returns immediately.
 ///
 /// # Errors
-/// Fails if a port is in use, a setting is invalid, or a file cannot be written. Also fails if
-/// `trilby dev` is already running and would need a restart to apply the flags.
-pub fn run(flags: Flags) -> Result<ExitCode> {
+/// Fails if a port that sidecars need is in use, a setting is invalid, or a file cannot be written.
+/// Also fails if `trilby dev` is already running and would need a restart to apply the flags.
+pub fn run(mut flags: Flags) -> Result<ExitCode> {
     let started = Instant::now();
     let ephemeral = flags.ephemeral.then(tempfile::tempdir).transpose()?;
     let data = match &ephemeral {
@@ -48,6 +48,7 @@ pub fn run(flags: Flags) -> Result<ExitCode> {
         println!("trilby dev is already running (PID {pid})");
         return Ok(ExitCode::SUCCESS);
     }
+    flags.give_up_optional_ports_in_use();
     let control_plane = ControlPlane::new(&flags.settings(&data))?;
     let greeting = Greeting { flags, data, home };
     Ok(trilby_runtime::run(

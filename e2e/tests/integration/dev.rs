@@ -123,6 +123,10 @@ fn reports_the_process_that_blocks_startup() {
         "{printed}"
     );
     dev.kill();
+    let _optional = [58080, 59090].map(|port| TcpListener::bind(("127.0.0.1", port)).unwrap());
+    let dev = host.dev(&[]);
+    dev.wait_for_output("port 58080 is in use. Apps are not affected");
+    dev.kill();
     let _taken = TcpListener::bind("127.0.0.1:50005").unwrap();
     let (succeeded, printed) = host.another_dev(&[]);
     let remedy = format!(

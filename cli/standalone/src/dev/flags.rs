@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result};
 use clap::Args;
 
-use super::ports::Port;
+use super::ports::{self, Port};
 use crate::command_lines::{Certificates, Ports, Settings};
 
 /// Default listen address, which other hosts cannot reach.
@@ -69,19 +69,34 @@ impl Flags {
         self.mtls || self.ephemeral || self.data_dir.is_some()
     }
 
-    /// Returns the ports that must be free. The placement port comes first. The etcd port is not
-    /// included, because the scheduler can run without that port.
+    /// Returns the ports to which sidecars connect. The placement port comes first.
     pub(super) fn needed_ports(&self) -> Vec<Port> {
         let ports = &self.ports;
         let sentry = self.mtls.then_some((ports.sentry, "--sentry-port"));
         let others = [
             (ports.placement, "--placement-port"),
             (ports.scheduler, "--scheduler-port"),
-            (ports.healthz, "--healthz-port"),
-            (ports.metrics, "--metrics-port"),
         ];
         let needed = others.into_iter().chain(sentry);
         needed.map(|(number, flag)| Port { number, flag }).collect()
+    }
+
+    /// Replaces the health and metrics ports by any free port if they are in use, and prints a
+    /// warning. The scheduler does the same for the etcd port.
+    pub(super) fn give_up_optional_ports_in_use(&mut self) {
+        let optional = [
+            (&mut self.ports.healthz, "--healthz-port"),
+            (&mut self.ports.metrics, "--metrics-port"),
+        ];
+        for (port, flag) in optional {
+            if ports::holder(*port).is_some() {
+                eprintln!(
+                    "warning: port {port} is in use. Apps are not affected, but `trilby server \
+                     status` needs it; to choose another port, set {flag}"
+                );
+                *port = 0;
+            }
+        }
     }
 
     pub(super) fn settings<'s>(&'s self, data: &'s Path) -> Settings<'s> {
