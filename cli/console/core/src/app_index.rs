@@ -37,7 +37,7 @@ pub struct AppIndex(OnceLock<Summaries>);
 pub(crate) struct AppSummary {
     pub(crate) id: String,
     pub(crate) health: Health,
-    /// The reason why the app is not healthy, as the rest of the sentence "The app ...".
+    /// A sentence that explains why the app is not healthy. Empty for a healthy app.
     pub(crate) problem: String,
     pub(crate) releases: Vec<Release>,
     configurations: Vec<String>,

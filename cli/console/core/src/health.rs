@@ -30,12 +30,36 @@ pub(crate) struct Calls {
     pub(crate) lacks_rates: bool,
 }
 
+// === impl Calls ===
+
+impl Calls {
+    /// Returns the failing edge with the most failures.
+    fn worst_edge(&self) -> Option<Edge> {
+        let invocations = self.edges.iter().filter(|edge| is_invocation(edge));
+        let invocations: f64 = invocations.map(|edge| edge.rates.calls).sum();
+        // daprd counts the failures of an app's calls to itself, but not the successes.
+        let is_own = |edge: &Edge| is_invocation(edge) && edge.peer.name == edge.app.name;
+        let edges = self.edges.iter().filter(|edge| !is_own(edge)).cloned();
+        let edges = edges.map(|mut edge| {
+            // This edge holds only failures. Their successful counterparts are in the other edges.
+            if is_invocation(&edge) && edge.peer.name.is_empty() {
+                edge.rates.calls = invocations;
+            }
+            edge
+        });
+        let failing = edges.filter(is_failing);
+        failing.max_by(|a, b| a.rates.failures.total_cmp(&b.rates.failures))
+    }
+}
+
+// === impl Health ===
+
 impl Health {
-    /// Returns the health of an app, and the rest of the sentence "The app ..." that explains it.
+    /// Returns the health of an app, and a sentence that explains it unless the app is healthy.
     /// Only the app's own sidecars are trusted, so that no tenant can invent failures of another.
     /// `ready_pods` returns the number of ready pods of another app, if that app exists.
     pub(crate) fn of(
-        id: &str,
+        (namespace, id): Name<'_>,
         app: &App<'_>,
         calls: &Calls,
         ready_pods: impl Fn(Name<'_>) -> Option<usize>,
@@ -45,23 +69,20 @@ impl Health {
         if pods == 0 {
             return (Self::NoPods, String::new());
         }
+        let has = |what: &str| format!("App {namespace}/{id} has {what}.");
         if ready == 0 {
-            return (Self::Down, "has no ready pods".to_owned());
+            return (Self::Down, has("no ready pods"));
         }
-        // daprd counts the failures of an app's calls to itself, but not the successes.
-        let is_own = |edge: &Edge| edge.peer.kind == CallKind::Invoke && edge.peer.name == id;
-        let failing = calls
-            .edges
-            .iter()
-            .filter(|edge| is_failing(edge) && !is_own(edge));
-        let worst = failing.max_by(|a, b| a.rates.failures.total_cmp(&b.rates.failures));
-        match worst {
-            Some(edge) => (Self::Failing, failure(edge, ready_pods)),
+        match calls.worst_edge() {
+            Some(edge) => (Self::Failing, failure(&edge, ready_pods)),
             None if app.pods.iter().any(|(_, pod)| pod.lacks_sidecar) => {
-                (Self::Degraded, "has a pod without a sidecar".to_owned())
+                (Self::Degraded, has("a pod without a sidecar"))
             }
-            None if ready < pods => (Self::Degraded, format!("has {ready} of {pods} pods ready")),
-            None if calls.lacks_rates => (Self::NoData, "has no usable call metrics".to_owned()),
+            None if ready < pods => {
+                let share = format!("{ready} of {pods} pods ready");
+                (Self::Degraded, has(&share))
+            }
+            None if calls.lacks_rates => (Self::NoData, has("no usable call metrics")),
             None => (Self::Healthy, String::new()),
         }
     }
@@ -88,29 +109,54 @@ impl Health {
     }
 }
 
+/// Returns true if an edge indicates an outage. Failed workflows do not, because a workflow also
+/// fails for business reasons, such as a declined payment.
 pub(crate) fn is_failing(edge: &Edge) -> bool {
     let share = edge.rates.failure_share();
-    share.is_some_and(|share| share >= FAILING_SHARE)
+    edge.peer.kind != CallKind::RunWorkflow && share.is_some_and(|share| share >= FAILING_SHARE)
 }
 
-/// Describes the failures of an edge. All users of the app's namespace see the text, so it names
-/// only the apps in that namespace.
+fn is_invocation(edge: &Edge) -> bool {
+    edge.peer.kind == CallKind::Invoke
+}
+
+/// Describes the failures of an edge in one sentence.
 fn failure(edge: &Edge, ready_pods: impl Fn(Name<'_>) -> Option<usize>) -> String {
-    let name = peer_name(&edge.peer);
-    let calls = match edge.peer.kind {
-        CallKind::Invoke => match ready_pods((&edge.app.namespace, name)) {
-            Some(0) => format!("its calls to {name}, which has no ready pods"),
-            Some(_) => format!("its calls to {name}"),
-            None => "its calls to an app that is not in its namespace".to_owned(),
-        },
-        CallKind::Serve => "the invocations that it receives".to_owned(),
-        CallKind::Publish => format!("the messages that it publishes to {name}"),
-        CallKind::Deliver => format!("the messages that it receives from {name}"),
-        CallKind::CallActor => format!("its calls to {name} actors"),
-        CallKind::HostActor => format!("the calls of its {name} actors"),
-        CallKind::UseComponent => format!("its operations on {name}"),
-        CallKind::ReceiveBinding => format!("the events that it receives from {name}"),
+    let share = match edge.rates.failure_share().unwrap_or_default() {
+        1.0.. => "All".to_owned(),
+        share => format!("{} of the", percent(share)),
     };
-    let share = edge.rates.failure_share().unwrap_or_default();
-    format!("has failures in {} of {calls}", percent(share))
+    let app = &edge.app;
+    let name = peer_name(&edge.peer);
+    let rest = match edge.peer.kind {
+        CallKind::Invoke => {
+            let ready_pods = ready_pods((&app.namespace, name));
+            format!("calls from {app} {}", failed_target(edge, ready_pods))
+        }
+        CallKind::Serve => format!("calls to {app} fail"),
+        CallKind::Publish => format!("messages from {app} to {name} are not published"),
+        CallKind::Deliver => format!("deliveries from {name} to {app} fail"),
+        CallKind::CallActor => format!("calls from {app} to {name} actors fail"),
+        CallKind::HostActor => format!("calls to the {name} actors of {app} fail"),
+        CallKind::RemindActor => format!("reminders and timers of the {name} actors of {app} fail"),
+        CallKind::RunWorkflow => format!("{name} workflows of {app} fail"),
+        CallKind::UseComponent => format!("operations of {app} on {name} fail"),
+        CallKind::ReceiveBinding => format!("events from {name} to {app} fail"),
+    };
+    format!("{share} {rest}.")
+}
+
+/// Names the target of failed invocations and the cause, if the caller's namespace reveals them.
+/// All users of that namespace see the text, so it never names an app that responds from elsewhere.
+fn failed_target(edge: &Edge, ready_pods: Option<usize>) -> String {
+    let name = &edge.peer.name;
+    let has_responses = edge.rates.unanswered < edge.rates.calls;
+    match ready_pods {
+        Some(0) => format!("to {name} fail: the app has no ready pods"),
+        Some(_) => format!("to {name} fail"),
+        None if name.is_empty() => "fail: the target was not found or is unreachable".to_owned(),
+        None if edge.peer.is_url() => "to external URLs fail".to_owned(),
+        None if has_responses => "to a target outside its namespace fail".to_owned(),
+        None => format!("to {name} fail: the app was not found or is unreachable"),
+    }
 }

@@ -8,7 +8,7 @@ test.describe("traffic", { concurrency: true }, () => {
     onPage({}, async (page) => {
       await waitForRates();
       await page.goto(address);
-      await page.getByText("has failures in 100% of its calls to payments").waitFor();
+      await page.getByText(/All calls from \S+ to payments fail/).waitFor();
       await page.getByText("Show the charts as a table").click();
       const rows = page.getByRole("table", { name: "History" }).locator("tbody tr");
       const picture = () => page.locator("trilby-chart canvas").first().evaluate((canvas) => canvas.toDataURL());

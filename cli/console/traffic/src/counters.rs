@@ -19,9 +19,15 @@ const MAX_RATE: f64 = 1e6;
 impl Counters {
     /// Adds a sample, unless it is not about calls.
     pub(crate) fn add(&mut self, name: &str, labels: &Labels<'_>, value: f64) {
-        if let Some((peer, field)) = classify(name, labels) {
-            self.values_mut(peer)[field as usize] += value;
+        if let Some(counter) = self.counter_mut(name, labels) {
+            *counter += value;
         }
+    }
+
+    /// Returns the counter that a series adds to, or `None` if the series is not about calls.
+    pub(crate) fn counter_mut(&mut self, name: &str, labels: &Labels<'_>) -> Option<&mut f64> {
+        let (peer, field) = classify(name, labels)?;
+        Some(&mut self.values_mut(peer)[field as usize])
     }
 
     fn values_mut(&mut self, peer: Peer) -> &mut Values {
@@ -97,6 +103,7 @@ impl Counters {
                 *sum += value;
             }
         }
+        kinds.remove(&CallKind::RunWorkflow);
         for (kind, values) in kinds {
             if kind.is_handled() {
                 point.handled += rates(&values);
@@ -113,6 +120,7 @@ fn rates(values: &Values) -> Rates {
     Rates {
         calls: succeeded + failures,
         failures,
+        unanswered: failures - failed,
         timed,
         millis,
     }

@@ -28,14 +28,19 @@ pub(crate) enum Field {
 pub(crate) const OUTCOME_LABELS: &str =
     "status,success,process_status,route,grpc_server_method,grpc_server_status";
 /// Labels that only name the peer of a call.
-pub(crate) const PEER_LABELS: &str = "src_app_id,component,topic";
+pub(crate) const PEER_LABELS: &str = "src_app_id,component,topic,workflow_name";
 
 /// Maximum length of each part of a peer's name, in bytes.
 const MAX_NAME: usize = 100;
-/// Name of the peer for invocations of URLs. A URL can contain credentials.
-const EXTERNAL: &str = "external URL";
 const INVOKE_SERVICE: &str = "/dapr.proto.runtime.v1.Dapr/InvokeService";
 const INVOKE_ACTOR: &str = "/dapr.proto.runtime.v1.Dapr/InvokeActor";
+const ACTOR_STATE_METHODS: [&str; 2] = [
+    "/dapr.proto.runtime.v1.Dapr/GetActorState",
+    "/dapr.proto.runtime.v1.Dapr/ExecuteActorStateTransaction",
+];
+/// Name of the peer for the state of actors. The metrics of Components omit these operations, and
+/// the metrics of the API servers do not name the Component.
+const ACTOR_STATE: &str = "actor state store";
 /// Numbers and names of the gRPC codes that indicate a fault of the server rather than of the
 /// client.
 const GRPC_FAULTS: [(&str, &str); 6] = [
@@ -73,7 +78,7 @@ macro_rules! component {
     };
 }
 
-pub(crate) const FAMILIES: [Family; 16] = [
+pub(crate) const FAMILIES: [Family; 17] = [
     Family {
         counter: "dapr_runtime_service_invocation_res_recv_total",
         histogram: Some("dapr_runtime_service_invocation_res_recv_latency_ms"),
@@ -98,6 +103,11 @@ pub(crate) const FAMILIES: [Family; 16] = [
         counter: "dapr_grpc_io_server_completed_rpcs",
         histogram: Some("dapr_grpc_io_server_server_latency"),
         source: Source::GrpcServer,
+    },
+    Family {
+        counter: "dapr_runtime_workflow_execution_count",
+        histogram: Some("dapr_runtime_workflow_execution_latency"),
+        source: Source::Only(CallKind::RunWorkflow),
     },
     component!("pubsub_egress", Publish),
     component!("pubsub_ingress", Deliver),
@@ -140,7 +150,7 @@ impl Family {
     /// series of the API servers can be numerous, because their labels contain request paths.
     pub(crate) fn matchers(&self, is_counter: bool) -> &'static [&'static str] {
         const ACTORS: &str = r#"path=~"/?(v1.0/)?actors/.*""#;
-        const GRPC_ACTORS: &str = r#"grpc_server_method=~".*/InvokeActor""#;
+        const GRPC_ACTORS: &str = r#"grpc_server_method=~".*Dapr/.*Actor.*""#;
         match self.source {
             Source::Only(_) => &[""],
             Source::HttpServer if is_counter => &[ACTORS, r#"status=~"5..""#],
@@ -174,13 +184,27 @@ impl Family {
                 let [component, topic] = ["component", "topic"].map(|name| short(label(name)));
                 (kind, format_smolstr!("{component}/{topic}"))
             }
+            // A run with a recoverable error has not finished.
+            Source::Only(CallKind::RunWorkflow) if label("status") == "recoverable" => return None,
+            Source::Only(kind @ CallKind::RunWorkflow) => (kind, short(label("workflow_name"))),
             Source::Only(kind) => (kind, short(label("component"))),
-            Source::HttpServer => (CallKind::CallActor, actor(label("path"), "v1.0/actors/")?),
-            Source::HttpClient => (CallKind::HostActor, actor(label("path"), "actors/")?),
-            Source::GrpcServer if label("grpc_server_method") == INVOKE_ACTOR => {
-                (CallKind::CallActor, SmolStr::default())
-            }
-            Source::GrpcServer => return None,
+            Source::HttpServer => match actor(label("path"), "v1.0/actors/")? {
+                (name, "method", _) => (CallKind::CallActor, name),
+                (_, "state", _) => (CallKind::UseComponent, ACTOR_STATE.into()),
+                _ => return None,
+            },
+            Source::HttpClient => match actor(label("path"), "actors/")? {
+                (name, "method", method) if is_reminder(method) => (CallKind::RemindActor, name),
+                (name, "method", _) => (CallKind::HostActor, name),
+                _ => return None,
+            },
+            Source::GrpcServer => match label("grpc_server_method") {
+                INVOKE_ACTOR => (CallKind::CallActor, SmolStr::default()),
+                method if ACTOR_STATE_METHODS.contains(&method) => {
+                    (CallKind::UseComponent, ACTOR_STATE.into())
+                }
+                _ => return None,
+            },
         };
         Some(Peer { kind, name })
     }
@@ -215,13 +239,14 @@ fn label<'a>(labels: &Labels<'a>, name: &str) -> &'a str {
 /// Returns true if the labels describe a fault. Errors of the client, such as status 404, are not
 /// faults.
 fn has_failed(labels: &Labels<'_>) -> bool {
-    // The label `status` holds an HTTP status or the number of a gRPC code.
+    // The label `status` holds an HTTP status, the number of a gRPC code, or a workflow's result.
     let status = label(labels, "status");
     let code = label(labels, "grpc_server_status");
     status.len() == 3 && status.starts_with('5')
         || GRPC_FAULTS
             .iter()
             .any(|(number, name)| status == *number || code == *name)
+        || status == "failed"
         || label(labels, "success") == "false"
         || !matches!(label(labels, "process_status"), "" | "success")
 }
@@ -229,17 +254,22 @@ fn has_failed(labels: &Labels<'_>) -> bool {
 /// Returns the app ID in a target such as `orders.shop`. Not all metrics include the namespace.
 fn app_id(target: &str) -> SmolStr {
     if target.contains([':', '/']) {
-        return EXTERNAL.into();
+        return Peer::URL.into();
     }
     short(target.split('.').next().unwrap_or_default())
 }
 
-/// Returns the actor type in the path of a method call, `<prefix><type>/{id}/method`.
-fn actor(path: &str, prefix: &str) -> Option<SmolStr> {
+/// Returns the type, the API and the rest of a path of the form `<prefix><type>/{id}/<API>/<rest>`.
+fn actor<'a>(path: &'a str, prefix: &str) -> Option<(SmolStr, &'a str, &'a str)> {
     let path = path.trim_start_matches('/').strip_prefix(prefix)?;
-    let mut segments = path.split('/');
-    let name = segments.next()?;
-    (segments.nth(1)? == "method").then(|| short(name))
+    let mut segments = path.splitn(4, '/');
+    let name = short(segments.next()?);
+    Some((name, segments.nth(1)?, segments.next().unwrap_or_default()))
+}
+
+/// Returns true if daprd calls this method of an actor to deliver a reminder or a timer.
+fn is_reminder(method: &str) -> bool {
+    method.starts_with("remind/") || method.starts_with("timer/")
 }
 
 fn short(name: &str) -> SmolStr {

@@ -223,7 +223,7 @@ fn with_route(expression: String) -> String {
     let patterns = [
         "(/).*",
         "(/v1.0).*",
-        "(/v1.0/invoke/[^/]+|/?(?:v1.0/)?actors/[^/]+/[^/]+/[^/]+).*",
+        "(/v1.0/invoke/[^/]+|/?(?:v1.0/)?actors/[^/]+/[^/]+/[^/]+(?:/remind/|/timer/)?).*",
     ];
     patterns.iter().fold(expression, |inner, pattern| {
         format!(r#"label_replace({inner}, "{ROUTE}", "$1", "path", "{pattern}")"#)

@@ -5,6 +5,7 @@ use trilby_diagnostics::prometheus::samples;
 
 use crate::Point;
 use crate::counters::Counters;
+use crate::metrics::Labels;
 
 pub(crate) const CPU: &str = "process_cpu_seconds_total";
 pub(crate) const MEMORY: &str = "process_resident_memory_bytes";
@@ -37,16 +38,16 @@ impl Reading {
         };
         let mut is_daprd = false;
         for (name, labels, value) in text.lines().filter(|line| is_used(line)).flat_map(samples) {
+            is_daprd |= name.starts_with("dapr_");
+            // Only a series that a figure uses can invalidate the reading. For example, daprd adds
+            // -1 to its sums of bytes for each response without a `Content-Length` header.
+            let Some(figure) = reading.figure_mut(name, &labels) else {
+                continue;
+            };
             if !(0.0..MAX_VALUE).contains(&value) {
                 return Err(IMPLAUSIBLE.to_owned());
             }
-            is_daprd |= name.starts_with("dapr_");
-            match name {
-                CPU => reading.cpu_seconds = value,
-                MEMORY => reading.memory = value,
-                START_TIME => reading.started = value,
-                _ => reading.counters.add(name, &labels, value),
-            }
+            *figure += value;
             if reading.counters.peers() > max_peers {
                 return Err(format!("the metrics name more than {max_peers} peers"));
             }
@@ -54,6 +55,16 @@ impl Reading {
         reading.counters.shrink_to_fit();
         let other = || "the response contains no Dapr metrics".to_owned();
         is_daprd.then_some(reading).ok_or_else(other)
+    }
+
+    /// Returns the figure that a series adds to, or `None` if no figure uses the series.
+    fn figure_mut(&mut self, name: &str, labels: &Labels<'_>) -> Option<&mut f64> {
+        match name {
+            CPU => Some(&mut self.cpu_seconds),
+            MEMORY => Some(&mut self.memory),
+            START_TIME => Some(&mut self.started),
+            _ => self.counters.counter_mut(name, labels),
+        }
     }
 
     /// Returns the totals and the rates by peer since `earlier`, or the cause of a gap.

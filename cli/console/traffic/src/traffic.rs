@@ -50,6 +50,10 @@ pub enum CallKind {
     CallActor,
     /// The app handles calls of its actors. The peer's name is an actor type.
     HostActor,
+    /// The app handles reminders and timers of its actors. The peer's name is an actor type.
+    RemindActor,
+    /// The app finishes instances of a workflow. The totals omit them, because they are not calls.
+    RunWorkflow,
     /// The app uses a Component, such as a state store.
     UseComponent,
     /// The app receives events from an input binding.
@@ -63,6 +67,8 @@ pub struct Rates {
     pub calls: f64,
     /// Number of failed calls.
     pub failures: f64,
+    /// Number of failed invocations that received no response from their target.
+    pub unanswered: f64,
     /// Number of calls whose duration is known.
     pub(crate) timed: f64,
     /// Total duration of the timed calls, in milliseconds.
@@ -84,6 +90,18 @@ pub struct Point {
     pub has_data: bool,
     /// Number of sidecars that the totals omit, because their metrics were not usable.
     pub missing: u32,
+}
+
+// === impl Peer ===
+
+impl Peer {
+    /// Name of the peer for invocations of URLs. A URL can contain credentials.
+    pub(crate) const URL: &str = "external URL";
+
+    /// Returns true if the peer stands for all URLs that the app invokes.
+    pub fn is_url(&self) -> bool {
+        self.name == Self::URL
+    }
 }
 
 // === impl CallKind ===
@@ -112,6 +130,7 @@ impl Rates {
         Self {
             calls: self.calls / divisor,
             failures: self.failures / divisor,
+            unanswered: self.unanswered / divisor,
             timed: self.timed / divisor,
             millis: self.millis / divisor,
         }
@@ -122,6 +141,7 @@ impl AddAssign for Rates {
     fn add_assign(&mut self, other: Self) {
         self.calls += other.calls;
         self.failures += other.failures;
+        self.unanswered += other.unanswered;
         self.timed += other.timed;
         self.millis += other.millis;
     }

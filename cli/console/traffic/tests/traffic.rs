@@ -112,6 +112,26 @@ dapr_component_state_latencies_count{{component="a",success="false"}} 30
 #[case::actor(
     &format!(r#"{HTTP_API}{{path="/v1.0/actors/Cart/{{id}}/method",status="200"}} 10"#),
     CallKind::CallActor, "Cart", 1.0, 0.0)]
+#[case::reminder(
+    r#"dapr_http_client_completed_count{path="actors/Cart/{id}/method/remind/a",status="500"} 10"#,
+    CallKind::RemindActor,
+    "Cart",
+    1.0,
+    1.0
+)]
+#[case::timer(
+    r#"dapr_http_client_completed_count{path="actors/Cart/{id}/method/timer/a",status="200"} 10"#,
+    CallKind::RemindActor,
+    "Cart",
+    1.0,
+    0.0
+)]
+#[case::actor_state(
+    &format!(r#"{HTTP_API}{{path="/v1.0/actors/Cart/{{id}}/state",status="204"}} 10"#),
+    CallKind::UseComponent, "actor state store", 1.0, 0.0)]
+#[case::actor_state_with_grpc(
+    r#"dapr_grpc_io_server_completed_rpcs{grpc_server_method="/dapr.proto.runtime.v1.Dapr/GetActorState",grpc_server_status="Internal"} 10"#,
+    CallKind::UseComponent, "actor state store", 1.0, 1.0)]
 fn each_call_is_counted_once(
     #[case] text: &str,
     #[case] kind: CallKind,
@@ -123,6 +143,29 @@ fn each_call_is_counted_once(
     assert_eq!(rounds.edges(), [(kind, peer.to_owned(), calls, failures)]);
     let total = rounds.latest().started;
     assert_eq!((total.calls, total.failures), (calls, failures));
+}
+
+#[rstest]
+#[case::response_without_content_length(
+    r#"dapr_http_client_received_bytes_sum{app_id="cart",method="POST",path="/events"} -150"#
+)]
+#[case::other_path(r#"dapr_http_server_latency_sum{path="/v1.0/healthz"} NaN"#)]
+fn a_series_that_no_figure_uses_cannot_cause_a_gap(#[case] line: &str) {
+    let texts = [50, 100].map(|count| format!("{}\n{line}", invoked(count)));
+    let latest = Rounds::of(&[&texts[0], &texts[1]]).latest();
+    assert_eq!((latest.started.calls, latest.missing), (5.0, 0));
+}
+
+#[test]
+fn finished_workflows_have_an_edge_but_are_not_calls() {
+    let runs = [("success", 30), ("failed", 10), ("recoverable", 50)].map(|(status, count)| {
+        let labels = format!(r#"workflow_name="order",status="{status}""#);
+        format!("dapr_runtime_workflow_execution_count{{{labels}}} {count}\n")
+    });
+    let rounds = Rounds::of(&[IDLE, &runs.concat()]);
+    let edge = (CallKind::RunWorkflow, "order".to_owned(), 4.0, 1.0);
+    assert_eq!(rounds.edges(), [edge]);
+    assert_eq!(rounds.latest().started.calls, 0.0);
 }
 
 #[test]

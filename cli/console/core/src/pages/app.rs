@@ -45,7 +45,7 @@ pub(crate) fn summary(view: View<'_>, name: Name<'_>, app: &App<'_>) -> Vec<Part
             Cell::time(app.roots_expire(), view.now()),
         ),
     ];
-    let verdict = || Part::Verdict(health.tone(), format!("The app {problem}."));
+    let verdict = || Part::Verdict(health.tone(), problem.to_owned());
     let mut parts = Vec::from_iter((!problem.is_empty()).then(verdict));
     parts.push(Part::Summary(numbers));
     let findings = findings(view, name, app).into_iter();

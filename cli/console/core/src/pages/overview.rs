@@ -52,7 +52,7 @@ fn health(view: View<'_>, services: &Table) -> Vec<Part> {
             Cell::of(&app.id).link(app::path(namespace, &app.id)),
             app.health.cell(),
             Cell::of(namespace),
-            Cell::of(format!("The app {}.", app.problem)),
+            Cell::of(&app.problem),
         ]
     });
     let table = Table::new(
@@ -93,10 +93,7 @@ fn verdict(view: View<'_>, unhealthy: &[(&str, &AppSummary)]) -> Part {
             Part::Verdict(Tone::Muted, text)
         }
         [] => Part::Verdict(Tone::Good, "All running apps are healthy.".to_owned()),
-        [(namespace, app)] => {
-            let text = format!("App {namespace}/{} {}.", app.id, app.problem);
-            Part::Verdict(app.health.tone(), text)
-        }
+        [(_, app)] => Part::Verdict(app.health.tone(), app.problem.clone()),
         [(_, worst), ..] => {
             let text = format!(
                 "{} of {running} running apps are unhealthy.",

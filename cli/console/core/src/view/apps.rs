@@ -57,10 +57,11 @@ impl<'a> View<'a> {
 /// Summarizes all apps that are visible in `view`.
 fn summaries(view: View<'_>) -> Summaries {
     let all = view.all_app_details();
+    let ready_pods = |name: Name<'_>| all.get(&name).map(App::ready);
     let mut summaries = Summaries::new();
     for (&(namespace, id), app) in &all {
         let calls = calls(view, &NamespacedName::new(namespace, id));
-        let health = Health::of(id, app, &calls, |name| all.get(&name).map(App::ready));
+        let health = Health::of((namespace, id), app, &calls, ready_pods);
         let summary = AppSummary::of((namespace, id), app, health, view.now());
         summaries
             .entry(namespace.to_owned())

@@ -36,6 +36,11 @@ fn invoked(app: &str, status: u16, count: u32) -> String {
     format!("dapr_runtime_service_invocation_res_recv_total{{{labels}}} {count}\n")
 }
 
+/// Returns the series of invocations that daprd's API failed, with or without a response.
+fn failed_at_api(path: &str, count: u32) -> String {
+    format!("dapr_http_server_request_count{{path=\"{path}\",status=\"500\"}} {count}\n")
+}
+
 fn json_of(console: &Console, address: &str) -> Value {
     console.get_with_pods_down(address).unwrap().1
 }
@@ -72,6 +77,12 @@ fn a_tenant_sees_no_traffic_of_other_namespaces(#[case] ledger: &str) {
 #[rstest]
 #[case::own_failures(&invoked("orders", 500, 1), "dapr_a 1", "Failing")]
 #[case::rare_failures(&(invoked("orders", 500, 1) + &invoked("orders", 200, 99)), "dapr_a 1", "Healthy")]
+#[case::rare_unnamed_failures(&(failed_at_api("/a", 1) + &invoked("orders", 200, 99)), "dapr_a 1", "Healthy")]
+#[case::failed_workflows(
+    r#"dapr_runtime_workflow_execution_count{workflow_name="a",status="failed"} 9"#,
+    "dapr_a 1",
+    "Healthy"
+)]
 #[case::unusable_metrics("broken", "dapr_a 1", "No data")]
 #[case::calls_to_itself(&invoked("checkout", 500, 1), "dapr_a 1", "Healthy")]
 #[case::claim_of_another_tenant("dapr_a 1", &invoked("checkout", 500, 900), "Healthy")]
@@ -85,6 +96,30 @@ fn health_depends_on_the_calls_that_the_app_reports(
         json_of(&console, "/apps/shop/checkout")["summary"]["health"],
         health
     );
+}
+
+#[rstest]
+#[case::missing_app(
+    &failed_at_api("/v1.0/invoke/missing/method/a", 9),
+    "All calls from shop/checkout to missing fail: the app was not found or is unreachable."
+)]
+#[case::unnamed_target(
+    &(failed_at_api("/a", 10) + &invoked("orders", 200, 30)),
+    "25.0% of the calls from shop/checkout fail: the target was not found or is unreachable."
+)]
+#[case::other_namespace(
+    &invoked("bank-ledger", 500, 9),
+    "All calls from shop/checkout to a target outside its namespace fail."
+)]
+#[case::url(
+    &failed_at_api("/v1.0/invoke/https://example.com/method/a", 9),
+    "All calls from shop/checkout to external URLs fail."
+)]
+fn failing_calls_are_explained_in_one_sentence(#[case] checkout: &str, #[case] expected: &str) {
+    let console = with_traffic(Rights::all(), checkout, "dapr_a 1");
+    let page = json_of(&console, "/apps/shop/checkout");
+    assert_eq!(page["notes"][0], expected);
+    assert!(json_of(&console, "/").to_string().contains(expected));
 }
 
 #[test]
