@@ -4,7 +4,7 @@ use std::{convert::Infallible, env, fs, net::SocketAddr, path::Path, time::Durat
 
 use axum::Router;
 use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
-use kube::{Api, Client};
+use kube::Client;
 use tokio::{sync::watch, time::timeout};
 use trilby_identity::{Identity, KeyKind, Listener, Provider, TrustAnchors, tls::Clients};
 use trilby_k8s::{ConfigMapData, follow_config_map, keep_ca_bundle, webhook_patch};
@@ -115,13 +115,19 @@ pub async fn start_with(
     serve(&process, &flags, &identity, webhook::router(webhook)).await?;
     listening.ready();
     process.spawn_until_stopping("ca-bundle", async move {
-        let api = Api::<MutatingWebhookConfiguration>::all(client);
         let on_attempt = |result: Result<(), &kube::Error>| {
             if result.is_ok() {
                 configured.ready();
             }
         };
-        keep_ca_bundle(api, &flags.webhook_name, anchors, webhook_patch, on_attempt).await;
+        keep_ca_bundle::<MutatingWebhookConfiguration>(
+            client,
+            &flags.webhook_name,
+            anchors,
+            webhook_patch,
+            on_attempt,
+        )
+        .await;
     });
     Ok(())
 }

@@ -38,7 +38,8 @@ impl Authority {
     ///
     /// # Errors
     /// Fails if the store cannot be read or written, or holds an invalid or incomplete trust
-    /// bundle. Also fails if the Secret is empty while sidecars still depend on the lost CA.
+    /// bundle. Also fails if the Secret does not exist, or is empty while sidecars still depend on
+    /// the lost CA.
     pub async fn open(store: Store, config: CaConfig, metrics: Metrics) -> Result<Self> {
         let context = Context {
             store,
@@ -103,6 +104,9 @@ impl Context {
     ) -> Result<Ca> {
         for _ in 0..MAX_ATTEMPTS {
             let (observed, objects) = self.store.read().await?;
+            if in_use.is_none() && self.store.refill(&objects).await? {
+                continue;
+            }
             let now = trilby_runtime::now();
             let plan = {
                 // The inputs are not `Send` because of the random source, so drop them before the
@@ -117,19 +121,8 @@ impl Context {
                 };
                 reconcile::plan(&observed, &inputs)?
             };
-            let cluster = observed.cluster.as_ref();
-            let forgets = cluster.is_some_and(|cluster| cluster.request.forget);
-            if plan.origin == Origin::New
-                && !forgets
-                && let Some(pod) = self.store.dependent_pod(now).await?
-            {
-                bail!(
-                    "Secret dapr-trust-bundle is empty, but the control plane and the sidecar of \
-                     pod {pod} still use the CA that it held. A new CA would break their \
-                     connections. Restore the Secret (with Helm, repeat the release with its \
-                     dapr_sentry.tls values), or annotate it with trilby.dev/forget-roots=true to \
-                     start over with a new CA"
-                );
+            if plan.origin == Origin::New {
+                self.store.ensure_no_earlier_ca(&objects, now).await?;
             }
             if self.store.write(&plan, objects).await? {
                 self.notify(&plan, in_use).await;

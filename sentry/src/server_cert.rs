@@ -1,29 +1,27 @@
-//! Renews sentry's own server certificate and periodically reconciles the CA with its store.
+//! Renews sentry's own server certificate and reconciles the CA with its store.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result};
 use rustls_pki_types::PrivateKeyDer;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 use trilby_identity::{Identity, Svid};
 use trilby_identity_core::Workload;
-use trilby_runtime::{FileWatch, chain};
+use trilby_runtime::chain;
 use trilby_sentry_core::{CertificateSpec, PrivateKey, PublicKey, Random as _, Validity, key};
 use zeroize::Zeroizing;
 
-use crate::{authority::Authority, kubernetes::Pods, metrics::Metrics, random::SystemRandom};
+use crate::{
+    authority::Authority, kubernetes::Pods, metrics::Metrics, random::SystemRandom, store::Changes,
+};
 
 /// How often sentry checks whether the credential files have changed and whether its certificate is
 /// due for renewal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Interval at which sentry reconciles the store and performs rotation steps, even if no file
-/// changed.
-///
-/// Checking files is not enough in Kubernetes. Mounted files lag about a minute behind the Secret,
-/// and an edit to the `ConfigMap` changes no file.
-const RECONCILE_INTERVAL: Duration = Duration::from_mins(1);
+/// Interval between checks for rotation steps, which become due with time.
+const ROTATION_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Background task that renews sentry's own certificate and keeps the CA in sync with its store.
 pub struct ServerCert {
@@ -32,7 +30,6 @@ pub struct ServerCert {
     workload: Workload,
     validity: Validity,
     metrics: Metrics,
-    files: FileWatch,
     pods: Option<Arc<Pods>>,
 }
 
@@ -48,7 +45,6 @@ impl ServerCert {
         workload: Workload,
         validity: Validity,
         metrics: Metrics,
-        files: FileWatch,
         pods: Option<Arc<Pods>>,
     ) -> Result<Self> {
         let cert = Self {
@@ -57,7 +53,6 @@ impl ServerCert {
             workload,
             validity,
             metrics,
-            files,
             pods,
         };
         cert.issue()
@@ -72,16 +67,14 @@ impl ServerCert {
 
     /// Renews the certificate and reconciles the CA until the task is cancelled. Failures are
     /// logged and retried, and the current certificate and CA stay in use.
-    pub async fn run(mut self) {
-        let mut ticks = interval(POLL_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    pub async fn run(self, mut changes: Changes) {
         let mut last_step = Instant::now();
         let mut is_due = false;
         loop {
-            ticks.tick().await;
-            let rotates = last_step.elapsed() >= RECONCILE_INTERVAL;
+            let has_changed = changes.within(POLL_INTERVAL).await;
+            let rotates = last_step.elapsed() >= ROTATION_INTERVAL;
             last_step = if rotates { Instant::now() } else { last_step };
-            if self.files.changed().await || rotates {
+            if has_changed || rotates {
                 is_due |= self.reconcile(rotates).await;
             }
             let issued = (is_due || self.is_due()).then(|| self.issue());

@@ -16,7 +16,7 @@ use trilby_sentry_core::{
 };
 
 use crate::kubernetes::{Kubernetes, Pods, TrustAnchorMonitor, monitor_api_server, until_ready};
-use crate::store::{Secret, Store};
+use crate::store::{Changes, Secret, Store};
 use crate::{
     authority::Authority, configuration, flags::Flags, jwks::Jwks, metrics::Metrics, oidc,
     server::Signer, server_cert::ServerCert, validators::Validators,
@@ -134,15 +134,19 @@ impl Context {
         authority: &Arc<Authority>,
         pods: Option<Arc<Pods>>,
     ) -> Result<Identity> {
-        let files = self.flags.files();
-        let files = FileWatch::new(files.all().map(Into::into)).await;
+        let changes = if let Some(client) = &self.client {
+            Changes::in_cluster(client, &self.own.namespace)
+        } else {
+            let files = self.flags.files();
+            Changes::Files(FileWatch::new(files.all().map(Into::into)).await)
+        };
         let workload = generate::sentry(&self.own.trust_domain, &self.own.namespace);
         let authority = Arc::clone(authority);
         let metrics = self.metrics.clone();
         let validity = self.settings.validity;
-        let cert = ServerCert::new(authority, workload, validity, metrics, files, pods)?;
+        let cert = ServerCert::new(authority, workload, validity, metrics, pods)?;
         let identity = cert.identity();
-        self.spawn("own-certificate", cert.run());
+        self.spawn("own-certificate", cert.run(changes));
         self.process.health().target("security-provider").ready();
         Ok(identity)
     }

@@ -1,5 +1,6 @@
 //! Storage backends for the CA.
 
+mod changes;
 mod files;
 mod secret;
 
@@ -10,6 +11,7 @@ use trilby_sentry_core::{
     rotation::BundleEvent,
 };
 
+pub use changes::Changes;
 use secret::Objects;
 pub use secret::Secret;
 
@@ -44,12 +46,25 @@ impl Store {
         }
     }
 
-    /// Returns the name of a pod whose sidecar trusts an unexpired root. Returns `None` if no
-    /// control plane service is ready, or if the store uses files.
-    pub(crate) async fn dependent_pod(&self, now: Timestamp) -> Result<Option<String>> {
-        match self {
-            Self::Files(_) => Ok(None),
-            Self::Secret(secret) => secret.dependent_pod(now).await,
+    /// Refills an emptied Secret from its copy. Returns true if the store must be read again.
+    pub(crate) async fn refill(&self, objects: &Objects) -> Result<bool> {
+        match (self, objects) {
+            (Self::Secret(secret), Some(objects)) => secret.refill(&objects.0).await,
+            _ => Ok(false),
+        }
+    }
+
+    /// Fails if a new CA would take the place of one that may still be in use.
+    pub(crate) async fn ensure_no_earlier_ca(
+        &self,
+        objects: &Objects,
+        now: Timestamp,
+    ) -> Result<()> {
+        match (self, objects) {
+            (Self::Secret(secret), Some(objects)) => {
+                secret.ensure_no_earlier_ca(&objects.0, now).await
+            }
+            _ => Ok(()),
         }
     }
 

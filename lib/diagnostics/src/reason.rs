@@ -165,8 +165,8 @@ reasons! { findings {
     ConversionFailing Critical
         "the API server cannot convert Subscriptions between API versions, so neither users nor \
          sidecars can read them",
-        "restart the operator, which restores `spec.conversion` in the Subscription CRD. \
-         Configure GitOps tools to ignore that field";
+        "check that the operator is ready, and read its log. The operator restores \
+         `spec.conversion` in the Subscription CRD. Configure GitOps tools to ignore that field";
 
     // Sidecar injection webhook.
     WebhookMissing Critical
@@ -175,8 +175,8 @@ reasons! { findings {
     WebhookUntrusted Critical
         "the API server does not trust the injector's certificate. Pods that request a sidecar \
          are rejected, or start without a sidecar",
-        "restart the injector, which restores `caBundle` in the MutatingWebhookConfiguration. \
-         Configure GitOps tools to ignore that field";
+        "check that the injector is ready, and read its log. The injector restores `caBundle` in \
+         the MutatingWebhookConfiguration. Stop other tools from writing that field";
     InjectionOptional Warning
         "while the injector is unavailable, new pods start without a sidecar. These pods are not \
          replaced automatically",
@@ -274,7 +274,8 @@ reasons! { findings {
         "running sidecars trust only root certificates that expire within 60 days. A sidecar \
          loads new root certificates only when its pod restarts",
         "restart the workload. To restart workloads automatically, set the Helm value \
-         `global.sidecarRollouts.enabled`";
+         `global.sidecarRollouts.enabled`. If the rollout is paused or halted, run \
+         `trilby rollout resume`";
     RotationDisabled Warning
         "automatic CA rotation is disabled, so the control plane's certificates are not renewed \
          before they expire",
@@ -441,6 +442,10 @@ reasons! { findings {
         "a Secret does not contain the key that a resource or annotation refers to. Sidecars \
          either fail to start or get an empty value",
         "add the key to the Secret, or fix the reference";
+    SecretKeyRemoved Critical
+        "a key that a resource uses was removed from its Secret. Running sidecars keep the previous \
+         value, but new sidecars get an empty value",
+        "restore the key, or remove the reference from the resource";
     SecretForbidden Critical
         "a resource refers to a Secret that the operator is not allowed to read, so sidecars run \
          without the resource",
@@ -509,6 +514,19 @@ reasons! { findings {
         "an app cannot use Dapr, because its shared instance (the daprd that all its pods share) \
          has had no ready pods for two minutes",
         "run `kubectl describe` on the pods that the message identifies";
+    PodsRejected Critical
+        "an app cannot use Dapr, because Kubernetes refuses to create the pods of its shared \
+         instance",
+        "fix the cause that the message quotes. For a ResourceQuota, raise the quota or set \
+         `spec.resources` on the SharedInstance";
+    SomePodsRejected Warning
+        "a shared instance cannot scale up or finish an update, because Kubernetes refuses to \
+         create more pods",
+        "fix the cause that the message quotes. An update needs quota for one additional pod";
+    ObjectRejected Critical
+        "Kubernetes refuses an object of a shared instance or an API key, for example because of \
+         a ResourceQuota or an admission policy",
+        "fix the cause that the message quotes";
     InvalidSpec Critical
         "a SharedInstance has invalid settings, so its pods cannot be created and its app cannot \
          use Dapr",
@@ -566,8 +584,8 @@ reasons! { findings {
         "upgrade the sidecar image and restart the workload. To restart all workloads \
          automatically, set the Helm value `global.sidecarRollouts.enabled`";
     SidecarRolloutHalted Warning
-        "a workload failed a health gate with the new sidecar image, so it was rolled back and the \
-         remaining workloads keep their image",
+        "the sidecar rollout has halted, usually because too many restarts failed. The remaining \
+         workloads keep their image",
         "fix the cause and run `trilby rollout resume`, or return to the previous image with \
          `helm rollback`";
 
@@ -704,11 +722,11 @@ reasons! { findings {
     SidecarRolloutWaiting Info
         "a sidecar rollout has workloads left, but none of them can restart now";
     SidecarRolloutPaused Info
-        "a user has paused the sidecar rollout, so no further workload gets the new image";
+        "a user has paused the sidecar rollout, so no further workload restarts for any cause";
     SidecarRolloutAborted Info
         "a user has aborted the sidecar rollout, so updated workloads return to the previous image";
     SidecarRolloutComplete Info
-        "the sidecar rollout is complete, so all new pods get its image unless they pin another";
+        "the sidecar rollout is complete, so its image is the default for new pods";
 
     // Sidecar rollouts: the restart of a workload.
     SidecarUpgradeStarted Info
@@ -718,7 +736,8 @@ reasons! { findings {
     SidecarUpgradeAborted Info
         "the workload is returning to the previous sidecar image, because a user aborted the rollout";
     SidecarUpgradeFailed Warning
-        "the workload failed a health gate with the new sidecar image, and is rolling back",
+        "the workload failed a health gate with the new sidecar image. It is rolled back, and its \
+         app keeps the previous image",
         "fix the cause and run `trilby rollout resume`, or return to the previous image with \
          `helm rollback`";
     SidecarRolledBack Info
@@ -732,8 +751,9 @@ reasons! { findings {
         "the workload is restarting, because the root certificates of its sidecars expire soon";
     RestartStalled Warning
         "the new pods of a workload did not become ready after a restart for new root certificates \
-         or for an aborted rollout. Such a restart is not rolled back",
-        "check the workload's pods and Events";
+         or for an aborted rollout. Such a restart is not rolled back. If several restarts stall, \
+         the rollout halts",
+        "check the workload's pods and Events. Fix the cause, and run `trilby rollout resume`";
     RestartRejected Warning
         "the API server did not accept the change of a pod template, so the rollout skips the workload",
         "allow the change in the admission policy that the message names, and restart the workload \
@@ -772,22 +792,29 @@ reasons! { findings {
         "check in the injector's log that it can read the ConfigMap `dapr-sidecar-images`, and run \
          `trilby rollout resume`";
     TooManyExcluded Warning
-        "the restarts of more than 500 workloads were rejected, were reverted or failed, so the \
-         rollout halted",
+        "too many restarts were rejected, were reverted or failed. The rollout skips a namespace \
+         after 100 such workloads, and halts after 500 in the cluster",
         "fix the cause that `status.excluded` of the SidecarRollout reports, and run \
          `trilby rollout resume`";
+    RolloutStatusLost Warning
+        "the SidecarRollout lost its status before the rollout was complete, as in a restore from a \
+         backup. The rollout halted, because the image may have failed before",
+        "wait until the workloads are restored. Then run `trilby rollout resume` or `helm rollback`";
 
     // Sidecar rollouts: the reasons why an outdated workload does not restart.
     OutsideWindow Info
         "the maintenance window of the workload is closed. The rollout waits until it opens";
     InvalidWindow Warning
-        "the maintenance window of the workload is not valid. The rollout waits until it is corrected",
+        "the rollout skips the workload, because its maintenance window is not valid",
         "fix the annotation `trilby.dev/restart-window` of the pod template or the namespace";
     DisruptionBudgetTooStrict Warning
-        "a restart of the workload could violate a PodDisruptionBudget. The rollout waits until the \
-         budget allows the restart",
-        "make all pods of the budget ready, relax the budget, or lower `maxUnavailable` in the \
-         workload's update strategy";
+        "the rollout skips the workload, because a restart would remove a pod, and a \
+         PodDisruptionBudget allows no disruption even if all pods are ready",
+        "relax the budget, or let the update strategy add a pod before it removes one";
+    DisruptionBudgetExhausted Warning
+        "pods of the workload's PodDisruptionBudget are unavailable. The workload restarts when the \
+         budget allows it, and the rollout does not wait for it",
+        "make all pods of the budget ready, or relax the budget";
     WorkloadPaused Info
         "the Deployment is paused. It restarts after it is resumed, and the rollout does not wait for it";
     WorkloadRolling Info
@@ -832,6 +859,11 @@ reasons! { findings {
         "a workload requests a shared instance, but its app ID is missing or cannot be used in the \
          names of the instance's objects",
         "set `dapr.io/app-id` to a short DNS label";
+    ServiceAccountDiffers Advice
+        "a workload has its own service account, but the daprd of its shared instance runs as \
+         another one, so Components cannot use the workload's cloud identity or permissions",
+        "set `spec.serviceAccountName` on the SharedInstance, and `spec.podLabels` if the cloud's \
+         workload identity needs a label";
     InstancesReady Info
         "at least one pod of a shared instance is ready";
     Starting Info
@@ -873,6 +905,15 @@ reasons! { findings {
     SecretNameTaken Critical
         "an API key is not issued, because an unrelated Secret has the key's name",
         "delete the key, and create it with another name";
+    ApiKeyRestored Info
+        "an API key was restored from a backup, and its token works again";
+    ApiKeyTokenReplaced Warning
+        "an API key or its Secret was restored from a backup, but the key got a new token",
+        "give the new token to the key's clients";
+    ConfigurationLost Critical
+        "a restored API key is not issued, because its app lacks the Configuration that restricted \
+         the key",
+        "set `dapr.io/config` in `spec.annotations` of the SharedInstance, or create a new key";
     RouteAccepted Info
         "the Gateway routes an app's host name to its shared instance";
     RoutePending Warning
@@ -914,6 +955,9 @@ reasons! { findings {
         "set `spec.receive.protocol` to the protocol that the message reports";
 
     // The operator, the injector, sentry, placement and the scheduler.
+    Accepted Info
+        "no problem in the resource prevents sidecars from starting. The other conditions can still \
+         report problems";
     NoProblem Info
         "the operator found no problem in the resource";
     AllFound Info

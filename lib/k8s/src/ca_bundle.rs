@@ -1,69 +1,63 @@
 //! Keeps the `caBundle` of webhooks in sync with the trust anchors.
 //!
 //! The API server calls a webhook only if it can verify the webhook's certificate. A forced upgrade
-//! or a `GitOps` tool can clear the bundle and break the webhook. The bundle is therefore rewritten
-//! periodically.
+//! or a `GitOps` tool can clear the bundle and break the webhook. The object is therefore watched.
 
-use std::{convert::Infallible, fmt::Debug, time::Duration};
+use std::{convert::Infallible, fmt::Debug};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use json_patch::{AddOperation, PatchOperation, jsonptr::PointerBuf};
 use kube::{
-    Api, Error,
+    Api, Client, Error, Resource,
     api::{Patch, PatchParams},
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::time::timeout;
 use tracing::Instrument;
 use trilby_identity::TrustAnchors;
-use trilby_runtime::{Backoff, chain, reconcile_span};
+use trilby_runtime::{chain, reconcile_span};
 
-/// Interval between writes of the CA bundle. If another tool clears the bundle, the next write
-/// restores it. Writing an unchanged bundle is a no-op in the API server.
-const WRITE_INTERVAL: Duration = Duration::from_secs(30);
+use crate::Repairs;
 
-/// Initial and maximum backoff after a failed write.
-const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(200), WRITE_INTERVAL];
-
-/// Keeps the CA bundle of the object `name` in sync with the trust anchors. Writes the bundle at
-/// startup, after every change to the trust anchors, and every 30 seconds. Never returns.
+/// Keeps the CA bundle of the cluster-scoped object `name` in sync with the trust anchors. Writes
+/// the bundle at startup, and after every change to the trust anchors or to the object. The API
+/// server ignores a write that changes nothing. Never returns.
 ///
 /// `patch` receives the bundle as base64-encoded PEM and returns the patch to apply. `on_attempt`
 /// is called with the result of every write.
-pub async fn keep_ca_bundle<K: Clone + DeserializeOwned + Debug>(
-    api: Api<K>,
+pub async fn keep_ca_bundle<K>(
+    client: Client,
     name: &str,
     anchors: TrustAnchors,
     patch: impl Fn(String) -> Patch<Value>,
     on_attempt: impl Fn(Result<(), &Error>),
-) -> Infallible {
+) -> Infallible
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
+{
+    let api = Api::<K>::all(client.clone());
     let mut bundle = anchors.ready().await;
     let mut is_failing = false;
-    let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
+    let mut repairs = Repairs::of::<K>(Api::all(client), name);
+    repairs.request();
     loop {
+        tokio::select! {
+            () = repairs.due() => {}
+            newer = anchors.changed(&bundle) => bundle = newer,
+        }
         let patch = patch(STANDARD.encode(bundle.pem()));
         let params = PatchParams::default();
         let span = reconcile_span("ca-bundle", name);
         let written = api.patch_metadata(name, &params, &patch);
         let written = written.instrument(span.clone()).await;
         on_attempt(written.as_ref().map(drop));
-        let wait = match written {
-            Ok(_) => {
-                backoff.reset();
-                is_failing = false;
-                WRITE_INTERVAL
+        let was_failing = std::mem::replace(&mut is_failing, written.is_err());
+        if let Err(error) = written {
+            if !was_failing {
+                let error = chain(&error);
+                tracing::warn!(parent: &span, error, "failed to write the CA bundle to {name}; retrying");
             }
-            Err(error) => {
-                if !std::mem::replace(&mut is_failing, true) {
-                    let error = chain(&error);
-                    tracing::warn!(parent: &span, error, "failed to write the CA bundle to {name}; retrying");
-                }
-                backoff.next_wait()
-            }
-        };
-        if let Ok(newer) = timeout(wait, anchors.changed(&bundle)).await {
-            bundle = newer;
+            repairs.request();
         }
     }
 }

@@ -11,6 +11,7 @@ mod list;
 mod object;
 mod pod_events;
 mod proxy;
+mod repairs;
 mod sanitizer;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -26,6 +27,7 @@ pub use events::Events;
 pub use list::{list, scoped_api};
 pub use object::Object;
 pub use pod_events::PodEvents;
+pub use repairs::Repairs;
 pub use sanitizer::Sanitizer;
 pub use watch::{Event, events, watch, watch_optional, watch_reduced};
 pub use work_queue::WorkQueue;

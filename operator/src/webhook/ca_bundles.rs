@@ -3,8 +3,7 @@
 
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::Patch;
-use kube::{Api, Client};
+use kube::{Client, api::Patch};
 use serde_json::{Value, json};
 use trilby_identity::TrustAnchors;
 use trilby_k8s::{is_missing, keep_ca_bundle, webhook_patch};
@@ -26,20 +25,26 @@ pub(crate) async fn update_conversion(
     anchors: TrustAnchors,
     ready: Target,
 ) {
-    let api = Api::<CustomResourceDefinition>::all(client);
     let patch = |bundle: String| conversion_patch(&namespace, &bundle);
     let on_attempt = |result: Result<(), &kube::Error>| {
         if result.err().is_none_or(is_missing) {
             ready.ready();
         }
     };
-    keep_ca_bundle(api, SUBSCRIPTIONS, anchors, patch, on_attempt).await;
+    keep_ca_bundle::<CustomResourceDefinition>(client, SUBSCRIPTIONS, anchors, patch, on_attempt)
+        .await;
 }
 
 /// Keeps the CA bundle of the validating webhook in sync with the trust anchors. Never returns.
 pub(crate) async fn update_validation(client: Client, anchors: TrustAnchors) {
-    let api = Api::<ValidatingWebhookConfiguration>::all(client);
-    keep_ca_bundle(api, VALIDATION, anchors, webhook_patch, |_| ()).await;
+    keep_ca_bundle::<ValidatingWebhookConfiguration>(
+        client,
+        VALIDATION,
+        anchors,
+        webhook_patch,
+        |_| (),
+    )
+    .await;
 }
 
 /// Builds the patch that sets the CA bundle in the CRD. The patch also sets the webhook's Service.
@@ -83,7 +88,8 @@ mod tests {
         let result = tokio::time::timeout(Duration::from_secs(1), updating).await;
         assert!(result.is_err());
         assert_eq!(health.is_healthy(), is_ready);
-        let client_config = &script.bodies()[0]["spec"]["conversion"]["webhook"]["clientConfig"];
+        let patch = script.bodies().into_iter().find(Value::is_object).unwrap();
+        let client_config = &patch["spec"]["conversion"]["webhook"]["clientConfig"];
         assert_eq!(client_config["service"]["namespace"], "elsewhere");
     }
 }

@@ -106,7 +106,9 @@ pub fn plan(observed: &Observed, inputs: &Inputs<'_>) -> Result<Plan> {
         // Compare byte for byte, because Dapr's sentry replaces the bundle if it finds any
         // difference.
         config_map.retain(|name, text| cluster.config_map.get(name) != Some(text));
-        if store.is_empty() && !config_map.is_empty() {
+        // A replica that has just changed the Secret is about to write the `ConfigMap` too.
+        let is_changing = inputs.in_use.is_some_and(|ca| ca.parts != parts);
+        if store.is_empty() && !is_changing && !config_map.is_empty() {
             events.push(BundleEvent::repaired(config_map.keys()));
         }
     }

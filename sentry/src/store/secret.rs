@@ -1,17 +1,19 @@
 //! Stores the CA in a Secret, which is the source of truth. A `ConfigMap` holds a public copy of
 //! the trust anchors.
 //!
-//! The Helm chart creates both objects. Sentry recreates either one if it is deleted.
+//! The Helm chart creates both objects. A running sentry recreates either one if it is deleted.
+
+mod copy;
 
 use std::{collections::BTreeMap, fmt::Debug};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail, ensure};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret as SecretObject};
 use k8s_openapi::{ByteString, NamespaceResourceScope};
-use kube::{Api, Client, Resource, api::PostParams};
+use kube::{Api, Client, Resource, ResourceExt as _, api::PostParams};
 use serde::{Serialize, de::DeserializeOwned};
-use trilby_k8s::{Events, is_conflict};
+use trilby_k8s::{Events, is_conflict, is_missing};
 use trilby_runtime::chain;
 use trilby_sentry_core::{
     reconcile::{Observed, ObservedCluster, Plan, RotationRequest},
@@ -21,9 +23,9 @@ use trilby_sentry_core::{
 use crate::kubernetes::{Namespaces, dependent_pod};
 
 /// Name of both the Secret and the `ConfigMap`.
-const NAME: &str = "dapr-trust-bundle";
+pub(super) const NAME: &str = "dapr-trust-bundle";
 /// Maximum number of attempts to write the `ConfigMap` when updates conflict. If all attempts fail,
-/// the next reconciliation tries again a minute later.
+/// the watch reports the conflicting write, which causes another reconciliation.
 const MAX_ATTEMPTS: u8 = 5;
 /// Secret annotation that requests a rotation each time its value changes.
 const ROTATE: &str = "trilby.dev/rotate";
@@ -54,13 +56,9 @@ impl Secret {
     }
 
     pub(super) async fn read(&self) -> Result<(Observed, Objects)> {
-        let secret: SecretObject = self.get().await?;
-        let config_map: ConfigMap = self.get().await?;
-        let annotation = |name: &str| secret.metadata.annotations.as_ref()?.get(name).cloned();
-        let request = RotationRequest {
-            rotate: annotation(ROTATE),
-            forget: annotation(FORGET_ROOTS).is_some_and(|text| trilby_config::truthy(&text)),
-        };
+        let secret: SecretObject = self.get(NAME).await?;
+        let config_map: ConfigMap = self.get(NAME).await?;
+        let request = request(&secret);
         let entries = secret.data.iter().flatten();
         let entries = entries.map(|(name, ByteString(text))| (name.clone(), text.clone().into()));
         let observed = Observed {
@@ -93,21 +91,49 @@ impl Secret {
             if plan.config_map.is_empty() || self.put(&config_map).await? {
                 break;
             }
-            config_map = self.get().await?;
+            config_map = self.get(NAME).await?;
+        }
+        if let Err(error) = self.update_copy(&secret).await {
+            let error = chain(&*error);
+            tracing::warn!(error, "failed to update the copy of the trust bundle");
         }
         Ok(true)
     }
 
-    pub(super) async fn dependent_pod(&self, now: Timestamp) -> Result<Option<String>> {
+    /// Fails unless the empty `secret` belongs to a new installation, or an administrator has asked
+    /// for a new CA.
+    pub(super) async fn ensure_no_earlier_ca(
+        &self,
+        secret: &SecretObject,
+        now: Timestamp,
+    ) -> Result<()> {
+        // An installation creates the Secret, so a missing one means that a restore is under way.
+        // If sentry created the Secret, the backup tool would skip it, and the CA would be lost.
+        ensure!(
+            secret.metadata.resource_version.is_some(),
+            "Secret {NAME} does not exist, so sentry has no CA. Restore the Secret from a backup. \
+             To start over with a new CA, create an empty Secret of that name"
+        );
+        if request(secret).forget {
+            return Ok(());
+        }
         let found = dependent_pod(self.client.clone(), &self.namespaces, now).await;
-        found.context("failed to list pods with a sidecar")
+        if let Some(pod) = found.context("failed to list pods with a sidecar")? {
+            bail!(
+                "Secret {NAME} is empty, but the control plane and the sidecar of pod {pod} still \
+                 use the CA that it held. A new CA would break their connections. Restore the \
+                 Secret (with Helm, repeat the release with its dapr_sentry.tls values), or \
+                 annotate it with {FORGET_ROOTS}=true to start over with a new CA"
+            );
+        }
+        Ok(())
     }
 
     /// Publishes `event` as a Kubernetes Event about the `ConfigMap`. More users have access to the
     /// `ConfigMap` than to the Secret. Fetches the `ConfigMap` first to get its UID, because tools
     /// look up Events by UID.
     pub(super) async fn notify(&self, event: &BundleEvent) {
-        let about = match self.get::<ConfigMap>().await {
+        let about = match self.get::<ConfigMap>(NAME).await {
             Ok(config_map) => config_map.object_ref(&()),
             Err(error) => {
                 let error = chain(&*error);
@@ -120,23 +146,24 @@ impl Secret {
             .await;
     }
 
-    /// Fetches the trust bundle object of kind `K`. If the object does not exist, returns an empty
+    /// Fetches the object `name` of kind `K`. If the object does not exist, returns an empty
     /// one with the Helm chart's label. The empty object also has the annotation that prevents
     /// `helm uninstall` from deleting it.
-    async fn get<K>(&self) -> Result<K>
+    async fn get<K>(&self, name: &str) -> Result<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
         K: Clone + Debug + Default + DeserializeOwned,
     {
         let api = Api::<K>::namespaced(self.client.clone(), &self.namespaces.own);
-        let found = api.get_opt(NAME).await;
-        let found = found.with_context(|| self.error_context::<K>("get"))?;
-        let mut object = found.unwrap_or_default();
+        let mut object = match api.get(name).await {
+            Err(error) if is_missing(&error) => K::default(),
+            found => found.with_context(|| self.error_context::<K>("get", name))?,
+        };
         let metadata = object.meta_mut();
         metadata.namespace = Some(self.namespaces.own.clone());
         if metadata.name.is_none() {
             let entry = |key: &str, value: &str| Some(BTreeMap::from([(key.into(), value.into())]));
-            metadata.name = Some(NAME.to_owned());
+            metadata.name = Some(name.to_owned());
             metadata.labels = entry("app", "dapr-sentry");
             metadata.annotations = entry("helm.sh/resource-policy", "keep");
         }
@@ -151,23 +178,34 @@ impl Secret {
         K: Clone + Debug + Serialize + DeserializeOwned,
     {
         let api = Api::<K>::namespaced(self.client.clone(), &self.namespaces.own);
+        let name = &object.name_any();
         let params = PostParams::default();
         let written = match object.meta().resource_version {
-            Some(_) => api.replace(NAME, &params, object).await,
+            Some(_) => api.replace(name, &params, object).await,
             None => api.create(&params, object).await,
         };
         match written {
             Ok(_) => Ok(true),
             Err(error) if is_conflict(&error) => Ok(false),
-            Err(error) => Err(error).with_context(|| self.error_context::<K>("update")),
+            Err(error) => Err(error).with_context(|| self.error_context::<K>("update", name)),
         }
     }
 
-    fn error_context<K: Resource<DynamicType = ()>>(&self, verb: &str) -> String {
+    fn error_context<K: Resource<DynamicType = ()>>(&self, verb: &str, name: &str) -> String {
         format!(
-            "failed to {verb} {} {}/{NAME}",
+            "failed to {verb} {} {}/{name}",
             K::kind(&()),
             self.namespaces.own
         )
+    }
+}
+
+/// Returns the actions that the annotations of `secret` request.
+fn request(secret: &SecretObject) -> RotationRequest {
+    let annotations = secret.annotations();
+    let forget = annotations.get(FORGET_ROOTS);
+    RotationRequest {
+        rotate: annotations.get(ROTATE).cloned(),
+        forget: forget.is_some_and(|text| trilby_config::truthy(text)),
     }
 }

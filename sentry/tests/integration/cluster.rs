@@ -131,6 +131,13 @@ impl Cluster {
             .put(CONFIG_MAPS, json!({"metadata": metadata, "data": data}));
     }
 
+    /// Replaces both objects with the empty ones of the chart, as `kubectl replace` does.
+    pub(crate) fn empty_both(&self) {
+        self.server
+            .put(SECRETS, json!({"metadata": {"name": NAME}}));
+        self.publish("");
+    }
+
     pub(crate) fn delete_both(&self) {
         for kind in [SECRETS, CONFIG_MAPS] {
             assert!(self.server.delete(&format!("{kind}/{NAME}")));
@@ -191,9 +198,10 @@ impl Cluster {
         writes.clone()
     }
 
-    /// Returns the resource name of each write to a Secret or `ConfigMap`.
+    /// Returns the resource name of each write to the trust bundle Secret or `ConfigMap`.
     pub(crate) fn written(&self) -> Vec<String> {
-        let writes = self.writes();
+        let mut writes = self.writes();
+        writes.retain(|request| request.body["metadata"]["name"] == NAME);
         let paths = writes.iter().map(|request| &request.path);
         let kinds = paths.filter_map(|path| path.split('/').nth(5));
         let kinds = kinds.filter(|kind| kind.starts_with(['s', 'c']));

@@ -12,6 +12,7 @@ mod expiry;
 mod jwks;
 mod kubernetes;
 mod oidc;
+mod recovery;
 mod server;
 mod tls;
 mod uptime;

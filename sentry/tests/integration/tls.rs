@@ -9,7 +9,7 @@ use trilby_identity::{KeyKind, Listener, Provider, Request, TrustAnchors, tls::C
 use trilby_identity_core::TrustBundle;
 use trilby_proto::sentry::v1::ca_server::CaServer;
 use trilby_runtime::FileWatch;
-use trilby_sentry::{metrics::Metrics, server_cert::ServerCert};
+use trilby_sentry::{metrics::Metrics, server_cert::ServerCert, store::Changes};
 use trilby_sentry_core::{generate, settings::Method};
 
 use crate::cluster::{config, profile};
@@ -29,8 +29,7 @@ async fn issues_certificates_to_control_plane_clients() {
         let bundle = TrustBundle::from_pem(anchors).unwrap();
         let own = generate::sentry(&profile.trust_domain, &profile.namespace);
         let metrics = Metrics::default();
-        let files = FileWatch::new([]).await;
-        let cert = ServerCert::new(authority, own, signer.validity, metrics, files, None);
+        let cert = ServerCert::new(authority, own, signer.validity, metrics, None);
         let cert = cert.unwrap();
         let address = ([127, 0, 0, 1], 0).into();
         let identity = cert.identity();
@@ -53,7 +52,7 @@ async fn issues_certificates_to_control_plane_clients() {
             .serve_with_incoming(listener.incoming());
         tokio::select! {
             _ = serving => unreachable!("the server exited"),
-            () = cert.run() => unreachable!("the renewal task exited"),
+            () = cert.run(Changes::Files(FileWatch::new([]).await)) => unreachable!("the renewal task exited"),
             () = provider.run(stopping) => unreachable!("the provider exited"),
             ready = tokio::time::timeout(Duration::from_secs(20), identity.ready()) => ready.unwrap(),
         }

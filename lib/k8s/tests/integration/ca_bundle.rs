@@ -1,45 +1,91 @@
-//! Tests writing a webhook's CA bundle against an in-memory API server.
+//! Tests writing a webhook's CA bundle against an in-memory API server, in simulated time.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
-use kube::Api;
 use serde_json::json;
-use tokio::time::timeout;
+use tokio::time::sleep;
+use trilby_faults::{ApiServer, Reaction};
 use trilby_identity::TrustAnchors;
 use trilby_identity_core::TrustBundle;
-use trilby_k8s::{keep_ca_bundle, testing::scripted_api, webhook_patch};
+use trilby_k8s::{keep_ca_bundle, webhook_patch};
 
-#[tokio::test(start_paused = true)]
-async fn retries_until_written_then_rewrites_periodically() {
-    let count = AtomicUsize::new(0);
-    // The webhook configuration only exists from the third attempt on.
-    let script = scripted_api(move |_, path| {
-        let prefix = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/";
-        assert_eq!(path.strip_prefix(prefix), Some("injector"));
-        let exists = count.fetch_add(1, Ordering::Relaxed) >= 2;
-        (if exists { 200 } else { 404 }, json!({"code": 404}))
-    });
+const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations";
+const SECOND: Duration = Duration::from_secs(1);
+const HOUR: Duration = Duration::from_hours(1);
+
+/// Creates or replaces the webhook configuration, without a CA bundle.
+fn replace(server: &ApiServer) {
+    let webhooks = json!([{"clientConfig": {}}]);
+    let configuration = json!({"metadata": {"name": "injector"}, "webhooks": webhooks});
+    server.put(WEBHOOKS, configuration);
+}
+
+fn has_bundle(server: &ApiServer) -> bool {
+    let configuration = server.get(&format!("{WEBHOOKS}/injector")).unwrap();
+    let bundle = configuration["webhooks"][0]["clientConfig"]["caBundle"].as_str();
+    bundle.is_some_and(|bundle| bundle.starts_with("LS0tLS1CRUdJTi"))
+}
+
+/// Returns the number of writes since the last call.
+fn writes(server: &ApiServer) -> usize {
+    let requests = server.take_requests().into_iter();
+    requests.filter(|request| request.method == "PATCH").count()
+}
+
+/// Starts a replica that trusts a root certificate of its own.
+fn start_replica(server: &ApiServer) {
     let certified = rcgen::generate_simple_self_signed(vec!["root".into()]).unwrap();
     let bundle = TrustBundle::from_pem(certified.cert.pem()).unwrap();
-    let anchors = TrustAnchors::fixed(bundle).unwrap();
-    let api = Api::<MutatingWebhookConfiguration>::all(script.client());
-    let attempts = AtomicUsize::new(0);
-    let successes = AtomicUsize::new(0);
-    let keeping = keep_ca_bundle(api, "injector", anchors, webhook_patch, |result| {
-        attempts.fetch_add(1, Ordering::Relaxed);
-        successes.fetch_add(usize::from(result.is_ok()), Ordering::Relaxed);
+    tokio::spawn(keep_ca_bundle::<MutatingWebhookConfiguration>(
+        server.client(),
+        "injector",
+        TrustAnchors::fixed(bundle).unwrap(),
+        webhook_patch,
+        |_| (),
+    ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn repairs_each_replacement_and_leaves_an_intact_object_alone() {
+    let server = ApiServer::new();
+    start_replica(&server);
+    sleep(SECOND).await;
+    for _ in 0..8 {
+        replace(&server);
+        sleep(SECOND).await;
+        assert!(has_bundle(&server));
+    }
+    server.take_requests();
+    sleep(HOUR).await;
+    assert_eq!(writes(&server), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_a_rejected_write() {
+    let server = ApiServer::new();
+    replace(&server);
+    server.react(|request| {
+        let rejection = Reaction::Respond(403, json!({"code": 403}));
+        (request.method == "PATCH").then_some(rejection)
     });
-    assert!(timeout(Duration::from_secs(45), keeping).await.is_err());
-    assert_eq!((attempts.into_inner(), successes.into_inner()), (4, 2));
-    let bodies = script.bodies();
-    assert_eq!(bodies[0][0]["path"], "/webhooks/0/clientConfig/caBundle");
-    assert!(
-        bodies[0][0]["value"]
-            .as_str()
-            .unwrap()
-            .starts_with("LS0tLS1CRUdJTi")
-    );
-    assert!(bodies.iter().all(|body| *body == bodies[0]));
+    start_replica(&server);
+    sleep(60 * SECOND).await;
+    assert!(!has_bundle(&server));
+    server.react(|_| None);
+    sleep(10 * SECOND).await;
+    assert!(has_bundle(&server));
+}
+
+#[tokio::test(start_paused = true)]
+async fn writers_that_disagree_slow_down() {
+    let server = ApiServer::new();
+    replace(&server);
+    start_replica(&server);
+    start_replica(&server);
+    sleep(60 * SECOND).await;
+    server.take_requests();
+    sleep(60 * SECOND).await;
+    let writes = writes(&server);
+    assert!((1..=26).contains(&writes), "{writes} writes in a minute");
 }

@@ -97,7 +97,8 @@ impl BundleEvent {
         Self::new(Reason::TrustBundleRestored, note)
     }
 
-    pub(crate) fn emptied() -> Self {
+    /// Reports that sentry restored the contents of an emptied Secret.
+    pub fn emptied() -> Self {
         let note = "Secret dapr-trust-bundle was emptied; restored its contents, because running \
              sidecars still trust this CA";
         Self::new(Reason::TrustBundleRestored, note)

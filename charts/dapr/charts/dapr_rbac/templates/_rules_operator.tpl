@@ -72,7 +72,7 @@ webhook. These resources are cluster-scoped, so a Role cannot grant them. */}}
 - apiGroups: [admissionregistration.k8s.io]
   resources: [validatingwebhookconfigurations]
   resourceNames: [dapr-resource-validation]
-  verbs: [get, patch]
+  verbs: [list, watch, patch]
 {{- end }}
 
 {{- /* Allows the operator to read the default mode of a namespace. Workloads that use a shared

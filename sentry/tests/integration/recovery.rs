@@ -1,0 +1,108 @@
+//! Tests that the CA survives tools that replace or restore the chart's objects.
+
+use std::{sync::Arc, time::Duration};
+
+use serde_json::json;
+use tokio::time::sleep;
+use trilby_config::GoDuration;
+use trilby_sentry::{metrics::Metrics, server_cert::ServerCert, store::Changes};
+use trilby_sentry_core::{Validity, generate};
+
+use crate::cluster::{Cluster, anchors, profile, supplied};
+
+const COPY: &str = "/api/v1/namespaces/dapr-system/secrets/dapr-trust-bundle-copy";
+/// One second of simulated time.
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Starts the task of a replica that keeps the CA in sync with the store.
+async fn start_replica(cluster: &Cluster) {
+    let authority = Arc::new(cluster.open().await.unwrap());
+    let profile = profile("dapr-system");
+    let own = generate::sentry(&profile.trust_domain, &profile.namespace);
+    let validity = Validity {
+        ttl: GoDuration::from_secs(3600),
+        skew: profile.skew,
+    };
+    let cert = ServerCert::new(authority, own, validity, Metrics::default(), None).unwrap();
+    tokio::spawn(cert.run(Changes::in_cluster(&cluster.client, "dapr-system")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn running_replicas_repair_each_replacement_and_then_stop_writing() {
+    trilby_identity::install_crypto_provider();
+    let cluster = Cluster::new(None);
+    for _ in 0..3 {
+        start_replica(&cluster).await;
+    }
+    let data = cluster.secret()["data"].take();
+    let published = cluster.published();
+    for _ in 0..5 {
+        cluster.empty_both();
+        sleep(SECOND).await;
+        for key in ["issuer.key", "trilby-rotation.json"] {
+            assert_eq!(cluster.secret()["data"][key], data[key]);
+        }
+        assert_eq!(cluster.published(), published);
+    }
+    let writes = cluster.writes().len();
+    sleep(300 * SECOND).await;
+    assert_eq!(cluster.writes().len(), writes);
+}
+
+#[tokio::test]
+async fn keys_survive_a_replacement_while_no_replica_runs() {
+    let cluster = Cluster::new(None);
+    let authority = cluster.open().await.unwrap();
+    cluster.annotate("trilby.dev/rotate", "once");
+    assert!(authority.rotate(None).await.unwrap());
+    let before = cluster.secret();
+    cluster.empty_both();
+    let restarted = cluster.open().await.unwrap();
+    assert_eq!(anchors(&restarted), anchors(&authority));
+    assert_eq!(cluster.secret()["data"], before["data"]);
+    assert!(cluster.reasons().contains("TrustBundleRestored"));
+    let copy = cluster.server.get(COPY).unwrap();
+    let owner = &copy["metadata"]["ownerReferences"][0];
+    assert_eq!(owner["uid"], before["metadata"]["uid"]);
+}
+
+#[tokio::test]
+async fn the_copy_does_not_bring_back_a_forgotten_ca() {
+    let cluster = Cluster::new(None);
+    cluster.open().await.unwrap();
+    let forgotten = cluster.parts();
+    cluster.edit(|secret| secret["data"] = json!({}));
+    cluster.annotate("trilby.dev/forget-roots", "true");
+    cluster.open().await.unwrap();
+    assert_ne!(cluster.parts().issuer_key, forgotten.issuer_key);
+    let copy = cluster.server.get(COPY).unwrap();
+    assert_eq!(copy["data"], cluster.secret()["data"]);
+}
+
+/// Checks a restore that starts sentry before it creates the Secret. Backup tools skip objects
+/// that exist, so sentry must not create the Secret.
+#[tokio::test]
+async fn waits_for_a_restore_to_create_the_secret() {
+    let cluster = Cluster::new(None);
+    cluster.delete_both();
+    let error = cluster.open().await.err().unwrap().to_string();
+    assert!(error.contains("does not exist"), "{error}");
+    assert!(cluster.writes().is_empty());
+    let backup = supplied(0);
+    cluster.replace(Some(&backup));
+    assert_eq!(anchors(&cluster.open().await.unwrap()), backup.anchors);
+}
+
+/// Checks the moment in a rotation between one replica's writes to the Secret and the `ConfigMap`.
+#[tokio::test]
+async fn a_rotation_by_another_replica_is_not_reported_as_a_repair() {
+    let cluster = Cluster::new(None);
+    let rotating = cluster.open().await.unwrap();
+    let watching = cluster.open().await.unwrap();
+    let published = cluster.published();
+    cluster.annotate("trilby.dev/rotate", "once");
+    rotating.rotate(None).await.unwrap();
+    cluster.publish(&published);
+    assert!(watching.reload().await.unwrap());
+    assert!(!cluster.reasons().contains("TrustBundleRepaired"));
+}
