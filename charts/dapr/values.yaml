@@ -30,9 +30,9 @@ global:
   nodeSelector: {}
   # Tolerations for all control plane pods. The `tolerations` of each service are appended to them.
   tolerations: []
-  # PriorityClass of all control plane pods, unless a service sets its own `priorityClassName`. With
-  # `system-cluster-critical` or `system-node-critical`, the chart also creates the ResourceQuota
-  # that some clusters require for these classes.
+  # PriorityClass of all control plane pods, unless a service sets its own `priorityClassName`. If any
+  # service has `system-cluster-critical` or `system-node-critical`, the chart also creates the
+  # ResourceQuota that some clusters require for these classes.
   priorityClassName: ""
   # Operating system of the nodes that run the control plane, set as a required node affinity on
   # `kubernetes.io/os`. Only `linux` is supported.
@@ -106,7 +106,7 @@ global:
     # defaults to three.
     enabled: false
     # Number of replicas in HA mode for the operator, sentry, the injector and the shared instances
-    # controller. It overrides the `replicaCount` of these services.
+    # controller. It overrides the `replicaCount` of these services, unless that is `null`.
     replicaCount: 3
     # Node label that pod anti-affinity uses to spread the replicas of a service.
     topologyKey: topology.kubernetes.io/zone
@@ -214,8 +214,9 @@ global:
     # Sidecar image that your workloads run now. Set it if one Helm upgrade both enables rollouts and
     # changes the image. Otherwise, that first rollout cannot hold workloads at their image.
     previousImage: ""
-    # Maximum number of workloads that restart at the same time, from 1 to 30.
-    maxWaveSize: 10
+    # Maximum number of workloads that restart at the same time, from 1 to 100. One namespace gets
+    # at most half of them. If `null`, the limit is 2% of all workloads, but at least 10.
+    maxConcurrentRestarts: null
     # Time for which a workload must stay healthy after its pods are replaced.
     soakTime: 1m
     # Time after which a restart fails if Kubernetes has created no further pod. It must be longer
@@ -312,6 +313,7 @@ dapr_sentry:
   # Image of sentry. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: sentry}
   # Number of sentry replicas. In HA mode, `global.ha.replicaCount` applies instead.
+  # In both modes, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Environment that sentry runs in (`--mode`): `kubernetes` or `standalone`.
   mode: kubernetes
@@ -418,6 +420,7 @@ dapr_operator:
   # Image of the operator. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: operator}
   # Number of operator replicas. In HA mode, `global.ha.replicaCount` applies instead.
+  # In both modes, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Interval at which the operator evicts annotated pods that have no sidecar, so that their
   # replacements get one: a duration, `once`, or `"0"` for never. The operator reports such pods in
@@ -434,7 +437,13 @@ dapr_operator:
   # Let the operator set status conditions on Dapr resources and publish an Event when a condition
   # gets worse. This also enables Events about mistakes in pod templates and about pods without a
   # sidecar.
-  resourceStatus: {enabled: true}
+  resourceStatus:
+    enabled: true
+    # Make Flux, `helm --wait` and other tools wait until the operator has checked each edit of a
+    # Dapr resource, and until the Secrets and Components that the resource needs exist. A sync that
+    # creates them in a later step then never finishes. Turn this off before you disable the status
+    # or return to Dapr's operator, or the tools wait forever for edited resources.
+    strictReadiness: false
   # Validate Dapr resources with an admission webhook when they are created or updated. The webhook
   # rejects a resource that would keep daprd from starting, and returns warnings for other problems.
   # Writes are not blocked while the operator is unavailable.
@@ -549,7 +558,7 @@ dapr_shared:
     # default, tenants may use only settings that name no file and cause no HTTP request.
     extraComponentSettings: {}
   # Number of shared instances controller replicas. In HA mode, `global.ha.replicaCount` applies
-  # instead.
+  # instead. In both modes, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Extra environment variables for the shared instances controller, as a map of names to values.
   extraEnvVars: {}
@@ -589,8 +598,9 @@ dapr_rollouts:
   logLevel: info
   # Image of the rollout controller. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: rollouts}
-  # Create a PrometheusRule (Prometheus Operator) that alerts when the controller is down or a
-  # rollout halts. `labels` are added to the rule.
+  # Create a PrometheusRule (Prometheus Operator) that alerts when the controller is down, or
+  # when a rollout halts, does not finish or lets root certificates expire. `labels` are added to
+  # the rule.
   alerts: {enabled: false, labels: {}}
   # Annotations for the service account of the rollout controller.
   serviceAccountAnnotations: {}
@@ -735,6 +745,11 @@ dapr_scheduler:
     # Bytes per second that one namespace can write to the scheduler, not counting running
     # workflows and the first KiB of each job. 0 removes the limit.
     writeRate: 2Mi
+  backlog:
+    # Serve each app's number of due jobs and workflow steps on port 50008, for KEDA. Like the
+    # metrics port, this port has no authentication, and `global.networkPolicy` opens it only to the
+    # `monitoring` peers. See docs/guides/keda.md.
+    enabled: false
   # Auto-compaction mode of etcd: `revision` or `periodic`.
   etcdCompactionMode: revision
   # Amount of history that etcd keeps when it compacts: a number of revisions in `revision` mode, or
@@ -828,6 +843,7 @@ dapr_sidecar_injector:
   # Image of the injector itself. A name without a slash uses `global.registry` and `global.tag`.
   injectorImage: {name: injector}
   # Number of injector replicas. In HA mode, `global.ha.replicaCount` applies instead.
+  # In both modes, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Failure policy of the injector's webhook. `Fail` rejects annotated pods while the injector is
   # unavailable. `Ignore` lets them start without a sidecar. Before Kubernetes 1.28, `Ignore` is

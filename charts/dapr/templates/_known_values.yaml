@@ -47,9 +47,10 @@ dapr_operator:
     successThreshold: ["integer",null]
     terminationGracePeriodSeconds: ["integer",null]
     timeoutSeconds: ["integer",null]
-  replicaCount: ["integer",1]
+  replicaCount: ["integer",null]
   resourceStatus:
     enabled: ["boolean",true]
+    strictReadiness: ["boolean",false]
   resourceValidation:
     enabled: ["boolean",true]
   resources: ["object",{}]
@@ -172,6 +173,8 @@ dapr_scheduler:
   alerts:
     enabled: ["boolean",false]
     labels: ["object",{}]
+  backlog:
+    enabled: ["boolean",false]
   cluster:
     etcdDataDirPath: ["other","/var/run/data/dapr-scheduler"]
     inMemoryStorage: ["boolean",false]
@@ -289,7 +292,7 @@ dapr_sentry:
     successThreshold: ["integer",null]
     terminationGracePeriodSeconds: ["integer",null]
     timeoutSeconds: ["integer",null]
-  replicaCount: ["integer",1]
+  replicaCount: ["integer",null]
   resources: ["object",{}]
   rotation:
     enabled: ["boolean",true]
@@ -351,7 +354,7 @@ dapr_shared:
     successThreshold: ["integer",null]
     terminationGracePeriodSeconds: ["integer",null]
     timeoutSeconds: ["integer",null]
-  replicaCount: ["integer",1]
+  replicaCount: ["integer",null]
   resources: ["object",{}]
   runAsNonRoot: ["boolean",true]
   tolerations: ["array",[]]
@@ -398,7 +401,7 @@ dapr_sidecar_injector:
     successThreshold: ["integer",null]
     terminationGracePeriodSeconds: ["integer",null]
     timeoutSeconds: ["integer",null]
-  replicaCount: ["integer",1]
+  replicaCount: ["integer",null]
   resources: ["object",{}]
   runAsNonRoot: ["boolean",true]
   service:
@@ -529,7 +532,7 @@ global:
     enabled: ["boolean",false]
   sidecarRollouts:
     enabled: ["boolean",false]
-    maxWaveSize: ["other",10]
+    maxConcurrentRestarts: ["integer",null]
     previousImage: ["other",""]
     progressDeadline: ["other","5m"]
     soakTime: ["other","1m"]

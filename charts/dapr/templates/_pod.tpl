@@ -1,5 +1,10 @@
+{{- /* Renders the replicas field of a Deployment. As in Dapr's chart, a service's count that is null
+leaves the field to an autoscaler. This also applies in HA mode, because Helm does not pass a null
+under `global` on to subcharts. */}}
 {{- define "trilby.replicas" -}}
-{{ ternary .Values.global.ha.replicaCount .Values.replicaCount .Values.global.ha.enabled | int64 }}
+{{- if not (kindIs "invalid" .Values.replicaCount) -}}
+replicas: {{ ternary .Values.global.ha.replicaCount .Values.replicaCount .Values.global.ha.enabled | int64 }}
+{{- end }}
 {{- end }}
 
 {{- /* Renders the labels and annotations of a pod. Takes a dict with root, app, service and
@@ -98,8 +103,12 @@ labelSelector:
 {{- end }}
 
 {{- /* Renders a PodDisruptionBudget if HA mode is enabled or `always` is true. Takes a dict with
-root, name, app and always. The selector has no version label, so that it covers both old and new
-pods during a rolling update. */}}
+root, name, app, always and holdsOnlyCopy. The selector has no version label, so that it covers both
+old and new pods during a rolling update.
+
+Unready pods can always be evicted, so that a broken service does not block node drains. The
+exception is holdsOnlyCopy, for pods whose eviction deletes data. The field is enabled by default
+since Kubernetes 1.27. */}}
 {{- define "trilby.disruptionBudget" -}}
 {{- $ha := .root.Values.global.ha }}
 {{- if or .always $ha.enabled -}}
@@ -116,6 +125,9 @@ spec:
   minAvailable: {{ $ha.disruption.minimumAvailable }}
   {{- else }}
   maxUnavailable: {{ $ha.disruption.maximumUnavailable }}
+  {{- end }}
+  {{- if and (not .holdsOnlyCopy) (semverCompare ">=1.27-0" .root.Capabilities.KubeVersion.Version) }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
   {{- end }}
   selector:
     matchLabels:

@@ -1,8 +1,11 @@
 //! Tests for the Helm charts: rendered objects, rejected values, and validation by an API server.
 
 mod alerts;
+mod autoscalers;
 mod compatibility;
 mod dashboard;
+mod disruptions;
+mod drift;
 mod dry_run;
 mod effects;
 mod injection;
@@ -12,6 +15,7 @@ mod messages;
 mod network_policies;
 mod observability;
 mod original;
+mod quotas;
 mod renderings;
 mod revisions;
 mod security;
@@ -28,6 +32,10 @@ use std::{
 use anyhow::Result;
 use serde_json::Value;
 use trilby_cluster::output;
+
+/// Values that enable all workloads and their disruption budgets.
+const ALL_WORKLOADS: &str = "global.ha.enabled=true,global.sharedInstances.enabled=true,\
+    global.sidecarRollouts.enabled=true,dapr_sidecar_injector.shutdownDelaySeconds=25";
 
 fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

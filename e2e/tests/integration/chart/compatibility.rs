@@ -38,7 +38,7 @@ fn quotes_around_numbers_and_booleans_change_nothing(#[case] values: &str) {
 #[case("global.tolerations=null,global.nodeSelector=null,global.extraVolumes=null")]
 #[case("dapr_operator.extraEnvVars=null,global.labels.team=null")]
 #[case("global.ha.enabled=null,global.mtls.enabled=null")]
-#[case("global.tag=null,dapr_sentry.replicaCount=null,global.k8sLabels=null")]
+#[case("global.tag=null,dapr_sentry.ports.targetPort=null,global.k8sLabels=null")]
 #[case("global.sharedInstances=null,global.networkPolicy=null,global.scheduler.placement=null")]
 #[case("dapr_scheduler.replicaCount=null,dapr_rbac.webhookPolicy=null")]
 #[case("global.strictValues=true")]

@@ -18,6 +18,9 @@ const HEAD: &str = "\
 /// Start of the schema's description of a value that has no effect.
 const IGNORED: &str = "Accepted for compatibility";
 
+/// The schema's definitions of integers for which null does not mean the default.
+const NULLABLE: [&str; 3] = ["optionalId", "nonRootId", "replicas"];
+
 /// Checks that `_known_values.yaml` matches the schema. Set `UPDATE_EXPECT=1` to regenerate the
 /// file.
 #[test]
@@ -67,7 +70,8 @@ fn shape(root: &Value, schema: &Value, default: &Value) -> Value {
     match resolved(root, schema)["type"][0].as_str() {
         _ if is("boolean") => json!(["boolean", default]),
         // A user or group ID that is null is left for the platform to assign.
-        _ if is("optionalId") || is("nonRootId") => json!(["integer", null]),
+        // A replica count that is null is left to an autoscaler.
+        _ if NULLABLE.into_iter().any(is) => json!(["integer", null]),
         Some("array") => json!(["array", []]),
         Some(name @ ("integer" | "object")) => json!([name, default]),
         _ => json!(["other", default]),

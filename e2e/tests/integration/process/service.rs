@@ -38,8 +38,16 @@ impl Service {
         metrics: u16,
     ) -> Self {
         let mut command = program(name);
-        let child = command.args(flags).stdout(Stdio::null()).spawn();
-        let child = child.unwrap_or_else(|error| panic!("failed to start {name}: {error}"));
+        Self::spawn(
+            command.args(flags).stdout(Stdio::null()),
+            [port, healthz, metrics],
+        )
+    }
+
+    /// Runs a command that was prepared with [`program`], and that listens on these ports.
+    pub(crate) fn spawn(command: &mut Command, [port, healthz, metrics]: [u16; 3]) -> Self {
+        let child = command.spawn();
+        let child = child.unwrap_or_else(|error| panic!("failed to start {command:?}: {error}"));
         Self {
             child,
             port,

@@ -12,7 +12,7 @@ metadata:
     app: dapr-operator
     {{- include "trilby.labels" . | nindent 4 }}
 spec:
-  replicas: {{ include "trilby.replicas" . }}
+  {{- include "trilby.includeIndented" (list "trilby.replicas" . 2) }}
   selector:
     matchLabels:
       app: dapr-operator
@@ -60,6 +60,9 @@ spec:
             {{- end }}
             {{- if or $hasRevision (not .Values.serviceReconciler.enabled) }}
             - --disable-service-reconciler
+            {{- end }}
+            {{- if .Values.resourceStatus.strictReadiness }}
+            - --strict-readiness
             {{- end }}
             {{- if .Values.canary.enabled }}
             - --enable-canary

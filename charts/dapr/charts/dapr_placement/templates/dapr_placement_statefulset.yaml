@@ -35,9 +35,13 @@ spec:
           image: {{ include "trilby.image" (list . .Values.image.name) | quote }}
           command: ["/placement"]
           args:
-            {{- if gt $replicas 1 }}
             - --id=$(PLACEMENT_ID)
+            {{- if gt $replicas 1 }}
             - --initial-cluster={{ include "placement.peers" . }}
+            {{- else }}
+            {{- /* A pod that `kubectl scale` or an autoscaler adds is not in this list, so it exits
+            instead of becoming a second leader. */}}
+            - --initial-cluster=dapr-placement-server-0=127.0.0.1:8201
             {{- end }}
             {{- include "trilby.logArgs" . | nindent 12 }}
             {{- if .Values.metadataEnabled }}

@@ -9,7 +9,7 @@ metadata:
     app: dapr-sentry
     {{- include "trilby.labels" . | nindent 4 }}
 spec:
-  replicas: {{ include "trilby.replicas" . }}
+  {{- include "trilby.includeIndented" (list "trilby.replicas" . 2) }}
   selector:
     matchLabels:
       app: dapr-sentry
@@ -87,7 +87,7 @@ spec:
         {{- . | nindent 8 }}
         {{- end }}
       volumes:
-        {{- /* The Secret is optional, so that sentry can start and recreate it after a deletion. */}}
+        {{- /* The Secret is optional, so that sentry can start and report that it is missing. */}}
         - name: credentials
           secret:
             secretName: dapr-trust-bundle

@@ -14,7 +14,7 @@ metadata:
     app: dapr-shared-instances
     {{- include "trilby.labels" . | nindent 4 }}
 spec:
-  replicas: {{ include "trilby.replicas" . }}
+  {{- include "trilby.includeIndented" (list "trilby.replicas" . 2) }}
   selector:
     matchLabels:
       app: dapr-shared-instances

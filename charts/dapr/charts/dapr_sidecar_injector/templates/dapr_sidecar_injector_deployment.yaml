@@ -9,7 +9,7 @@ metadata:
     app: dapr-sidecar-injector
     {{- include "trilby.labels" . | nindent 4 }}
 spec:
-  replicas: {{ include "trilby.replicas" . }}
+  {{- include "trilby.includeIndented" (list "trilby.replicas" . 2) }}
   selector:
     matchLabels:
       app: dapr-sidecar-injector

@@ -1,0 +1,29 @@
+//! Checks that a broken service does not block node drains.
+
+use crate::chart::{ALL_WORKLOADS, named, objects, of_kind, render};
+
+const POLICY: &str = "unhealthyPodEvictionPolicy";
+
+#[test]
+fn every_budget_lets_unready_pods_be_evicted() {
+    let objects = objects(&[ALL_WORKLOADS]);
+    let budgets = of_kind(&objects, "PodDisruptionBudget");
+    assert!(budgets.len() >= 6);
+    for budget in budgets {
+        assert_eq!(budget["spec"][POLICY], "AlwaysAllow", "{budget}");
+    }
+}
+
+#[test]
+fn unready_schedulers_that_hold_their_jobs_in_memory_stay_protected() {
+    let objects = objects(&["dapr_scheduler.cluster.inMemoryStorage=true"]);
+    let name = "dapr-scheduler-server-disruption-budget";
+    let spec = &named(&objects, "PodDisruptionBudget", name)["spec"];
+    assert!(spec.is_object() && spec[POLICY].is_null(), "{spec}");
+}
+
+#[test]
+fn the_policy_is_omitted_where_kubernetes_does_not_know_it() {
+    let rendered = render(&["--kube-version", "1.26.0"]).unwrap();
+    assert!(!rendered.contains(POLICY));
+}
