@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use restart::{Baseline, Cause, Connection, Restart, Step};
-pub use status::{Counts, Phase, SidecarRolloutStatus, WorkloadNote};
+pub use status::{Counts, Phase, RecentFailure, SidecarRolloutStatus, WorkloadNote};
 pub use workload::WorkloadRef;
 
 use crate::resource::{self, resource};
@@ -23,8 +23,12 @@ pub const NAME: &str = "dapr";
 /// Name, type and JSON path of each `kubectl get` column.
 const COLUMNS: [(&str, &str, &str); 7] = [
     ("Phase", "string", ".status.phase"),
+    (
+        "Ready",
+        "string",
+        r#".status.conditions[?(@.type=="Ready")].status"#,
+    ),
     ("Image", "string", ".status.image"),
-    ("Wave", "integer", ".status.wave"),
     ("Updated", "integer", ".status.workloads.updated"),
     ("Remaining", "integer", ".status.workloads.remaining"),
     ("Skipped", "integer", ".status.workloads.skipped"),
@@ -64,12 +68,13 @@ resource!(
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SidecarRolloutSpec {
-    /// If true, no further workload gets the new image. Restarts in progress continue.
+    /// If true, no further restart begins, not even for an abort or for root certificates that
+    /// expire. Restarts in progress continue.
     pub paused: bool,
     /// If this is the image that is being rolled out, updated workloads return to the default image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aborted_image: Option<String>,
-    /// Change this number to start a halted rollout again, with a new canary.
+    /// Change this number to continue a halted rollout, and to retry the excluded workloads.
     pub attempt: i32,
 }
 

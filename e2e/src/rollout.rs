@@ -86,8 +86,8 @@ pub fn demonstrate(install: &Install<'_>, apps: &Apps<'_>, image: &str) -> Resul
     let running = images(apps, "app=back")?;
     ensure!(running == [image], "app back runs {running:?}");
     Ok(format!(
-        "helm upgrade moved each workload to {image} in {} s (waves: {})",
+        "helm upgrade moved each workload to {image} in {} s (verified workloads: {})",
         started.elapsed().as_secs(),
-        status["wave"]
+        status["verified"]
     ))
 }

@@ -20,9 +20,10 @@ pub struct Flags {
     /// Maintenance window of namespaces that set none, such as "Sat,Sun 22:00-03:00 Europe/Berlin"
     #[arg(long, default_value = "always")]
     pub default_window: Window,
-    /// Maximum number of workloads that restart at the same time
-    #[arg(long, default_value_t = 10, value_parser = value_parser!(u8).range(1..=30))]
-    pub max_wave_size: u8,
+    /// Maximum number of workloads that restart at the same time [default: 2% of all workloads, but
+    /// at least 10 and at most 100]
+    #[arg(long, value_parser = value_parser!(u8).range(1..=100))]
+    pub max_concurrent_restarts: Option<u8>,
     /// Time for which a workload must stay healthy after its pods are replaced
     #[arg(long, default_value = "1m")]
     pub soak_time: GoDuration,
@@ -57,7 +58,7 @@ impl Flags {
             image: self.image,
             previous_image: self.previous_image,
             default_window: self.default_window,
-            max_wave_size: self.max_wave_size,
+            max_concurrent_restarts: self.max_concurrent_restarts,
             soak_time: signed(self.soak_time),
             progress_deadline: signed(self.progress_deadline),
         }

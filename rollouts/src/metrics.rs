@@ -6,11 +6,14 @@ use prometheus_client::{
     registry::Registry,
 };
 use trilby_crds::sidecar_rollout::{Phase, SidecarRolloutStatus};
+use trilby_diagnostics::Reason;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Metrics {
     workloads: Family<State, Gauge>,
     halted: Gauge,
+    unfinished: Gauge,
+    expiring: Gauge,
     pub(crate) failed_rounds: Counter,
 }
 
@@ -23,8 +26,17 @@ impl Metrics {
     pub(crate) fn register(&self, registry: &mut Registry) {
         let help = "Workloads with sidecars, by their state in the rollout";
         registry.register("trilby_rollout_workloads", help, self.workloads.clone());
-        let help = "1 if a failed health gate has halted the rollout";
+        let help = "1 if the rollout is halted";
         registry.register("trilby_rollout_halted", help, self.halted.clone());
+        let help =
+            "1 if the rollout is unfinished, and not because of a user or a maintenance window";
+        registry.register("trilby_rollout_unfinished", help, self.unfinished.clone());
+        let help = "Workloads whose root certificates expire soon while no restart may begin";
+        registry.register(
+            "trilby_rollout_expiring_workloads",
+            help,
+            self.expiring.clone(),
+        );
         let help = "Rounds of the controller in which a request to the API server failed";
         registry.register(
             "trilby_rollout_failed_rounds",
@@ -45,5 +57,14 @@ impl Metrics {
                 .set(count.into());
         }
         self.halted.set((status.phase == Phase::Halted).into());
+        self.unfinished.set(is_unfinished(status).into());
+        self.expiring.set(counts.expiring.into());
     }
+}
+
+/// Returns true if the rollout should finish soon. A maintenance window can take a week to open.
+fn is_unfinished(status: &SidecarRolloutStatus) -> bool {
+    let mut held = status.held.iter();
+    matches!(status.phase, Phase::Waiting | Phase::Progressing)
+        && !held.any(|note| note.reason == Reason::OutsideWindow.name())
 }

@@ -9,7 +9,7 @@ use trilby_crds::sidecar_rollout::Baseline;
 use trilby_net::{http_get, tree_exceeds};
 use trilby_rollouts_core::{SampleRequest, read_sample};
 
-const CONCURRENCY: usize = 6;
+const CONCURRENCY: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum sizes of a response and of parsed metadata, in bytes. A tenant controls the responses.
 const MAX_METADATA_BYTES: usize = 256 << 10;
@@ -22,7 +22,8 @@ pub(crate) async fn fetch(requests: Vec<SampleRequest>) -> Vec<(SampleRequest, O
         let sample = sample(&request).await;
         (request, sample)
     });
-    samples.buffered(CONCURRENCY).collect().await
+    // A sidecar that does not respond must not hold up the requests behind it.
+    samples.buffer_unordered(CONCURRENCY).collect().await
 }
 
 async fn sample(request: &SampleRequest) -> Option<Baseline> {

@@ -19,12 +19,12 @@ spec:
     - jsonPath: .status.phase
       name: Phase
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
     - jsonPath: .status.image
       name: Image
       type: string
-    - jsonPath: .status.wave
-      name: Wave
-      type: integer
     - jsonPath: .status.workloads.updated
       name: Updated
       type: integer
@@ -57,11 +57,13 @@ spec:
                 description: If this is the image that is being rolled out, updated workloads return to the default image.
                 type: string
               attempt:
-                description: Change this number to start a halted rollout again, with a new canary.
+                description: Change this number to continue a halted rollout, and to retry the excluded workloads.
                 format: int32
                 type: integer
               paused:
-                description: If true, no further workload gets the new image. Restarts in progress continue.
+                description: |-
+                  If true, no further restart begins, not even for an abort or for root certificates that
+                  expire. Restarts in progress continue.
                 type: boolean
             type: object
           status:
@@ -72,7 +74,7 @@ spec:
                 format: int32
                 type: integer
               conditions:
-                description: 'Conditions of the rollout: `Complete`, `Progressing` and `Halted`.'
+                description: 'Conditions of the rollout: `Ready`, `Stalled` and `Complete`.'
                 items:
                   properties:
                     lastTransitionTime:
@@ -113,7 +115,9 @@ spec:
                 description: Maintenance window of namespaces that set none, from the Helm values.
                 type: string
               excluded:
-                description: Workloads that are not restarted again until the image or `spec.attempt` changes.
+                description: |-
+                  Workloads and namespaces that are not restarted again until the image or `spec.attempt`
+                  changes.
                 items:
                   description: A problem of a workload.
                   properties:
@@ -139,7 +143,7 @@ spec:
                   type: object
                 type: array
               failure:
-                description: The failed health gate that halted the rollout.
+                description: The failure that halted the rollout.
                 properties:
                   message:
                     description: Description of the problem.
@@ -190,13 +194,15 @@ spec:
               image:
                 description: Image that is being rolled out. Empty if the controller only renews trust anchors.
                 type: string
-              maxWaveSize:
-                description: Maximum number of workloads in a wave, from the Helm values.
-                format: int32
-                type: integer
+              lastNamespace:
+                description: Namespace of the restart that began last. Namespaces take turns in alphabetical order.
+                type: string
               message:
                 description: Explanation of the phase.
                 type: string
+              observedGeneration:
+                description: Generation of the resource that this status describes.
+                type: integer
               phase:
                 description: State of the rollout.
                 enum:
@@ -207,8 +213,42 @@ spec:
                 - Aborted
                 - Complete
                 type: string
+              recentFailures:
+                description: Failures that count toward a halt, with at most one entry for each namespace.
+                items:
+                  description: A failed restart that counts toward a halt.
+                  properties:
+                    note:
+                      description: The workload and the cause of its failure.
+                      properties:
+                        message:
+                          description: Description of the problem.
+                          type: string
+                        reason:
+                          description: Machine-readable name of the problem.
+                          type: string
+                        workload:
+                          description: The affected workload.
+                          properties:
+                            kind:
+                              description: Kind of the workload, such as `Deployment`.
+                              type: string
+                            name:
+                              description: Name of the workload.
+                              type: string
+                            namespace:
+                              description: Namespace of the workload.
+                              type: string
+                          type: object
+                      type: object
+                    succeeded:
+                      description: Value of `status.succeeded` at the time of the failure.
+                      format: int32
+                      type: integer
+                  type: object
+                type: array
               restarts:
-                description: Restarts of the current wave.
+                description: Restarts in progress.
                 items:
                   description: A restart in progress.
                   properties:
@@ -287,17 +327,25 @@ spec:
                   - annotation
                   type: object
                 type: array
-              verified:
-                description: Number of workloads that have passed the health gates with `image`.
+              succeeded:
+                description: |-
+                  Number of restarts that have succeeded since the rollout began or was resumed. It determines
+                  how many workloads restart at the same time.
                 format: int32
                 type: integer
-              wave:
-                description: Number of the latest wave. The canary is wave 1.
+              verified:
+                description: Number of workloads that have passed the health gates with `image`.
                 format: int32
                 type: integer
               workloads:
                 description: Number of workloads in each state.
                 properties:
+                  expiring:
+                    description: |-
+                      Workloads whose root certificates expire soon, and that do not restart because the rollout
+                      is paused or halted. Each is also counted in one of the other states.
+                    format: int32
+                    type: integer
                   remaining:
                     description: Workloads that are restarting or will restart.
                     format: int32

@@ -20,7 +20,7 @@ pub struct Flags {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show which workloads a rollout would restart, in which order, and which it would skip
+    /// Show which workloads a rollout would restart, and which it would skip
     Plan {
         /// Sidecar image to plan for [default: the image of the current rollout]
         #[arg(long)]
@@ -32,9 +32,9 @@ pub(crate) enum Command {
         #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         wait: Option<bool>,
     },
-    /// Pause the rollout
+    /// Stop all further restarts, including those for root certificates that expire
     Pause,
-    /// Continue a paused rollout, or start a halted or aborted rollout again
+    /// Continue a paused, halted or aborted rollout, or retry the restarts that did not work
     Resume,
     /// Return the updated workloads to the previous image
     Abort,

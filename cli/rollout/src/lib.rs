@@ -68,8 +68,9 @@ async fn control(
     reason = "`control` takes changes that can fail"
 )]
 fn pause(_: &SidecarRollout) -> Result<Change> {
-    let effect =
-        "Paused. Restarts in progress continue, and no further workload gets the new image.";
+    let effect = "Paused. Restarts in progress continue, and no further restart begins.\n\
+         Warning: until you run `trilby rollout resume`, workloads also do not restart when their \
+         root certificates are about to expire.";
     Ok((json!({"paused": true}), effect.to_owned()))
 }
 
@@ -78,17 +79,23 @@ fn pause(_: &SidecarRollout) -> Result<Change> {
     reason = "`control` takes changes that can fail"
 )]
 fn resume(rollout: &SidecarRollout) -> Result<Change> {
-    let mut spec = json!({"paused": false, "abortedImage": null});
     let status = rollout.status.clone().unwrap_or_default();
-    let has_failed = status.failure.is_some() || status.phase == Phase::Aborted;
-    if has_failed || (!rollout.spec.paused && !status.excluded.is_empty()) {
-        spec["attempt"] = rollout.spec.attempt.wrapping_add(1).into();
-        return Ok((
-            spec,
-            "Resumed. The rollout starts again with a canary.".to_owned(),
-        ));
+    let mut spec = json!({"paused": false});
+    // An abort that is paused or halted continues. It must not turn into a rollout of the image.
+    if !matches!(status.phase, Phase::Paused | Phase::Halted) {
+        spec["abortedImage"] = Value::Null;
     }
-    Ok((spec, "Resumed.".to_owned()))
+    let is_retry = match status.phase {
+        Phase::Halted | Phase::Aborted => true,
+        Phase::Paused => false,
+        Phase::Waiting | Phase::Progressing | Phase::Complete => !status.excluded.is_empty(),
+    };
+    if !is_retry {
+        return Ok((spec, "Resumed.".to_owned()));
+    }
+    spec["attempt"] = next_attempt(rollout).into();
+    let effect = "Resumed. One workload restarts first, and the failed restarts are retried.";
+    Ok((spec, effect.to_owned()))
 }
 
 fn abort(rollout: &SidecarRollout) -> Result<Change> {
@@ -102,7 +109,14 @@ fn abort(rollout: &SidecarRollout) -> Result<Change> {
         "Aborted. Updated workloads return to {}, each in its maintenance window.",
         status.default_image
     );
-    Ok((json!({"abortedImage": status.image}), effect))
+    // An earlier pause or halt must not hold up the way back.
+    let spec =
+        json!({"abortedImage": status.image, "paused": false, "attempt": next_attempt(rollout)});
+    Ok((spec, effect))
+}
+
+const fn next_attempt(rollout: &SidecarRollout) -> i32 {
+    rollout.spec.attempt.wrapping_add(1)
 }
 
 #[cfg(test)]
@@ -122,9 +136,19 @@ mod tests {
             None
         );
         assert_eq!(
-            attempt(json!({"attempt": 4}), json!({"failure": {}})),
+            attempt(json!({"attempt": 4}), json!({"phase": "Halted"})),
             Some(5)
         );
+    }
+
+    #[test]
+    fn resume_continues_an_interrupted_abort() {
+        let ends_abort = |phase: &str| {
+            let rollout = rollout(&json!({"abortedImage": "new"}), &json!({"phase": phase}));
+            resume(&rollout).unwrap().0.get("abortedImage").is_some()
+        };
+        let phases = ["Paused", "Halted", "Aborted"];
+        assert_eq!(phases.map(ends_abort), [false, false, true]);
     }
 
     #[test]
@@ -135,7 +159,10 @@ mod tests {
                 &json!({"image": "new", "defaultImage": default}),
             ))
         };
-        assert_eq!(abort("old").unwrap().0, json!({"abortedImage": "new"}));
+        assert_eq!(
+            abort("old").unwrap().0,
+            json!({"abortedImage": "new", "paused": false, "attempt": 1})
+        );
         assert!(
             abort("new")
                 .unwrap_err()

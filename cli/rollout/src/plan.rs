@@ -10,9 +10,8 @@ use trilby_rollouts_core::{Cluster, Item, Plan, Settings, Source};
 
 use crate::{flags::Flags, output::print, text};
 
-/// The chart's defaults, which apply if rollouts are not enabled yet.
+/// The chart's default, which applies if rollouts are not enabled yet.
 const DEFAULT_WINDOW: &str = "always";
-const DEFAULT_MAX_WAVE_SIZE: u8 = 10;
 
 pub(crate) async fn show(
     client: &Client,
@@ -28,9 +27,6 @@ pub(crate) async fn show(
     let image = image
         .or(current)
         .context("sidecar rollouts are not enabled; name an image with --image")?;
-    let max_wave_size = status
-        .as_ref()
-        .and_then(|status| status.max_wave_size.try_into().ok());
     let settings = Settings {
         namespace: flags.namespace.clone(),
         control_plane_revision: status
@@ -42,13 +38,14 @@ pub(crate) async fn show(
             .as_ref()
             .map_or(DEFAULT_WINDOW, |status| &status.default_window)
             .parse()?,
-        max_wave_size: max_wave_size.unwrap_or(DEFAULT_MAX_WAVE_SIZE),
+        max_concurrent_restarts: None,
         soak_time: SignedDuration::ZERO,
         progress_deadline: SignedDuration::ZERO,
     };
     let plan = Plan::new(
         &read(client, &flags.namespace).await?,
         &settings,
+        status.as_ref().map_or("", |status| &status.last_namespace),
         trilby_runtime::now(),
     );
     print(flags, &plan, &text::plan(image, &plan))

@@ -19,6 +19,8 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of restarts that are listed below the progress bar.
+const MAX_LISTED: usize = 10;
 const TEMPLATE: &str = "{prefix} {bar:30} {pos}/{len} workloads, {elapsed}\n{msg}";
 
 pub(crate) async fn show(
@@ -46,10 +48,7 @@ fn is_active(rollout: &SidecarRollout) -> bool {
     let Some(status) = &rollout.status else {
         return true;
     };
-    let is_current = status
-        .conditions
-        .iter()
-        .all(|condition| condition.observed_generation == rollout.metadata.generation);
+    let is_current = status.observed_generation == rollout.metadata.generation;
     !is_current || !status.restarts.is_empty() || status.phase == Phase::Progressing
 }
 
@@ -57,11 +56,11 @@ fn draw(progress: &ProgressBar, status: &SidecarRolloutStatus) {
     let counts = status.workloads;
     progress.set_length((counts.updated + counts.remaining).unsigned_abs().into());
     progress.set_position(counts.updated.unsigned_abs().into());
-    progress.set_prefix(format!("{} (wave {})", status.phase, status.wave));
-    let restarts = text::restarts(status);
-    progress.set_message(if restarts.is_empty() {
-        status.message.clone()
+    progress.set_prefix(status.phase.to_string());
+    let is_listed = (1..=MAX_LISTED).contains(&status.restarts.len());
+    progress.set_message(if is_listed {
+        text::restarts(status)
     } else {
-        restarts
+        status.message.clone()
     });
 }

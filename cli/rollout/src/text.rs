@@ -4,27 +4,26 @@ use trilby_crds::sidecar_rollout::{Phase, SidecarRolloutStatus, WorkloadNote};
 use trilby_rollouts_core::Plan;
 
 pub(crate) fn plan(image: &str, plan: &Plan) -> String {
-    let waves = plan.waves.iter().zip(1..).map(|(wave, number)| {
-        let title = if number == 1 {
-            "Wave 1 (canary)".to_owned()
-        } else {
-            format!("Wave {number}")
-        };
-        section(&title, wave.iter().map(ToString::to_string))
-    });
+    let restarts = [
+        section("Canary", plan.canary.iter().map(ToString::to_string)),
+        section(
+            "After the canary",
+            plan.following.iter().map(ToString::to_string),
+        ),
+    ];
     let head = format!("Image:       {image}\nUp to date:  {}\n", plan.updated);
     let notes = [
         notes("Waiting", &plan.waiting),
         notes("Skipped", &plan.skipped),
     ];
-    let has_no_canary = plan.waves.is_empty() && plan.waiting.is_empty() && plan.updated == 0;
+    let has_no_canary = plan.canary.is_none() && plan.waiting.is_empty() && plan.updated == 0;
     let warning = has_no_canary.then(|| {
         "\nWarning: no workload can be the canary, so new pods get this image without a test.\n"
             .to_owned()
     });
     [head]
         .into_iter()
-        .chain(waves)
+        .chain(restarts)
         .chain(notes)
         .chain(warning)
         .collect()
@@ -50,12 +49,12 @@ pub(crate) fn status(status: &SidecarRolloutStatus) -> String {
         Phase::Aborted => {
             "\nRun `helm rollback` to keep the previous image, or `trilby rollout resume` to try again.\n"
         }
+        Phase::Complete if !status.excluded.is_empty() => {
+            "\nTo retry the restarts that did not work, run `trilby rollout resume`.\n"
+        }
         _ => "",
     };
-    let restarting = section(
-        &format!("Wave {}", status.wave),
-        restarts.lines().map(str::to_owned),
-    );
+    let restarting = section("Restarting", restarts.lines().map(str::to_owned));
     [
         &head,
         &restarting,

@@ -13,11 +13,14 @@ use crate::schema;
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SidecarRolloutStatus {
+    /// Generation of the resource that this status describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     /// State of the rollout.
     pub phase: Phase,
     /// Explanation of the phase.
     pub message: String,
-    /// Conditions of the rollout: `Complete`, `Progressing` and `Halted`.
+    /// Conditions of the rollout: `Ready`, `Stalled` and `Complete`.
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,
     /// Image that is being rolled out. Empty if the controller only renews trust anchors.
@@ -26,23 +29,27 @@ pub struct SidecarRolloutStatus {
     pub default_image: String,
     /// Value of `spec.attempt` that this status describes.
     pub attempt: i32,
-    /// Number of the latest wave. The canary is wave 1.
-    pub wave: i32,
     /// Number of workloads that have passed the health gates with `image`.
     pub verified: i32,
+    /// Number of restarts that have succeeded since the rollout began or was resumed. It determines
+    /// how many workloads restart at the same time.
+    pub succeeded: i32,
+    /// Namespace of the restart that began last. Namespaces take turns in alphabetical order.
+    pub last_namespace: String,
     /// Number of workloads in each state.
     pub workloads: Counts,
-    /// Restarts of the current wave.
+    /// Restarts in progress.
     pub restarts: Vec<Restart>,
-    /// The failed health gate that halted the rollout.
+    /// Failures that count toward a halt, with at most one entry for each namespace.
+    pub recent_failures: Vec<RecentFailure>,
+    /// The failure that halted the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<WorkloadNote>,
     /// Outdated workloads that cannot restart now, with the reason. At most 100 are listed.
     pub held: Vec<WorkloadNote>,
-    /// Workloads that are not restarted again until the image or `spec.attempt` changes.
+    /// Workloads and namespaces that are not restarted again until the image or `spec.attempt`
+    /// changes.
     pub excluded: Vec<WorkloadNote>,
-    /// Maximum number of workloads in a wave, from the Helm values.
-    pub max_wave_size: i32,
     /// Maintenance window of namespaces that set none, from the Helm values.
     pub default_window: String,
     /// Revision of the control plane, from the Helm values.
@@ -60,11 +67,11 @@ pub enum Phase {
     Progressing,
     /// A user has paused the rollout.
     Paused,
-    /// A workload has failed a health gate.
+    /// Too many restarts have failed, or the status was lost.
     Halted,
     /// A user has aborted the rollout.
     Aborted,
-    /// All new pods get the image.
+    /// The image is the default for new pods.
     Complete,
 }
 
@@ -78,6 +85,19 @@ pub struct Counts {
     pub remaining: i32,
     /// Outdated workloads that the controller does not restart.
     pub skipped: i32,
+    /// Workloads whose root certificates expire soon, and that do not restart because the rollout
+    /// is paused or halted. Each is also counted in one of the other states.
+    pub expiring: i32,
+}
+
+/// A failed restart that counts toward a halt.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(default)]
+pub struct RecentFailure {
+    /// The workload and the cause of its failure.
+    pub note: WorkloadNote,
+    /// Value of `status.succeeded` at the time of the failure.
+    pub succeeded: i32,
 }
 
 /// A problem of a workload.

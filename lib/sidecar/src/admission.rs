@@ -194,6 +194,7 @@ impl Candidate {
             .iter()
             .map(|(key, value)| ((*key).to_owned(), value.clone()));
         pod.metadata.annotations.extend(added);
+        namespace.clone_into(&mut pod.metadata.namespace);
         let sources = SettingSources {
             pod: &pod.metadata,
             namespace: defaults,

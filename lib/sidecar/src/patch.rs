@@ -5,7 +5,7 @@ use std::slice;
 
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::{Volume, VolumeMount};
-use trilby_model::{APP_ID, DAPRD, shared::SIDECAR_INJECTED};
+use trilby_model::{APP_ID, DAPRD, rollout::CHOSEN_IMAGE, shared::SIDECAR_INJECTED};
 
 use crate::{
     Candidate, Component, Injection, InjectionInputs, SidecarConfig, Warning, app,
@@ -163,8 +163,11 @@ impl Candidate {
 
     /// Adds the annotations that sentry and the operator read from the pod. The Configuration name
     /// is added if it came from a default. For a pod of `OpenFunction` or Knative, the derived
-    /// annotations are added too.
+    /// annotations are added too. The image is recorded even while sidecar rollouts are disabled, so
+    /// that enabling them does not restart pods whose image a webhook has rewritten.
     fn add_annotations(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
+        let image = &self.options.container.image;
+        operations.add(&["metadata", "annotations", CHOSEN_IMAGE], image)?;
         let name = &self.options.services.configuration;
         if !name.is_empty() && !self.pod.metadata.annotations.contains_key(CONFIGURATION) {
             operations.add(&["metadata", "annotations", CONFIGURATION], name)?;

@@ -41,6 +41,9 @@ pub struct Metadata {
     /// Name of the pod. Empty if the API server has yet to generate it.
     #[serde(default, deserialize_with = "nullable")]
     pub name: String,
+    /// Namespace of the pod. It comes from the request, because a manifest can omit it.
+    #[serde(skip)]
+    pub(crate) namespace: String,
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) labels: Map<String, Value>,
     #[serde(default, deserialize_with = "nullable")]

@@ -3,7 +3,8 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use trilby_model::rollout::{Images, REVISION};
+use trilby_model::APP_ID;
+use trilby_model::rollout::{Images, REVISION, Scope};
 
 use crate::{
     Defaults, Toleration,
@@ -173,9 +174,11 @@ impl SidecarConfig {
 
     /// Returns the daprd image for a pod that does not name an image itself.
     pub(crate) fn image_for(&self, pod: &Metadata) -> &str {
-        let revision = pod.annotations.get(REVISION).map(String::as_str);
+        let annotation = |key: &str| pod.annotations.get(key).map(String::as_str);
+        let app = Scope::app(&pod.namespace, annotation(APP_ID));
         let images = self.rollout_images.as_ref();
-        images.map_or(&self.image, |images| images.select(revision, &self.image))
+        let selected = images.and_then(|images| images.select(app, annotation(REVISION)));
+        selected.unwrap_or(&self.image)
     }
 
     /// Returns the fully qualified `host:port` of a control plane service.

@@ -4,35 +4,45 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use trilby_crds::sidecar_rollout::{Counts, WorkloadNote, WorkloadRef};
 use trilby_diagnostics::Reason;
+use trilby_model::rollout::{revision, selected_revision};
 
 use crate::{
-    attempt::Attempt,
+    attempt::{Attempt, Direction},
     cluster::Cluster,
     hold::{Effect, Hold},
+    outcome::has_reason,
     round::Round,
     survey::{Due, Standing, Survey},
+    tolerance::is_of_namespace,
 };
 
 /// The workloads that this control plane serves. Each workload is in exactly one group.
 #[derive(Debug, Default)]
 pub(crate) struct Census<'a> {
-    /// The workloads that need no restart.
+    /// The workloads that need no restart, in order.
     pub(crate) updated: Vec<WorkloadRef>,
-    /// The workloads that need the new image while the rollout does not move forward.
+    /// The workloads that need a restart while the rollout is paused, halted or aborted.
     pub(crate) outdated: Vec<WorkloadRef>,
     /// The workloads whose restart is in progress.
     pub(crate) restarting: Vec<WorkloadRef>,
     pub(crate) held: BTreeMap<WorkloadRef, Hold>,
     /// The workloads that may restart now, ordered by namespace.
     pub(crate) due: Vec<Due<'a>>,
+    /// Number of workloads in any group whose trust anchors expire while no restart may begin.
+    expiring: usize,
 }
 
 impl<'a> Census<'a> {
     pub(crate) fn take(round: Round<'a>, attempt: &Attempt) -> Self {
+        let survey = Survey::new(round, attempt);
         let mut census = Self::default();
-        for (owner, standing) in Survey::new(round, attempt).all() {
-            let mut restarts = attempt.restarts.iter();
-            if restarts.any(|restart| restart.workload == owner) {
+        if attempt.is_frozen(round) {
+            census.expiring = survey.expiring();
+        }
+        let restarts = attempt.restarts.iter();
+        let restarting: BTreeSet<_> = restarts.map(|restart| &restart.workload).collect();
+        for (owner, standing) in survey.all() {
+            if restarting.contains(&owner) {
                 census.restarting.push(owner);
                 continue;
             }
@@ -53,6 +63,21 @@ impl<'a> Census<'a> {
         self.outdated.len() + self.restarting.len() + self.due.len()
     }
 
+    pub(crate) fn total(&self) -> usize {
+        self.updated.len() + self.unfinished() + self.held.len()
+    }
+
+    /// Returns the workloads without which the rollout is not complete.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = &WorkloadRef> {
+        let held = self.held.iter();
+        let waiting = held.filter(|(_, hold)| hold.effect() == Effect::Waits);
+        self.outdated
+            .iter()
+            .chain(&self.restarting)
+            .chain(self.due.iter().map(|due| &due.owner))
+            .chain(waiting.map(|(owner, _)| owner))
+    }
+
     pub(crate) fn counts(&self) -> Counts {
         let saturated = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
         let effects = self.held.values().map(Hold::effect);
@@ -61,19 +86,20 @@ impl<'a> Census<'a> {
             updated: saturated(self.updated.len()),
             remaining: saturated(self.unfinished() + self.held.len() - skipped),
             skipped: saturated(skipped),
+            expiring: saturated(self.expiring),
         }
     }
 
     /// Returns true if the new image may become the default. That needs a verified workload, unless
     /// no workload could ever be the canary.
-    pub(crate) fn is_complete(&self, attempt: &Attempt) -> bool {
-        let lacks_canary = attempt.verified == 0;
-        let blocks = |hold: &Hold| match hold.effect() {
-            Effect::Waits => true,
-            Effect::Deferred => lacks_canary,
-            Effect::Skipped => lacks_canary && matches!(hold, Hold::Excluded(_)),
-        };
-        self.unfinished() == 0 && !self.held.values().any(blocks)
+    pub(crate) fn is_complete(&self, round: Round<'_>, attempt: &Attempt) -> bool {
+        let could_be_canary =
+            |hold: &Hold| hold.effect() == Effect::Deferred || matches!(hold, Hold::Excluded(_));
+        let lacks_canary = attempt.needs_canary(round) && self.held.values().any(could_be_canary);
+        attempt.direction(round) == Direction::Forward
+            && attempt.restarts.is_empty()
+            && self.awaited().next().is_none()
+            && !lacks_canary
     }
 
     pub(crate) fn waits_for_window(&self) -> bool {
@@ -83,20 +109,26 @@ impl<'a> Census<'a> {
 
     /// Returns true if an exclusion must be kept, because its workload could restart without it.
     pub(crate) fn needs_exclusion(&self, cluster: &Cluster, exclusion: &WorkloadNote) -> bool {
-        let workload = &exclusion.workload;
-        // Right after a revert, the pods still run the new image, so the workload counts as updated.
-        let is_reverted = exclusion.reason == Reason::AnnotationReverted.name()
-            && cluster.workload(workload).is_some();
-        is_reverted || self.held.contains_key(workload) || self.restarting.contains(workload)
+        let owner = &exclusion.workload;
+        if is_of_namespace(exclusion) {
+            return cluster.namespace(&owner.namespace).is_some();
+        }
+        cluster.workload(owner).is_some_and(|workload| {
+            // Right after a revert, the pods still run the new image. The same is true of a stall.
+            has_reason(exclusion, Reason::AnnotationReverted)
+                || workload.unrest.is_some()
+                || self.updated.binary_search(owner).is_err()
+        })
     }
 
     /// Returns the updated workloads whose annotation selects the image that is being rolled out.
-    pub(crate) fn reached(&self, round: Round<'_>) -> BTreeSet<WorkloadRef> {
-        let selects_image = |owner: &&WorkloadRef| {
+    pub(crate) fn into_reached(self, round: Round<'_>) -> Vec<WorkloadRef> {
+        let revision = revision(round.image());
+        let selects_image = |owner: &WorkloadRef| {
             let workload = round.cluster.workload(owner);
-            workload
-                .is_some_and(|workload| round.is_image_selected_by(workload.annotation.as_deref()))
+            let annotation = workload.and_then(|workload| workload.annotation.as_deref());
+            annotation.map(selected_revision) == Some(revision.as_str())
         };
-        self.updated.iter().filter(selects_image).cloned().collect()
+        self.updated.into_iter().filter(selects_image).collect()
     }
 }

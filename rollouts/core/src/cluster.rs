@@ -1,25 +1,24 @@
 //! The objects that affect a rollout, reduced to the fields that decisions need.
 
+mod budget;
 mod pod;
 mod source;
 mod workload;
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use kube_core::{Selector, SelectorExt};
-use serde::Deserialize;
 use serde_json::Value;
 use smol_str::SmolStr;
 use trilby_crds::sidecar_rollout::WorkloadRef;
 use trilby_model::{ObjectKey, pod::SIDECAR_IMAGE, rollout::Images};
 
+use budget::Budget;
 pub(crate) use pod::Pod;
 pub use source::Source;
 pub(crate) use workload::Workload;
 
 use crate::{
-    json::{anchors_hash, count, string_map, text},
+    json::{anchors_hash, string_map, text},
     window::WINDOW,
 };
 
@@ -50,18 +49,15 @@ pub(crate) struct Namespace {
     pub(crate) is_pinned: bool,
 }
 
-/// A `PodDisruptionBudget`.
-#[derive(Debug, PartialEq)]
-struct Budget {
-    selector: Selector,
-    disruptions_allowed: u32,
-}
-
 /// The known state of the cluster.
 #[derive(Debug, Default)]
 pub struct Cluster {
-    objects: BTreeMap<ObjectKey<Source>, Content>,
+    /// The objects by source, namespace and name. Each round looks up every workload several times,
+    /// which this nesting allows without building a key.
+    objects: BTreeMap<Source, ByName<ByName<Content>>>,
 }
+
+type ByName<T> = BTreeMap<Box<str>, T>;
 
 // === impl Item ===
 
@@ -102,31 +98,12 @@ impl Namespace {
     }
 }
 
-impl Budget {
-    fn read(budget: &Value) -> Option<Self> {
-        let selector = LabelSelector::deserialize(&budget["spec"]["selector"]).ok()?;
-        Some(Self {
-            selector: selector.try_into().ok()?,
-            disruptions_allowed: count(&budget["status"]["disruptionsAllowed"]),
-        })
-    }
-
-    fn is_exceeded_by(&self, workloads: &[&Workload]) -> bool {
-        let disruptions: u64 = workloads
-            .iter()
-            .filter(|workload| self.selector.matches(&workload.labels))
-            .map(|workload| u64::from(workload.max_unavailable))
-            .sum();
-        disruptions > self.disruptions_allowed.into()
-    }
-}
-
 // === impl Cluster ===
 
 impl Cluster {
     /// Replaces all objects of a source.
     pub fn reset(&mut self, source: Source, items: impl IntoIterator<Item = Item>) {
-        self.objects.retain(|key, _| key.kind != source);
+        self.objects.remove(&source);
         for item in items {
             self.apply(item);
         }
@@ -137,31 +114,61 @@ impl Cluster {
         let Some(content) = item.content else {
             return self.delete(&item);
         };
-        let is_changed = self.objects.get(&item.key) != Some(&content);
-        self.objects.insert(item.key, content);
+        let ObjectKey {
+            kind,
+            namespace,
+            name,
+        } = item.key;
+        let namespaces = self.objects.entry(kind).or_default();
+        let objects = namespaces.entry(namespace.as_str().into()).or_default();
+        let is_changed = objects.get(name.as_str()) != Some(&content);
+        objects.insert(name.as_str().into(), content);
         is_changed
     }
 
     /// Removes an object. Returns true if the change can affect a rollout.
     pub fn delete(&mut self, item: &Item) -> bool {
-        self.objects.remove(&item.key).is_some()
+        let ObjectKey {
+            kind,
+            namespace,
+            name,
+        } = &item.key;
+        let namespaces = self.objects.entry(*kind).or_default();
+        let Some(objects) = namespaces.get_mut(namespace.as_str()) else {
+            return false;
+        };
+        let is_changed = objects.remove(name.as_str()).is_some();
+        if objects.is_empty() {
+            namespaces.remove(namespace.as_str());
+        }
+        is_changed
     }
 
-    /// Returns the keys and contents of a source's objects, in all namespaces or in one.
-    fn range<'a>(
-        &'a self,
+    fn get(&self, source: Source, namespace: &str, name: &str) -> Option<&Content> {
+        self.objects.get(&source)?.get(namespace)?.get(name)
+    }
+
+    /// Returns the name and the content of each object of a source in a namespace.
+    fn in_namespace(
+        &self,
         source: Source,
-        namespace: Option<&'a str>,
-    ) -> impl Iterator<Item = (&'a ObjectKey<Source>, &'a Content)> {
-        let first = ObjectKey::typed(source, namespace.unwrap_or_default(), "");
-        self.objects.range(first..).take_while(move |(key, _)| {
-            key.kind == source && namespace.is_none_or(|namespace| key.namespace == namespace)
+        namespace: &str,
+    ) -> impl Iterator<Item = (&str, &Content)> + use<'_> {
+        let objects = self.objects.get(&source).and_then(|all| all.get(namespace));
+        let objects = objects.into_iter().flatten();
+        objects.map(|(name, content)| (&**name, content))
+    }
+
+    /// Returns the namespace and the content of each object of a source.
+    fn all(&self, source: Source) -> impl Iterator<Item = (&str, &Content)> {
+        let namespaces = self.objects.get(&source).into_iter().flatten();
+        namespaces.flat_map(|(namespace, objects)| {
+            objects.values().map(move |content| (&**namespace, content))
         })
     }
 
     pub(crate) fn namespace(&self, name: &str) -> Option<&Namespace> {
-        let key = ObjectKey::typed(Source::Namespaces, "", name);
-        match self.objects.get(&key)? {
+        match self.get(Source::Namespaces, "", name)? {
             Content::Namespace(namespace) => Some(namespace),
             _ => None,
         }
@@ -170,8 +177,8 @@ impl Cluster {
     pub(crate) fn workload(&self, workload: &WorkloadRef) -> Option<&Workload> {
         let is_kind = |source: &Source| source.resource_type().kind == workload.kind;
         let source = Source::WORKLOADS.into_iter().find(is_kind)?;
-        let key = ObjectKey::typed(source, &workload.namespace, &workload.name);
-        self.objects.get(&key).and_then(Content::as_workload)
+        self.get(source, &workload.namespace, &workload.name)?
+            .as_workload()
     }
 
     /// Returns the window that an app's workloads set for the app's shared instance.
@@ -198,34 +205,32 @@ impl Cluster {
             .filter(|(_, workload)| workload.service.is_some())
     }
 
-    fn workloads<'a>(
+    /// Returns the names and the workloads of a namespace.
+    pub(crate) fn workloads<'a>(
         &'a self,
         namespace: &'a str,
     ) -> impl Iterator<Item = (&'a str, &'a Workload)> {
         let all = Source::WORKLOADS
             .into_iter()
-            .flat_map(|source| self.range(source, Some(namespace)));
-        all.filter_map(|(key, content)| Some((key.name.as_str(), content.as_workload()?)))
+            .flat_map(|source| self.in_namespace(source, namespace));
+        all.filter_map(|(name, content)| Some((name, content.as_workload()?)))
     }
 
-    /// Returns the pods with daprd, in all namespaces or in one.
-    pub(crate) fn pods<'a>(
-        &'a self,
-        namespace: Option<&'a str>,
-    ) -> impl Iterator<Item = (&'a str, &'a Pod)> {
-        self.range(Source::Pods, namespace)
-            .filter_map(|(key, content)| match content {
-                Content::Pod(pod) => Some((key.namespace.as_str(), &**pod)),
-                _ => None,
-            })
+    /// Returns all pods with daprd, each with its namespace.
+    pub(crate) fn pods(&self) -> impl Iterator<Item = (&str, &Pod)> {
+        let pods = self.all(Source::Pods);
+        pods.filter_map(|(namespace, content)| Some((namespace, content.as_pod()?)))
     }
 
     pub(crate) fn pods_of<'a>(
         &'a self,
         workload: &'a WorkloadRef,
     ) -> impl Iterator<Item = &'a Pod> {
-        let pods = self.pods(Some(&workload.namespace)).map(|(_, pod)| pod);
-        pods.filter(|pod| pod.owner_kind == workload.kind && pod.owner_name == workload.name)
+        let pods = self.in_namespace(Source::Pods, &workload.namespace);
+        let pods = pods.filter_map(|(_, content)| content.as_pod());
+        pods.filter(|pod| {
+            pod.owner_name.as_str() == workload.name && pod.owner_kind.as_str() == workload.kind
+        })
     }
 
     /// Returns the pods of a workload that have this value of the revision annotation.
@@ -238,23 +243,22 @@ impl Cluster {
             .filter(move |pod| pod.annotation.as_deref() == annotation)
     }
 
-    /// Returns the name of a `PodDisruptionBudget` that a concurrent restart of these workloads
-    /// could violate. Kubernetes itself ignores budgets during a rolling update.
-    pub(crate) fn exceeded_budget<'a>(
+    /// Returns the name and the content of each budget that a restart of a workload affects.
+    pub(crate) fn budgets_of<'a>(
         &'a self,
         namespace: &'a str,
-        workloads: &[&Workload],
-    ) -> Option<&'a str> {
-        let mut budgets = self.range(Source::Budgets, Some(namespace));
-        budgets.find_map(|(key, content)| match content {
-            Content::Budget(budget) if budget.is_exceeded_by(workloads) => Some(key.name.as_str()),
+        workload: &'a Workload,
+    ) -> impl Iterator<Item = (&'a str, &'a Budget)> {
+        let budgets = self.in_namespace(Source::Budgets, namespace);
+        budgets.filter_map(|(name, content)| match content {
+            Content::Budget(budget) if budget.covers(workload) => Some((name, &**budget)),
             _ => None,
         })
     }
 
     /// Returns the images that pods can get, or `None` if their `ConfigMap` does not exist.
     pub(crate) fn images(&self) -> Option<&Images> {
-        match self.range(Source::Images, None).next()? {
+        match self.all(Source::Images).next()? {
             (_, Content::Images(images)) => Some(images),
             _ => None,
         }
@@ -262,7 +266,7 @@ impl Cluster {
 
     /// Returns a hash of the trust anchors that new pods get.
     pub(crate) fn anchors(&self) -> Option<&str> {
-        match self.range(Source::TrustBundle, None).next()? {
+        match self.all(Source::TrustBundle).next()? {
             (_, Content::TrustBundle(hash)) => Some(hash),
             _ => None,
         }
@@ -270,6 +274,13 @@ impl Cluster {
 }
 
 impl Content {
+    fn as_pod(&self) -> Option<&Pod> {
+        match self {
+            Self::Pod(pod) => Some(pod),
+            _ => None,
+        }
+    }
+
     fn as_workload(&self) -> Option<&Workload> {
         match self {
             Self::Workload(workload) => Some(workload),

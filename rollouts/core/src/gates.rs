@@ -43,10 +43,10 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Applies the health gates. Returns `None` if it is too early to decide.
-    pub(crate) fn verdict(&self) -> Option<Outcome> {
-        let mut pods = self.replacement.pods.iter();
-        let failure = pods.find_map(|pod| self.pod_failure(pod));
+    /// Applies the health gates. Returns `None` if it is too early to decide. The sidecars of up to
+    /// `tolerated_pods` pods may fail, provided that the update finishes nevertheless.
+    pub(crate) fn verdict(&self, tolerated_pods: usize) -> Option<Outcome> {
+        let failure = self.pod_failures().nth(tolerated_pods);
         if let Some(failure) = failure.or_else(|| self.degradation()) {
             return Some(Outcome::Failed(failure));
         }
@@ -58,6 +58,11 @@ impl<'a> Evidence<'a> {
 
     fn baseline(&self) -> Option<&Baseline> {
         self.replacement.restart.baseline.as_ref()
+    }
+
+    fn pod_failures(&self) -> impl Iterator<Item = Failure> {
+        let pods = self.replacement.pods.iter();
+        pods.filter_map(|pod| self.pod_failure(pod))
     }
 
     /// Fails a pod whose daprd has exited, cannot start, or has another image than was selected.
@@ -79,8 +84,7 @@ impl<'a> Evidence<'a> {
             });
         }
         let image = &pod.image;
-        let is_other_image =
-            round.images.contains(image) && !selects(Some(&restart.annotation), image);
+        let is_other_image = !selects(Some(&restart.annotation), image);
         (is_other_image && !pod.is_pinned).then(|| Failure {
             reason: Reason::UnexpectedImage,
             message: format!("pod {name} got {image}; check the log of the injector"),
@@ -111,7 +115,7 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    /// Returns true if all pods are ready and match the baseline at the end of the soak time.
+    /// Returns true if the pods are ready and match the baseline at the end of the soak time.
     fn is_soaked(&self) -> bool {
         let Replacement {
             round,
@@ -161,10 +165,10 @@ impl<'a> Evidence<'a> {
             };
         }
         if let Some(pod) = pods.iter().find(|pod| pod.ready_since.is_none()) {
-            return Outcome::Failed(Failure {
+            return Outcome::Failed(self.pod_failure(pod).unwrap_or_else(|| Failure {
                 reason: Reason::PodNotReady,
                 message: format!("pod {} did not become ready in time", pod.name),
-            });
+            }));
         }
         if let Some((pod, _)) = self.samples.iter().find(|(_, sample)| sample.is_none()) {
             return Outcome::Failed(Failure {
@@ -172,8 +176,10 @@ impl<'a> Evidence<'a> {
                 message: format!("daprd in pod {} does not serve its metadata", pod.name),
             });
         }
+        let refusal = self.replacement.workload.refusal.as_deref();
+        let cause = refusal.unwrap_or("check the Events of the workload");
         Outcome::Blocked {
-            problem: "Kubernetes did not replace all pods; check the Events of the workload".into(),
+            problem: format!("Kubernetes did not replace all pods: {cause}"),
         }
     }
 }

@@ -15,7 +15,9 @@ pub(crate) enum Hold {
     OutsideWindow(Box<str>),
     InvalidWindow(Box<InvalidWindow>),
     /// The value is the name of the `PodDisruptionBudget`.
-    DisruptionBudget(Box<str>),
+    BudgetExhausted(Box<str>),
+    /// The value is the name of the `PodDisruptionBudget`.
+    BudgetTooStrict(Box<str>),
     Paused,
     Rolling,
     NotReady,
@@ -47,10 +49,10 @@ pub(crate) enum Effect {
 impl Hold {
     pub(crate) const fn effect(&self) -> Effect {
         match self {
-            Self::OutsideWindow(_) | Self::InvalidWindow(_) | Self::DisruptionBudget(_) => {
-                Effect::Waits
+            Self::OutsideWindow(_) => Effect::Waits,
+            Self::Paused | Self::Rolling | Self::NotReady | Self::BudgetExhausted(_) => {
+                Effect::Deferred
             }
-            Self::Paused | Self::Rolling | Self::NotReady => Effect::Deferred,
             _ => Effect::Skipped,
         }
     }
@@ -58,16 +60,26 @@ impl Hold {
     /// Returns the note that explains the hold to users.
     pub(crate) fn note(&self, workload: &WorkloadRef) -> WorkloadNote {
         let (reason, message): (_, &str) = match self {
-            Self::Excluded(note) => return (**note).clone(),
+            Self::Excluded(exclusion) => {
+                return WorkloadNote {
+                    workload: workload.clone(),
+                    ..(**exclusion).clone()
+                };
+            }
             Self::OutsideWindow(window) => (
                 Reason::OutsideWindow,
                 &format!("waits for the window {window}"),
             ),
             Self::InvalidWindow(error) => (Reason::InvalidWindow, &format!("{WINDOW}: {error}")),
-            Self::DisruptionBudget(name) => (
+            Self::BudgetExhausted(name) => (
+                Reason::DisruptionBudgetExhausted,
+                &format!("PodDisruptionBudget {name} is used up; make all of its pods ready"),
+            ),
+            Self::BudgetTooStrict(name) => (
                 Reason::DisruptionBudgetTooStrict,
                 &format!(
-                    "PodDisruptionBudget {name} allows fewer disruptions than the workload's maxUnavailable"
+                    "PodDisruptionBudget {name} never allows a disruption; relax it, or restart \
+                     the workload yourself"
                 ),
             ),
             Self::Paused => (Reason::WorkloadPaused, "the Deployment is paused"),
@@ -77,7 +89,7 @@ impl Hold {
             ),
             Self::NotReady => (
                 Reason::WorkloadNotReady,
-                "some pods of the workload are not ready",
+                "too many pods are not ready; the workload restarts when you have fixed them",
             ),
             Self::OptedOut => (Reason::OptedOut, "the maintenance window is \"never\""),
             Self::Pinned => (

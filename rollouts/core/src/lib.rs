@@ -7,9 +7,11 @@
 //! |---|---|---|
 //! | Read the state from the status | `attempt` | The current attempt to roll out the image |
 //! | Advance each restart, and apply the health gates | `supervision`, `restart`, `gates` | The attempt, patches and Events |
+//! | Tolerate each failure, or halt | `tolerance` | The attempt |
 //! | Classify all workloads | `survey`, `census` | The workloads that are updated, held or due |
 //! | Check the control plane | `obstacle` | The reason why no restart may begin |
-//! | Choose the workloads that start next | `wave` | New restarts |
+//! | Choose the workloads that start next | `slots` | New restarts |
+//! | Choose the images that pods get | `images` | The data of the `ConfigMap` |
 //! | Describe the result | `status` | The new status |
 //!
 //! The status of the `SidecarRollout` holds the state between rounds. The shell stores the status
@@ -33,12 +35,13 @@ mod restart;
 mod round;
 mod sample;
 mod settings;
+mod slots;
 mod status;
 mod supervision;
 mod survey;
 #[cfg(test)]
 mod tests;
-mod wave;
+mod tolerance;
 mod window;
 
 pub use cluster::{Cluster, Item, Source};

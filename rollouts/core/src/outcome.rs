@@ -11,6 +11,8 @@ pub(crate) enum Outcome {
     Started { cause: Cause, has_baseline: bool },
     /// The workload has passed the health gates.
     Verified,
+    /// The new pods of a restart without health gates are ready.
+    Replaced { cause: Cause },
     /// The workload has failed a health gate.
     Failed(Failure),
     /// The new pods cannot run for a reason that is unrelated to their sidecar.
@@ -43,6 +45,7 @@ impl Outcome {
             Self::Started { .. } => Some(Step::Updating),
             Self::Failed(_) | Self::Blocked { .. } => Some(Step::Restoring),
             Self::Verified
+            | Self::Replaced { .. }
             | Self::Rejected { .. }
             | Self::Reverted
             | Self::Stalled
@@ -52,8 +55,9 @@ impl Outcome {
         }
     }
 
-    /// Returns true if the workload must not restart again during this attempt.
-    pub(crate) const fn excludes_workload(&self) -> bool {
+    /// Returns true if the restart did not work for a reason that is the workload's own. The
+    /// workload is then excluded, but it does not count toward a halt.
+    pub(crate) const fn is_setback(&self) -> bool {
         matches!(
             self,
             Self::Blocked { .. } | Self::Rejected { .. } | Self::Reverted
@@ -62,7 +66,7 @@ impl Outcome {
 
     pub(crate) const fn reason(&self) -> Reason {
         match self {
-            Self::Started { cause, .. } => match cause {
+            Self::Started { cause, .. } | Self::Replaced { cause } => match cause {
                 Cause::Image => Reason::SidecarUpgradeStarted,
                 Cause::Abort => Reason::SidecarUpgradeAborted,
                 Cause::TrustAnchors => Reason::RestartedForTrustAnchors,
@@ -85,7 +89,10 @@ impl Outcome {
                 has_baseline,
             } => start_message(*cause, *has_baseline).into(),
             Self::Verified => "the new sidecars passed all health gates".into(),
-            Self::Failed(failure) => format!("rolling back, because {}", failure.message),
+            Self::Replaced { .. } => "the new pods are ready".into(),
+            Self::Failed(failure) => {
+                format!("returns to its previous image, because {}", failure.message)
+            }
             Self::Blocked { problem } => format!("rolled back, because {problem}"),
             Self::Rejected { error } => format!("the API server rejected the restart: {error}"),
             Self::Reverted => format!(
@@ -116,6 +123,15 @@ const fn start_message(cause: Cause, has_baseline: bool) -> &'static str {
             "restarting because the root certificates of the sidecars expire soon"
         }
     }
+}
+
+pub(crate) fn has_reason(note: &WorkloadNote, reason: Reason) -> bool {
+    note.reason == reason.name()
+}
+
+/// Returns true if an exclusion is due to the health gates, and thus concerns only the new image.
+pub(crate) fn is_gate_failure(exclusion: &WorkloadNote) -> bool {
+    has_reason(exclusion, Reason::SidecarUpgradeFailed)
 }
 
 /// Returns the entry with which the status reports a problem of a workload.

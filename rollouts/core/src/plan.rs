@@ -1,4 +1,4 @@
-//! Predicts the waves of a rollout, for `trilby rollout plan`.
+//! Predicts the restarts of a rollout, for `trilby rollout plan`.
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -11,15 +11,16 @@ use crate::{
     hold::{Effect, Hold},
     round::Round,
     settings::Settings,
-    survey::Due,
-    wave,
+    slots,
 };
 
 /// The workloads that a rollout would restart if it began now.
 #[derive(Debug, Serialize)]
 pub struct Plan {
-    /// The workloads of each wave, in order.
-    pub waves: Vec<Vec<WorkloadRef>>,
+    /// The workload that would restart first, and alone.
+    pub canary: Option<WorkloadRef>,
+    /// Workloads that would restart after the canary, ordered by namespace.
+    pub following: Vec<WorkloadRef>,
     /// Workloads that would restart later.
     pub waiting: Vec<WorkloadNote>,
     /// Outdated workloads that would not restart.
@@ -30,7 +31,13 @@ pub struct Plan {
 
 impl Plan {
     /// Plans the rollout of `settings.image`, assuming that every workload passes its health gates.
-    pub fn new(cluster: &Cluster, settings: &Settings, now: Timestamp) -> Self {
+    /// `last_namespace` is the namespace that had the last turn, from the status.
+    pub fn new(
+        cluster: &Cluster,
+        settings: &Settings,
+        last_namespace: &str,
+        now: Timestamp,
+    ) -> Self {
         let round = Round {
             cluster,
             settings,
@@ -38,32 +45,26 @@ impl Plan {
             images: &cluster.images().cloned().unwrap_or_default(),
             now,
         };
-        let census = Census::take(round, &Attempt::default());
+        let attempt = Attempt {
+            last_namespace: last_namespace.to_owned(),
+            ..Attempt::default()
+        };
+        let census = Census::take(round, &attempt);
+        let first = slots::fill(round, attempt, &census).restarts.pop();
+        let canary = first.map(|restart| restart.workload);
+        let due = census.due.iter().map(|due| &due.owner);
+        let following = due.filter(|owner| Some(*owner) != canary.as_ref());
         let (skipped, waiting): (Vec<_>, Vec<_>) = census
             .held
             .iter()
             .partition(|(_, hold)| hold.effect() == Effect::Skipped);
         let note = |(owner, hold): (&WorkloadRef, &Hold)| hold.note(owner);
         Self {
-            waves: waves(round, census.due),
+            following: following.cloned().collect(),
+            canary,
             waiting: waiting.into_iter().map(note).collect(),
             skipped: skipped.into_iter().map(note).collect(),
             updated: census.updated.len() + census.outdated.len(),
         }
-    }
-}
-
-fn waves(round: Round<'_>, mut due: Vec<Due<'_>>) -> Vec<Vec<WorkloadRef>> {
-    let mut attempt = Attempt::default();
-    let mut waves = Vec::new();
-    loop {
-        let next = wave::next(round, &attempt, &due);
-        let wave: Vec<_> = next.iter().map(|due| due.owner.clone()).collect();
-        if wave.is_empty() {
-            return waves;
-        }
-        due.retain(|due| !wave.contains(&due.owner));
-        attempt.verified += i32::try_from(wave.len()).unwrap_or_default();
-        waves.push(wave);
     }
 }

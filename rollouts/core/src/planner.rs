@@ -1,13 +1,10 @@
 //! The entry point of the rollout controller's decisions.
 
-use std::collections::BTreeSet;
-
 use jiff::{SignedDuration, Timestamp, Unit};
 use trilby_crds::sidecar_rollout::{SidecarRollout, SidecarRolloutStatus, WorkloadRef};
-use trilby_model::rollout::Images;
 
 use crate::{
-    attempt::{Attempt, Direction},
+    attempt::Attempt,
     census::Census,
     cluster::Cluster,
     decision::{Action, Decision, Feedback},
@@ -15,9 +12,9 @@ use crate::{
     obstacle::{Obstacle, is_settling},
     round::Round,
     settings::Settings,
-    status::{Report, phase_notice},
+    slots,
+    status::{Report, status_notices},
     supervision::{Supervised, advance_restarts, exclude_reverted},
-    wave,
 };
 
 /// Interval between rounds while workloads restart.
@@ -30,7 +27,7 @@ const WINDOW_INTERVAL: SignedDuration = SignedDuration::from_secs(30);
 pub struct Planner {
     settings: Settings,
     /// The workloads that selected the new image in the last round, to detect a reverted annotation.
-    reached: BTreeSet<WorkloadRef>,
+    reached: Vec<WorkloadRef>,
 }
 
 impl Planner {
@@ -38,7 +35,7 @@ impl Planner {
     pub const fn new(settings: Settings) -> Self {
         Self {
             settings,
-            reached: BTreeSet::new(),
+            reached: Vec::new(),
         }
     }
 
@@ -67,16 +64,20 @@ impl Planner {
 
         let census = Census::take(round, &attempt);
         let obstacle = Obstacle::find(round);
-        let attempt = match obstacle {
-            None => start_restarts(round, attempt, &census),
+        let mut attempt = match obstacle {
+            None => slots::fill(round, attempt, &census),
             Some(_) => attempt,
-        };
-        let attempt = attempt.retaining_exclusions(|note| census.needs_exclusion(cluster, note));
-        self.reached = census.reached(round);
+        }
+        .halted_without_canary(round, &census);
+        let excluded = &mut attempt.excluded;
+        excluded.retain(|exclusion| census.needs_exclusion(cluster, exclusion));
 
-        let promoted = promoted_images(round, &attempt, &census).filter(|_| obstacle.is_none());
+        let is_complete = obstacle.is_none() && census.is_complete(round, &attempt);
+        if is_complete {
+            attempt = attempt.at_rest();
+        }
         let round = Round {
-            images: promoted.as_ref().unwrap_or(round.images),
+            images: &images::next(round, &attempt, &census, is_complete),
             ..round
         };
         actions.extend(publication(round));
@@ -88,12 +89,14 @@ impl Planner {
             obstacle: obstacle.as_ref(),
         };
         let status = report.status(&previous, rollout.metadata.generation);
-        notices.extend(phase_notice(previous.phase, &status));
+        notices.extend(status_notices(&previous, &status));
+        let next_round = next_round(round, &attempt, &census);
+        self.reached = census.into_reached(round);
         Decision {
             status,
             actions,
             notices,
-            next_round: next_round(round, &attempt, &census),
+            next_round,
         }
     }
 
@@ -106,7 +109,7 @@ impl Planner {
     ) -> Supervised {
         let (attempt, mut notices) = match Attempt::resume(round, previous) {
             Some(attempt) => exclude_reverted(round, attempt, &self.reached),
-            None => (Attempt::begin(previous), Vec::new()),
+            None => (Attempt::begin(round, previous), Vec::new()),
         };
         let advanced = advance_restarts(round, attempt, feedback);
         notices.extend(advanced.notices);
@@ -115,18 +118,6 @@ impl Planner {
             ..advanced
         }
     }
-}
-
-fn start_restarts(round: Round<'_>, attempt: Attempt, census: &Census<'_>) -> Attempt {
-    let chosen = wave::next(round, &attempt, &census.due);
-    attempt.with_wave(chosen.iter().map(|due| due.restart(round.now)).collect())
-}
-
-/// Returns the images in which the new image is the default, if the rollout is complete.
-fn promoted_images(round: Round<'_>, attempt: &Attempt, census: &Census<'_>) -> Option<Images> {
-    let image = round.settings.image.as_ref()?;
-    let is_complete = attempt.direction(round) == Direction::Forward && census.is_complete(attempt);
-    is_complete.then(|| Images::only(image))
 }
 
 /// Returns the action that updates the `ConfigMap` with the images. Only Helm creates that object.

@@ -18,10 +18,10 @@ pub(crate) struct Replacement<'a> {
 }
 
 impl Replacement<'_> {
-    /// Returns true if the workload is at rest and has no pods of another template.
+    /// Returns true if the workload is at rest and only stragglers are left of other templates.
     pub(crate) fn is_complete(&self) -> bool {
         let all = self.round.cluster.pods_of(&self.restart.workload);
-        self.workload.unrest.is_none() && all.count() == self.pods.len()
+        self.workload.unrest.is_none() && all.count() <= self.pods.len() + self.workload.stragglers
     }
 
     /// Returns true if the current step of the restart has made no progress within the deadline.

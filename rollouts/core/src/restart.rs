@@ -19,6 +19,7 @@ use crate::{
     replacement::Replacement,
     round::Round,
     survey::{Standing, Survey},
+    tolerance::small_share,
 };
 
 /// Time for which the controller retries to sample a sidecar before it continues without a baseline.
@@ -26,7 +27,7 @@ const SAMPLE_TOLERANCE: SignedDuration = SignedDuration::from_secs(15);
 /// Time within which a written annotation must appear in the workload's pod template.
 const PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(30);
 /// Maximum total length of the features in a baseline, in bytes. It bounds the size of the status.
-const MAX_FEATURE_BYTES: usize = 8 << 10;
+const MAX_FEATURE_BYTES: usize = 4 << 10;
 /// Stands in for the API server's message if a patch never had a definite result.
 const NO_RESULT: &str = "the request kept failing; see the log of the rollout controller";
 
@@ -146,7 +147,8 @@ impl Machine<'_> {
             // These restarts bring no new image, so they have no health gates and no rollback.
             Cause::Abort | Cause::TrustAnchors => {
                 if replacement.is_complete() {
-                    Transition::End
+                    let cause = self.restart.cause;
+                    Transition::Conclude(Outcome::Replaced { cause })
                 } else if replacement.is_overdue() {
                     Transition::Conclude(Outcome::Stalled)
                 } else {
@@ -160,10 +162,16 @@ impl Machine<'_> {
         let annotation = Some(self.restart.annotation.as_str());
         let is_aborted = self.attempt.direction(self.round) == Direction::Back
             && self.round.is_image_selected_by(annotation);
-        if is_aborted {
+        // An autoscaler can remove all pods, which leaves nothing to verify.
+        if is_aborted || self.workload.replicas == 0 {
             return Transition::Enter(Step::Restoring);
         }
-        match Evidence::gather(replacement, self.feedback).verdict() {
+        let tolerated_pods = if self.attempt.needs_canary(self.round) {
+            0
+        } else {
+            small_share(self.workload.replicas as usize)
+        };
+        match Evidence::gather(replacement, self.feedback).verdict(tolerated_pods) {
             Some(outcome) => Transition::Conclude(outcome),
             None if replacement.is_complete() => Transition::Enter(Step::Verifying),
             None => Transition::Stay,
@@ -275,9 +283,10 @@ impl<'a> Machine<'a> {
     /// Returns true if the pods of another actor host in the namespace are being replaced. Each
     /// replaced host pauses the actor calls of the namespace.
     fn is_other_actor_host_restarting(&self) -> bool {
-        self.attempt.restarts.iter().any(|other| {
-            other.workload.namespace == self.restart.workload.namespace
-                && !matches!(other.step, Step::Pending | Step::Verifying)
+        let mut neighbors = self.attempt.restarts_in(&self.restart.workload.namespace);
+        neighbors.any(|other| {
+            !matches!(other.step, Step::Pending | Step::Verifying)
+                && !self.round.is_slow(other)
                 && may_host_actors(other.baseline.as_ref())
         })
     }

@@ -17,8 +17,8 @@ pub struct Settings {
     pub previous_image: Option<String>,
     /// Maintenance window of namespaces that set none.
     pub default_window: Window,
-    /// Maximum number of workloads in a wave.
-    pub max_wave_size: u8,
+    /// Maximum number of restarts in progress. With `None`, it follows from the size of the cluster.
+    pub max_concurrent_restarts: Option<u8>,
     /// Time for which a workload must stay healthy after its pods are replaced.
     pub soak_time: SignedDuration,
     /// Time after which a restart fails if Kubernetes has created no further pod.

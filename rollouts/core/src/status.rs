@@ -5,7 +5,7 @@ use trilby_crds::sidecar_rollout::{Counts, Phase, SidecarRolloutStatus, Workload
 use trilby_diagnostics::Reason;
 
 use crate::{
-    attempt::{Attempt, Direction},
+    attempt::{Attempt, Direction, stops_every_cause},
     census::Census,
     decision::Notice,
     obstacle::Obstacle,
@@ -14,8 +14,6 @@ use crate::{
 
 /// Maximum number of workloads in `status.held`.
 const MAX_HELD: usize = 100;
-/// The phases that have a condition of the same name.
-const CONDITIONS: [Phase; 3] = [Phase::Complete, Phase::Progressing, Phase::Halted];
 
 /// The results of a round's steps, from which the status follows.
 pub(crate) struct Report<'a> {
@@ -34,22 +32,28 @@ impl Report<'_> {
     ) -> SidecarRolloutStatus {
         let Self { round, attempt, .. } = self;
         let held = self.held();
-        let (phase, message) = self.phase(held.first());
+        let workloads = self.census.counts();
+        let (phase, mut message) = self.phase(held.first());
+        if let Some(warning) = expiry_warning(workloads) {
+            message = format!("{warning}; {message}");
+        }
         SidecarRolloutStatus {
+            observed_generation: generation,
             conditions: self.conditions(phase, &message, &previous.conditions, generation),
             phase,
             message,
             image: round.image().to_owned(),
             default_image: self.default_image().to_owned(),
             attempt: round.spec.attempt,
-            wave: attempt.wave,
             verified: attempt.verified,
-            workloads: self.census.counts(),
+            succeeded: attempt.succeeded,
+            last_namespace: attempt.last_namespace.clone(),
+            workloads,
             restarts: attempt.restarts.clone(),
+            recent_failures: attempt.recent_failures.clone(),
             failure: attempt.failure.clone(),
             held,
             excluded: attempt.excluded.clone(),
-            max_wave_size: round.settings.max_wave_size.into(),
             default_window: round.settings.default_window.to_string(),
             control_plane_revision: round.settings.control_plane_revision.clone(),
         }
@@ -70,24 +74,27 @@ impl Report<'_> {
     /// Returns the phase and its explanation.
     fn phase(&self, first_held: Option<&WorkloadNote>) -> (Phase, String) {
         let Self { round, attempt, .. } = *self;
-        if attempt.direction(round) == Direction::Back {
+        let is_aborted = attempt.direction(round) == Direction::Back;
+        if let Some(failure) = &attempt.failure
+            && (!is_aborted || stops_every_cause(failure))
+        {
+            return (Phase::Halted, self.describe_halt(failure));
+        }
+        if round.spec.paused {
+            let advice = "run `trilby rollout resume` to continue";
+            return (Phase::Paused, advice.to_owned());
+        }
+        if is_aborted {
             let goal = format!("updated workloads return to {}", self.default_image());
             return match self.restarting() {
                 Some(restarting) => (Phase::Aborted, format!("{goal}; {restarting}")),
                 None => (Phase::Aborted, goal),
             };
         }
-        if let Some(failure) = &attempt.failure {
-            return (Phase::Halted, describe(failure));
-        }
-        if round.spec.paused {
-            let advice = "run `trilby rollout resume` to continue";
-            return (Phase::Paused, advice.to_owned());
-        }
         if let Some(restarting) = self.restarting() {
             return (Phase::Progressing, restarting);
         }
-        let is_complete = self.census.is_complete(attempt);
+        let is_complete = self.census.is_complete(round, attempt);
         // `Complete` must not be reported before the injector can know the new default.
         if is_complete && round.is_image_default() && round.are_images_published() {
             return (Phase::Complete, completion(self.census.counts()));
@@ -101,6 +108,16 @@ impl Report<'_> {
         }
     }
 
+    fn describe_halt(&self, failure: &WorkloadNote) -> String {
+        match self.attempt.recent_failures.len() {
+            0 | 1 => describe(failure),
+            count => format!(
+                "{}; restarts failed in {count} namespaces",
+                describe(failure)
+            ),
+        }
+    }
+
     fn restarting(&self) -> Option<String> {
         match &self.attempt.restarts[..] {
             [] => None,
@@ -109,6 +126,8 @@ impl Report<'_> {
         }
     }
 
+    /// Returns the conditions. A GitOps tool waits while `Ready` is false or `Reconciling` is true,
+    /// and a rollout can take days. Only a halt, which needs a user, therefore affects its health.
     fn conditions(
         &self,
         phase: Phase,
@@ -120,9 +139,8 @@ impl Report<'_> {
             Some(failure) if phase == Phase::Halted => &failure.reason,
             _ => reason_of(phase).name(),
         };
-        let condition = |of_phase: Phase| {
-            let type_ = of_phase.to_string();
-            let status = if of_phase == phase { "True" } else { "False" };
+        let condition = |(type_, is_true): (&str, bool)| {
+            let status = if is_true { "True" } else { "False" };
             let unchanged = previous
                 .iter()
                 .find(|earlier| earlier.type_ == type_ && earlier.status == status);
@@ -130,25 +148,45 @@ impl Report<'_> {
                 last_transition_time: unchanged.map_or(Time(self.round.now), |earlier| {
                     earlier.last_transition_time.clone()
                 }),
-                type_,
+                type_: type_.to_owned(),
                 status: status.to_owned(),
                 reason: reason.to_owned(),
                 message: message.to_owned(),
                 observed_generation: generation,
             }
         };
-        CONDITIONS.map(condition).into()
+        let conditions = [
+            ("Ready", phase != Phase::Halted),
+            ("Stalled", phase == Phase::Halted),
+            ("Complete", phase == Phase::Complete),
+        ];
+        conditions.map(condition).into()
     }
 }
 
-/// Returns the Event for a change of the phase. A rollout alternates between `Waiting` and
+/// Returns the Events for a change of the status. A rollout alternates between `Waiting` and
 /// `Progressing`, so these phases have no Event.
-pub(crate) fn phase_notice(previous: Phase, status: &SidecarRolloutStatus) -> Option<Notice> {
+pub(crate) fn status_notices(
+    previous: &SidecarRolloutStatus,
+    status: &SidecarRolloutStatus,
+) -> impl Iterator<Item = Notice> {
     let is_routine = matches!(status.phase, Phase::Waiting | Phase::Progressing);
-    (status.phase != previous && !is_routine).then(|| Notice {
+    let phase = (status.phase != previous.phase && !is_routine).then(|| reason_of(status.phase));
+    let is_newly_expiring = previous.workloads.expiring == 0 && status.workloads.expiring > 0;
+    let expiry = is_newly_expiring.then_some(Reason::TrustAnchorsExpiring);
+    phase.into_iter().chain(expiry).map(|reason| Notice {
         workload: None,
-        reason: reason_of(status.phase),
+        reason,
         message: status.message.clone(),
+    })
+}
+
+fn expiry_warning(counts: Counts) -> Option<String> {
+    (counts.expiring > 0).then(|| {
+        format!(
+            "workloads whose root certificates will expire unless you resume the rollout: {}",
+            counts.expiring
+        )
     })
 }
 

@@ -1,8 +1,7 @@
 //! Follows the workloads that are restarting or have restarted.
 
-use std::collections::BTreeSet;
-
 use trilby_crds::sidecar_rollout::WorkloadRef;
+use trilby_model::rollout::{revision, selected_revision};
 
 use crate::{
     attempt::{Attempt, Direction},
@@ -20,20 +19,25 @@ pub(crate) struct Supervised {
     pub(crate) notices: Vec<Notice>,
 }
 
-/// Excludes the workloads of `reached` that no longer select the new image. Restarting them again
+/// Excludes the workloads of `reached` that no longer get the new image. Restarting them again
 /// would start an endless fight with the client that reverts the annotation.
 pub(crate) fn exclude_reverted(
     round: Round<'_>,
     mut attempt: Attempt,
-    reached: &BTreeSet<WorkloadRef>,
+    reached: &[WorkloadRef],
 ) -> (Attempt, Vec<Notice>) {
     let mut notices = Vec::new();
-    if attempt.direction(round) == Direction::Back || round.is_image_default() {
+    if attempt.direction(round) == Direction::Back {
         return (attempt, notices);
     }
+    let revision = revision(round.image());
     let is_reverted = |owner: &&WorkloadRef| {
         let workload = round.cluster.workload(owner);
-        workload.is_some_and(|workload| !round.is_image_selected_by(workload.annotation.as_deref()))
+        workload.is_some_and(|workload| {
+            let annotation = workload.annotation.as_deref();
+            annotation.map(selected_revision) != Some(revision.as_str())
+                && round.image_of(owner, annotation) != Some(round.image())
+        })
     };
     for owner in reached.iter().filter(is_reverted) {
         notices.extend(announce(round, &attempt, owner, &Outcome::Reverted));
@@ -43,7 +47,7 @@ pub(crate) fn exclude_reverted(
 }
 
 /// Advances all restarts in order. Each restart sees the results of the earlier ones, so that two
-/// actor hosts never start together, and a failure cancels the pending restarts that follow it.
+/// actor hosts never start together, and a halt cancels the pending restarts that follow it.
 pub(crate) fn advance_restarts(
     round: Round<'_>,
     mut attempt: Attempt,
@@ -80,7 +84,7 @@ fn announce(
     let Some(workload) = round.cluster.workload(owner) else {
         return Vec::new();
     };
-    if outcome.excludes_workload() && attempt.exclusion(owner).is_some() {
+    if outcome.is_setback() && attempt.exclusions_of(owner).next().is_some() {
         return Vec::new();
     }
     let resource = workload.source.resource_type();

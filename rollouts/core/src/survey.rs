@@ -1,10 +1,10 @@
 //! Finds out which workloads need a restart, and which of them may restart now.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use trilby_crds::sidecar_rollout::{Cause, Restart, Step, WorkloadRef};
+use trilby_crds::sidecar_rollout::{Cause, Restart, Step, WorkloadNote, WorkloadRef};
 use trilby_model::rollout::{revision, selected_revision};
 
 use crate::{
@@ -12,9 +12,13 @@ use crate::{
     cluster::{Namespace, Pod, Workload},
     hold::Hold,
     images::selects,
+    outcome::is_gate_failure,
     round::Round,
     window::{InvalidWindow, Window},
 };
+
+/// Takes the place of the revision in an annotation that leaves the choice of the image to the injector.
+const NO_REVISION: &str = "none";
 
 /// The inputs from which the standing of a workload follows.
 #[derive(Clone, Copy)]
@@ -27,7 +31,7 @@ pub(crate) struct Survey<'a, 'attempt> {
 #[derive(Debug)]
 pub(crate) enum Standing<'a> {
     Updated,
-    /// The workload needs the new image, but the rollout does not move forward.
+    /// The workload needs a restart, but the rollout is paused, halted or aborted.
     Outdated,
     Held(Hold),
     Due(Due<'a>),
@@ -65,25 +69,36 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
 
     /// Returns the standing of each workload that has pods with daprd, ordered by namespace.
     pub(crate) fn all(self) -> Vec<(WorkloadRef, Standing<'a>)> {
+        let pods: Vec<_> = self.round.cluster.pods().collect();
         let mut owners = BTreeMap::<_, Vec<&Pod>>::new();
-        for (namespace, pod) in self.round.cluster.pods(None) {
-            owners
-                .entry((namespace, &pod.owner_name, &pod.owner_kind))
-                .or_default()
-                .push(pod);
+        // The pods of a workload have similar names, so most of them are adjacent.
+        for siblings in pods.chunk_by(|left, right| owner_of(*left) == owner_of(*right)) {
+            let known = owners.entry(owner_of(siblings[0])).or_default();
+            known.extend(siblings.iter().map(|(_, pod)| *pod));
         }
         let standings = owners
             .into_iter()
             .filter_map(|((namespace, name, kind), pods)| {
                 let owner = WorkloadRef {
                     namespace: namespace.to_owned(),
-                    name: name.to_string(),
-                    kind: kind.to_string(),
+                    name: name.to_owned(),
+                    kind: kind.to_owned(),
                 };
                 let standing = self.standing(&owner, &pods)?;
                 Some((owner, standing))
             });
         standings.collect()
+    }
+
+    /// Returns the number of workloads whose trust anchors expire soon.
+    pub(crate) fn expiring(self) -> usize {
+        let cluster = self.round.cluster;
+        let pods = cluster.pods().filter(|(_, pod)| self.has_old_anchors(pod));
+        let served = pods.filter(|(name, _)| {
+            let namespace = cluster.namespace(name);
+            namespace.is_some_and(|namespace| self.serves(namespace, None))
+        });
+        served.map(owner_of).collect::<BTreeSet<_>>().len()
     }
 
     /// Returns `None` if another control plane serves the workload.
@@ -95,15 +110,23 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         }
         let current = workload.and_then(|workload| workload.annotation.as_deref());
         let is_pinned = namespace.is_pinned || pods.iter().any(|pod| pod.is_pinned);
-        let is_outdated = pods.iter().any(|pod| self.is_outdated(pod, current));
-        let restart = self.restart(pods, current, is_outdated && !is_pinned);
+        let is_outdated = pods.iter().any(|pod| self.is_outdated(pod, workload));
+        let mut exclusions = self.attempt.exclusions_of(owner);
+        let needs_image = is_outdated && !is_pinned && !exclusions.any(is_gate_failure);
+        let restart = self.restart(pods, current, needs_image);
         if restart.is_none() && !is_outdated {
             return Some(Standing::Updated);
         }
         let Some(workload) = workload else {
             return Some(Standing::Held(unsupported(&owner.kind)));
         };
-        let hold = self.hold(owner, namespace, workload);
+        let restart = restart.filter(|_| !self.attempt.is_frozen(self.round));
+        // A workload that has failed with the new image still restarts for the other causes.
+        let exclusion = self
+            .attempt
+            .exclusions_of(owner)
+            .find(|exclusion| restart.is_none() || !is_gate_failure(exclusion));
+        let hold = self.hold(owner, namespace, workload, exclusion);
         let Some((cause, annotation)) = restart else {
             let hold = if is_pinned { Some(Hold::Pinned) } else { hold };
             return Some(hold.map_or(Standing::Outdated, Standing::Held));
@@ -116,7 +139,9 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         };
         Some(match hold {
             // A workload that a later image has broken must be able to return to the default image.
-            Some(Hold::Rolling | Hold::NotReady) if self.is_retreat(&due, pods) => {
+            Some(Hold::Rolling | Hold::NotReady | Hold::BudgetExhausted(_))
+                if self.is_retreat(&due, pods) =>
+            {
                 Standing::Due(due)
             }
             Some(hold) => Standing::Held(hold),
@@ -140,22 +165,33 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
     fn is_retreat(self, due: &Due<'_>, pods: &[&Pod]) -> bool {
         let images = self.round.images;
         let default = images.default_image().unwrap_or_default();
-        let runs_later_image = |pod: &&Pod| pod.image != default && images.contains(&pod.image);
+        // An earlier image, which a failed app can keep, has no revision.
+        let runs_later_image =
+            |pod: &&Pod| pod.image != default && images.0.contains_key(&revision(&pod.image));
         due.cause != Cause::TrustAnchors
             && selects(Some(&due.annotation), default)
             && pods.iter().any(runs_later_image)
     }
 
-    /// Returns true if a pod runs another image than the new one. `annotation` is from its workload.
-    fn is_outdated(self, pod: &Pod, annotation: Option<&str>) -> bool {
-        let Some(image) = self.round.settings.image.as_deref() else {
-            return false;
+    /// Returns true if a pod needs a restart of its workload to get the new image.
+    fn is_outdated(self, pod: &Pod, workload: Option<&Workload>) -> bool {
+        // Another restart would not replace a pod that the last one left on an unreachable node.
+        let is_straggler = |workload: &Workload| {
+            workload.unrest.is_none()
+                && pod.annotation != workload.annotation
+                && self
+                    .round
+                    .is_image_selected_by(workload.annotation.as_deref())
         };
-        // Another webhook may rewrite the image, for example to the address of a mirror.
-        let is_rewritten = || {
-            selects(annotation, image) && !pod.is_pinned && !self.round.images.contains(&pod.image)
-        };
-        pod.image != image && !is_rewritten()
+        let image = self.round.settings.image.as_deref();
+        image.is_some_and(|image| pod.image.as_str() != image)
+            && !workload.is_some_and(is_straggler)
+    }
+
+    /// Returns true if the trust anchors of a pod expire soon, and a new pod would get other ones.
+    fn has_old_anchors(self, pod: &Pod) -> bool {
+        let old = pod.expiring_anchors.as_deref();
+        old.is_some_and(|old| self.round.cluster.anchors().is_some_and(|new| old != new))
     }
 
     /// Returns the cause and the new annotation of the restart that a workload needs.
@@ -166,27 +202,19 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         needs_image: bool,
     ) -> Option<(Cause, String)> {
         let image = self.round.settings.image.as_deref();
-        let anchors = self.round.cluster.anchors();
-        let is_updated = image.is_some_and(|image| selects(current, image));
-        // A restart helps only if new pods get other trust anchors.
-        let has_old_anchors = |pod: &&Pod| {
-            pod.expiring_anchors
-                .as_deref()
-                .zip(anchors)
-                .is_some_and(|(old, new)| old != new)
-        };
         let (cause, selected) = match self.attempt.direction(self.round) {
             Direction::Forward if needs_image => (Cause::Image, revision(image?)),
-            Direction::Back if is_updated => {
+            Direction::Back if self.round.is_image_selected_by(current) => {
                 (Cause::Abort, revision(self.round.images.default_image()?))
             }
-            _ if pods.iter().any(has_old_anchors) => (
+            _ if pods.iter().any(|pod| self.has_old_anchors(pod)) => (
                 Cause::TrustAnchors,
-                current.map_or("default", selected_revision).to_owned(),
+                current.map_or(NO_REVISION, selected_revision).to_owned(),
             ),
             _ => return None,
         };
-        let annotation = format!("{selected}.{}", anchors.unwrap_or("0"));
+        let anchors = self.round.cluster.anchors().unwrap_or("0");
+        let annotation = format!("{selected}.{anchors}");
         match cause {
             _ if current != Some(&annotation) => Some((cause, annotation)),
             // The pods were created while the annotation's revision was unknown to the injector.
@@ -196,7 +224,13 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
     }
 
     /// Returns the first reason why a workload must not restart now.
-    fn hold(self, owner: &WorkloadRef, namespace: &Namespace, workload: &Workload) -> Option<Hold> {
+    fn hold(
+        self,
+        owner: &WorkloadRef,
+        namespace: &Namespace,
+        workload: &Workload,
+        exclusion: Option<&WorkloadNote>,
+    ) -> Option<Hold> {
         let window = match self.window(owner, namespace, workload) {
             Ok(window) => window,
             Err(error) => return Some(Hold::InvalidWindow(error.into())),
@@ -207,8 +241,12 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         if let Some(hold) = &workload.unsafe_strategy {
             return Some(hold.clone());
         }
-        if let Some(exclusion) = self.attempt.exclusion(owner) {
+        if let Some(exclusion) = exclusion {
             return Some(Hold::Excluded(exclusion.clone().into()));
+        }
+        let budgets = || self.round.cluster.budgets_of(&owner.namespace, workload);
+        if let Some((name, _)) = budgets().find(|(_, budget)| budget.forbids_disruptions()) {
+            return Some(Hold::BudgetTooStrict(name.into()));
         }
         if !window.is_open(self.round.now) {
             return Some(Hold::OutsideWindow(window.to_string().into()));
@@ -216,11 +254,8 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         if let Some(hold) = &workload.unrest {
             return Some(hold.clone());
         }
-        let budget = self
-            .round
-            .cluster
-            .exceeded_budget(&owner.namespace, &[workload]);
-        budget.map(|name| Hold::DisruptionBudget(name.into()))
+        let exhausted = budgets().find(|(_, budget)| !budget.allows([workload]));
+        exhausted.map(|(name, _)| Hold::BudgetExhausted(name.into()))
     }
 
     /// Returns the maintenance window of a workload. A shared instance follows its app.
@@ -239,6 +274,11 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
             None => Ok(self.round.settings.default_window.clone()),
         }
     }
+}
+
+/// Returns the namespace, the name and the kind of a pod's workload.
+fn owner_of<'a>((namespace, pod): (&'a str, &'a Pod)) -> (&'a str, &'a str, &'a str) {
+    (namespace, &pod.owner_name, &pod.owner_kind)
 }
 
 fn unsupported(kind: &str) -> Hold {

@@ -1,50 +1,76 @@
 //! Tests whole rollouts in a simulated cluster.
 
+mod anchors;
+mod app;
 mod failures;
 mod holds;
+mod large_cluster;
 mod simulation;
 mod steps;
+mod surroundings;
+mod tenants;
 
 use serde_json::json;
 use trilby_crds::sidecar_rollout::{Phase, Step};
-use trilby_diagnostics::Reason;
 use trilby_model::rollout::Images;
 
 use crate::{Feedback, Plan, Source};
 use simulation::{NEW, OLD, Simulation};
 
 #[test]
-fn instances_go_first_and_waves_grow_after_the_canary() {
+fn instances_go_first_and_more_workloads_restart_after_the_canary() {
     let mut simulation = Simulation::new(&["a", "b", "c", "d", "e", "f", "g", "h", "z-shared"]);
     simulation.settings.image = Some(NEW.into());
-    let plan = Plan::new(&simulation.cluster(), &simulation.settings, simulation.now);
-    let mut waves = Vec::new();
+    let plan = Plan::new(
+        &simulation.cluster(),
+        &simulation.settings,
+        "",
+        simulation.now,
+    );
+    let mut groups: Vec<String> = Vec::new();
     simulation.upgrade(NEW);
     simulation.run_while(|simulation| {
         let status = simulation.status();
-        if usize::try_from(status.wave).unwrap() > waves.len() {
-            waves.push(
-                status
-                    .restarts
-                    .iter()
-                    .map(|restart| restart.workload.clone())
-                    .collect::<Vec<_>>(),
-            );
-        }
-        let is_reached = status.workloads.remaining == 0;
-        assert!(is_reached || simulation.images.select(None, NEW) == OLD);
+        let restarts = status.restarts.iter();
+        groups.push(restarts.map(|restart| &*restart.workload.name).collect());
+        assert!(status.workloads.remaining == 0 || simulation.images.default_image() == Some(OLD));
         status.phase != Phase::Complete
     });
-    let names = waves
-        .iter()
-        .map(|wave| wave.iter().map(|owner| &*owner.name).collect::<String>());
-    assert_eq!(names.collect::<Vec<_>>(), ["z-shared", "ab", "cdef", "gh"]);
-    assert_eq!(plan.waves, waves);
+    groups.dedup();
+    assert_eq!(groups, ["z-shared", "ab", "cdef", "gh", ""]);
+    assert_eq!(plan.canary.unwrap().name, "z-shared");
+    assert_eq!(plan.following.len(), 8);
     assert_eq!(
         (simulation.tags(), simulation.patches()),
         (vec!["new"; 9], vec![1; 9])
     );
     assert_eq!(simulation.images, Images::only(NEW));
+}
+
+/// kstatus reports `Failed` if `Stalled` is true, and `InProgress` if `Ready` is false.
+#[test]
+fn only_a_halt_makes_the_rollout_unhealthy() {
+    let true_conditions = |simulation: &Simulation| {
+        let status = simulation.status();
+        assert_eq!(status.observed_generation, Some(7));
+        let conditions = status.conditions.into_iter();
+        let true_ones = conditions.filter(|condition| condition.status == "True");
+        true_ones
+            .map(|condition| condition.type_)
+            .collect::<Vec<_>>()
+    };
+    let mut simulation = Simulation::new(&["a"]);
+    simulation.rollout.metadata.generation = Some(7);
+    simulation.round();
+    assert_eq!(true_conditions(&simulation), ["Ready", "Complete"]);
+    simulation.rollout.spec.paused = true;
+    simulation.upgrade("daprd:crash");
+    assert_eq!(true_conditions(&simulation), ["Ready"]);
+    simulation.rollout.spec.paused = false;
+    simulation.round();
+    assert_eq!(true_conditions(&simulation), ["Ready"]);
+    simulation.run_until(Phase::Halted);
+    assert_eq!(true_conditions(&simulation), ["Stalled"]);
 }
 
 #[test]
@@ -83,7 +109,7 @@ fn one_actor_host_of_a_namespace_is_replaced_at_a_time() {
 }
 
 #[test]
-fn no_wave_starts_while_the_control_plane_is_being_upgraded() {
+fn no_restart_begins_while_the_control_plane_is_being_upgraded() {
     let mut simulation = Simulation::new(&["a"]);
     let template = json!({"metadata": {"annotations": {"dapr.io/control-plane": "sentry"}}});
     let sentry = json!({"metadata": {"name": "dapr-sentry", "namespace": "dapr-system", "uid": "s"},
@@ -101,7 +127,7 @@ fn no_wave_starts_while_the_control_plane_is_being_upgraded() {
 }
 
 #[test]
-fn pause_lets_the_wave_finish_and_abort_returns_updated_workloads() {
+fn pause_lets_restarts_finish_and_abort_returns_updated_workloads() {
     let mut simulation = Simulation::new(&["a", "b"]);
     simulation.upgrade(NEW);
     simulation.run_while(|simulation| simulation.steps() != [Step::Updating]);
@@ -113,12 +139,15 @@ fn pause_lets_the_wave_finish_and_abort_returns_updated_workloads() {
     );
     simulation.rollout.spec.aborted_image = Some(NEW.into());
     simulation.run_for(10);
+    assert_eq!(simulation.status().phase, Phase::Paused);
+    assert_eq!(simulation.patches(), [1, 0]);
+    simulation.rollout.spec.paused = false;
+    simulation.run_for(10);
     assert_eq!(
         (simulation.status().phase, simulation.tags()),
         (Phase::Aborted, vec!["old", "old"])
     );
     assert_eq!(simulation.patches(), [2, 0]);
-    simulation.rollout.spec.paused = false;
     simulation.upgrade("daprd:newer");
     simulation.run_until(Phase::Complete);
     assert_eq!(simulation.tags(), ["newer"; 2]);
@@ -133,12 +162,7 @@ fn second_upgrade_starts_with_a_canary_and_keeps_the_images_in_use() {
     simulation.run_until(Phase::Halted);
     assert_eq!(simulation.tags(), ["new", "new", "new", "old"]);
     assert_eq!(simulation.patches(), [3, 1, 1, 0]);
-    assert_eq!(
-        simulation
-            .images
-            .select(simulation.apps["a"].annotation().as_str(), ""),
-        NEW
-    );
+    assert_eq!(simulation.image_of("a"), NEW);
 }
 
 #[test]
@@ -150,36 +174,6 @@ fn previous_image_holds_workloads_if_rollouts_are_enabled_with_an_upgrade() {
     simulation.upgrade("daprd:crash");
     simulation.run_until(Phase::Halted);
     assert_eq!(simulation.images.default_image(), Some(OLD));
-}
-
-#[rstest::rstest]
-#[case::rollouts(Some(OLD))]
-#[case::halted_rollout(Some("daprd:crash"))]
-#[case::only_trust_anchors(None)]
-fn expiring_trust_anchors_cause_one_restart_if_that_helps(#[case] image: Option<&str>) {
-    let mut simulation = Simulation::new(&["a", "b"]);
-    simulation.settings.image = image.map(str::to_owned);
-    simulation.restart_controller();
-    for pod in &mut simulation.apps.get_mut("b").unwrap().pods {
-        let conditions = pod["status"]["conditions"].as_array_mut().unwrap();
-        conditions.push(json!({"type": "trilby.dev/TrustAnchorsExpiring", "status": "True"}));
-    }
-    simulation.run_for(5);
-    assert_eq!(
-        simulation.apps["b"].patches, 0,
-        "new pods would get the same roots"
-    );
-    simulation.anchors = "roots and a newer root";
-    simulation.run_for(10);
-    assert_eq!(
-        (simulation.apps["b"].patches, simulation.tags()),
-        (1, vec!["old", "old"])
-    );
-    assert!(
-        simulation
-            .reasons
-            .contains(&Reason::RestartedForTrustAnchors)
-    );
 }
 
 #[test]

@@ -16,10 +16,10 @@ use super::{
 /// one injector patches the pod and the other denies it.
 const RESPONSE_PATH: &str = "response";
 
-/// The path suffix of a field that the comparison ignores. The two injectors differ in this field
-/// for every pod. Trilby sets the field so that the kubelet keeps the last log lines of a failed
-/// daprd.
-const IGNORED_PATH: &str = ".daprd.terminationMessagePolicy";
+/// The path suffixes of the fields that the comparison ignores, because the two injectors differ in
+/// them for every pod. Trilby lets the kubelet keep the last log lines of a failed daprd, and
+/// records the image for sidecar rollouts.
+const IGNORED_PATHS: [&str; 2] = [".daprd.terminationMessagePolicy", "chosen-sidecar-image"];
 
 /// The result of comparing the two injectors on one pod.
 #[derive(Debug)]
@@ -58,22 +58,31 @@ impl Finding {
         let (validity, rejection) = validity(injectors, case, &dapr, &trilby).await?;
         faults.extend(rejection);
         let differences = compare(&dapr, &trilby);
-        let reordered = differences.is_empty() && dapr.order() != trilby.order();
+        let orders = [&dapr, &trilby].map(|result| {
+            let mut order = result.order().to_vec();
+            order.retain(|operation| !is_ignored(operation));
+            order
+        });
+        let reordered = differences.is_empty() && orders[0] != orders[1];
         Ok(Self {
             case: case.name.clone(),
             differences,
-            orders: reordered.then(|| [dapr.order().to_vec(), trilby.order().to_vec()]),
+            orders: reordered.then_some(orders),
             validity,
             faults,
         })
     }
 }
 
+fn is_ignored(path: &str) -> bool {
+    IGNORED_PATHS.iter().any(|suffix| path.ends_with(suffix))
+}
+
 fn compare(dapr: &ReviewResult, trilby: &ReviewResult) -> Vec<Difference> {
     match (dapr.pod(), trilby.pod()) {
         (Some(dapr), Some(trilby)) => {
             let mut found = differences(dapr, trilby);
-            found.retain(|difference| !difference.at.ends_with(IGNORED_PATH));
+            found.retain(|difference| !is_ignored(&difference.at));
             found
         }
         // The text of a denial is not compared, because each implementation has its own wording.

@@ -101,7 +101,28 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: dapr-system}
-            exp_annotations: {summary: "A workload failed with the new Dapr sidecar image and was rolled back"}
+            exp_annotations: {summary: "The rollout of Dapr sidecars has halted"}
+
+  - name: a rollout waits for half a day, and is then paused while root certificates expire
+    interval: 1m
+    input_series:
+      - series: 'trilby_rollout_unfinished{namespace="dapr-system"}'
+        values: 1x730 0x70
+      - series: 'trilby_rollout_expiring_workloads{namespace="dapr-system"}'
+        values: 0x730 3x70
+    alert_rule_test:
+      - {alertname: DaprSidecarRolloutNotFinishing, eval_time: 11h, exp_alerts: []}
+      - alertname: DaprSidecarRolloutNotFinishing
+        eval_time: 725m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: dapr-system}
+            exp_annotations: {summary: "The rollout of Dapr sidecars has not finished within 12 hours"}
+      - {alertname: DaprSidecarRolloutBlocksRenewal, eval_time: 760m, exp_alerts: []}
+      - alertname: DaprSidecarRolloutBlocksRenewal
+        eval_time: 800m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: dapr-system}
+            exp_annotations: {summary: "A paused or halted rollout lets the root certificates of 3 workloads expire"}
 
   - name: one of three scheduler replicas fails, and then a second one
     interval: 1m

@@ -20,17 +20,18 @@ fn paths(injected: &Injected) -> Vec<&str> {
         .collect()
 }
 
-const LABELS: [&str; 3] = [
+const METADATA: [&str; 4] = [
     "/metadata/labels/dapr.io~1sidecar-injected",
     "/metadata/labels/dapr.io~1app-id",
     "/metadata/labels/dapr.io~1metrics-enabled",
+    "/metadata/annotations/trilby.dev~1chosen-sidecar-image",
 ];
 
 #[test]
 fn builds_the_documented_patch() {
     let injected = inject(&pod(&[]));
     let mut expected = vec!["/spec/containers/-"];
-    expected.extend(LABELS);
+    expected.extend(METADATA);
     expected.push("/spec/containers/0/env");
     assert_eq!(paths(&injected), expected);
     assert_eq!(
@@ -69,7 +70,7 @@ fn creates_missing_lists_before_appending(#[case] nothing: Value) {
         "/spec/volumes",
         "/spec/initContainers/-",
     ];
-    expected.extend(LABELS);
+    expected.extend(METADATA);
     assert_eq!(paths(&injected), expected);
     assert_eq!(
         injected.pod["spec"]["initContainers"][0]["restartPolicy"],
@@ -461,8 +462,22 @@ fn pod_keeps_the_previous_image_until_the_rollout_reaches_it(
     if is_reached {
         pod["metadata"]["annotations"][REVISION] = revision("daprd:test").into();
     }
-    assert_eq!(
-        injected(&pod, &config, &inputs(), &[]).container("daprd")["image"],
-        expected
-    );
+    let injected = injected(&pod, &config, &inputs(), &[]);
+    assert_eq!(injected.container("daprd")["image"], expected);
+    let annotations = &injected.pod["metadata"]["annotations"];
+    assert_eq!(annotations["trilby.dev/chosen-sidecar-image"], expected);
+}
+
+#[test]
+fn app_that_failed_in_a_rollout_keeps_its_image() {
+    use trilby_model::rollout::{Images, Scope};
+    let mut images = Images::only("daprd:test");
+    let key = Scope::app("default", Some("app1")).key();
+    images.0.insert(key, "daprd:old".into());
+    let config = SidecarConfig {
+        rollout_images: Some(images),
+        ..config()
+    };
+    let injected = injected(&pod(&[]), &config, &inputs(), &[]);
+    assert_eq!(injected.container("daprd")["image"], "daprd:old");
 }

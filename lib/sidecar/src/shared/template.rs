@@ -21,7 +21,7 @@ mod proxy;
 mod stop;
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
-use trilby_model::rollout::REVISION;
+use trilby_model::{APP_ID, rollout::REVISION};
 
 use self::daprd::Daprd;
 pub use self::instance::{App, Instance, TemplateError};
@@ -58,7 +58,9 @@ impl Instance {
         let mut annotations = self.annotations.clone();
         let revision = self.pod_annotations.get(REVISION);
         annotations.extend(revision.map(|revision| (REVISION.to_owned(), revision.clone())));
+        annotations.insert(APP_ID.to_owned(), self.app_id().to_owned());
         let metadata = Metadata {
+            namespace: self.namespace.clone(),
             annotations,
             ..Metadata::default()
         };

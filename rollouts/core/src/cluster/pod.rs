@@ -8,7 +8,7 @@ use smol_str::SmolStr;
 use trilby_model::{
     DAPRD,
     pod::{ANCHORS_EXPIRING, SIDECAR_IMAGE, TEMPLATE_HASH, deployment_name},
-    rollout::REVISION,
+    rollout::{CHOSEN_IMAGE, REVISION},
     shared::{INSTANCE, SIDECAR_INJECTED},
 };
 
@@ -29,6 +29,7 @@ pub(crate) struct Pod {
     pub(crate) owner_name: SmolStr,
     /// Value of the revision annotation, which the pod inherits from its template.
     pub(crate) annotation: Option<SmolStr>,
+    /// The image that Trilby chose for daprd, which a webhook may have rewritten afterward.
     pub(crate) image: SmolStr,
     pub(crate) is_pinned: bool,
     /// Hash of the sidecar's trust anchors, if they expire soon.
@@ -70,7 +71,8 @@ impl Pod {
             owner_kind,
             owner_name,
             annotation: text(&metadata["annotations"][REVISION]),
-            image: text(&daprd["image"])?,
+            image: text(&metadata["annotations"][CHOSEN_IMAGE])
+                .or_else(|| text(&daprd["image"]))?,
             is_pinned: metadata["annotations"][SIDECAR_IMAGE].is_string(),
             expiring_anchors: condition(status, ANCHORS_EXPIRING, "True")
                 .and_then(|_| anchors_hash(&anchors?["value"])),
@@ -113,7 +115,7 @@ fn named<'a>(mut all: impl Iterator<Item = &'a Value>, name: &str) -> Option<&'a
     all.find(|item| item["name"] == name)
 }
 
-fn condition<'a>(status: &'a Value, type_: &str, value: &str) -> Option<&'a Value> {
+pub(super) fn condition<'a>(status: &'a Value, type_: &str, value: &str) -> Option<&'a Value> {
     items(&status["conditions"])
         .find(|condition| condition["type"] == type_ && condition["status"] == value)
 }
@@ -135,7 +137,7 @@ fn start_problem(status: &Value) -> Option<Box<str>> {
 }
 
 /// Returns the reason of a state or a condition, its exit status if any, and the last line of its message.
-fn describe(state: &Value) -> Box<str> {
+pub(super) fn describe(state: &Value) -> Box<str> {
     let [reason, message] =
         ["reason", "message"].map(|field| state[field].as_str().unwrap_or_default());
     let code = state["exitCode"]

@@ -8,10 +8,14 @@ use smol_str::SmolStr;
 use trilby_model::shared::HAS_API_KEYS;
 use trilby_model::{APP_ID, ENABLED, rollout::REVISION};
 
-use super::source::Source;
+use super::{
+    pod::{condition, describe},
+    source::Source,
+};
 use crate::{
     hold::Hold,
     json::{controller, count, items, string_map, text, time},
+    tolerance::small_share,
     window::WINDOW,
 };
 
@@ -40,11 +44,16 @@ pub(crate) struct Workload {
     pub(crate) replicas: u32,
     /// Number of pods that may be unavailable during a restart.
     pub(crate) max_unavailable: u32,
+    /// Number of pods that may be unready or outdated in a workload that is at rest. A large
+    /// DaemonSet nearly always has a few, because some nodes are down.
+    pub(crate) stragglers: usize,
+    /// The reason why the API server refuses new pods, such as an exceeded `ResourceQuota`.
+    pub(crate) refusal: Option<Box<str>>,
     /// Labels of the pods, if a restart can affect their `PodDisruptionBudget`.
     pub(crate) labels: BTreeMap<String, String>,
     /// The property of the workload's update strategy that prevents a safe restart.
     pub(crate) unsafe_strategy: Option<Hold>,
-    /// The reason why the workload is not at rest. `None` if all its pods are current and ready.
+    /// The reason why the workload is not at rest. `None` if its pods are current and ready.
     pub(crate) unrest: Option<Hold>,
 }
 
@@ -68,7 +77,9 @@ impl Workload {
             ),
             _ => (count(&spec["replicas"]), &spec["updateStrategy"]),
         };
-        let max_unavailable = max_unavailable(source, &strategy["rollingUpdate"], replicas);
+        let pace = Pace::read(source, &strategy["rollingUpdate"], replicas);
+        let max_unavailable = pace.max_unavailable;
+        let stragglers = pace.stragglers(replicas);
         let instance = controller(metadata).filter(|owner| owner["kind"] == "SharedInstance");
         Some(Self {
             source,
@@ -85,13 +96,15 @@ impl Workload {
             app_id: text(&annotations[APP_ID]),
             replicas,
             max_unavailable,
+            stragglers,
+            refusal: condition(&workload["status"], "ReplicaFailure", "True").map(describe),
             labels: if max_unavailable > 0 {
                 string_map(&template["labels"])
             } else {
                 BTreeMap::new()
             },
             unsafe_strategy: unsafe_strategy(strategy, max_unavailable >= replicas),
-            unrest: unrest(source, workload, replicas),
+            unrest: unrest(source, workload, replicas, stragglers),
         })
     }
 
@@ -100,28 +113,43 @@ impl Workload {
     }
 }
 
-/// Resolves `maxUnavailable` as the workload's controller does.
-fn max_unavailable(source: Source, rolling_update: &Value, replicas: u32) -> u32 {
-    let resolve = |field: &str, round_up: bool| {
-        let value = &rolling_update[field];
-        let percent = value
-            .as_str()
-            .and_then(|text| text.strip_suffix('%')?.parse::<u32>().ok());
-        let share = percent.map(|percent| percent.saturating_mul(replicas));
-        share.map_or(count(value), |share| {
-            if round_up {
-                share.div_ceil(100)
-            } else {
-                share / 100
-            }
-        })
-    };
-    let unavailable = resolve("maxUnavailable", source != Source::Deployments);
-    // Without a surge, Kubernetes has to remove at least one pod.
-    if resolve("maxSurge", true) == 0 {
-        unavailable.max(1)
-    } else {
-        unavailable
+/// The numbers of pods that a rolling update may remove and add.
+struct Pace {
+    max_unavailable: u32,
+    max_surge: u32,
+}
+
+impl Pace {
+    /// Resolves the percentages as the workload's controller does.
+    fn read(source: Source, rolling_update: &Value, replicas: u32) -> Self {
+        let resolve = |field: &str, round_up: bool| {
+            let value = &rolling_update[field];
+            let percent = value
+                .as_str()
+                .and_then(|text| text.strip_suffix('%')?.parse::<u32>().ok());
+            let share = percent.map(|percent| percent.saturating_mul(replicas));
+            share.map_or(count(value), |share| {
+                if round_up {
+                    share.div_ceil(100)
+                } else {
+                    share / 100
+                }
+            })
+        };
+        let unavailable = resolve("maxUnavailable", source != Source::Deployments);
+        let max_surge = resolve("maxSurge", true);
+        Self {
+            // Without a surge, Kubernetes has to remove at least one pod.
+            max_unavailable: unavailable.max((max_surge == 0).into()),
+            max_surge,
+        }
+    }
+
+    /// Returns how many pods may stay unready. Each of them takes up a part of the pace, and the
+    /// update stops if none is left.
+    fn stragglers(&self, replicas: u32) -> usize {
+        let pace = self.max_unavailable.saturating_add(self.max_surge);
+        small_share(replicas as usize).min(pace.saturating_sub(1) as usize)
     }
 }
 
@@ -134,7 +162,7 @@ fn unsafe_strategy(strategy: &Value, removes_all_pods: bool) -> Option<Hold> {
     }
 }
 
-fn unrest(source: Source, workload: &Value, replicas: u32) -> Option<Hold> {
+fn unrest(source: Source, workload: &Value, replicas: u32, stragglers: usize) -> Option<Hold> {
     let status = &workload["status"];
     let fields = match source {
         Source::DaemonSets => [
@@ -146,11 +174,12 @@ fn unrest(source: Source, workload: &Value, replicas: u32) -> Option<Hold> {
     };
     let [total, updated, available] = fields.map(|field| count(&status[field]));
     let is_observed = status["observedGeneration"] == workload["metadata"]["generation"];
+    let is_off = |pods: u32| pods.abs_diff(replicas) as usize > stragglers;
     if workload["spec"]["paused"] == true {
         Some(Hold::Paused)
-    } else if !is_observed || total != replicas || updated != replicas {
+    } else if !is_observed || is_off(total) || is_off(updated) {
         Some(Hold::Rolling)
     } else {
-        (available < replicas).then_some(Hold::NotReady)
+        (available < replicas && is_off(available)).then_some(Hold::NotReady)
     }
 }

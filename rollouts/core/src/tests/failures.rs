@@ -36,7 +36,7 @@ fn broken_image_reaches_one_workload_which_returns(
         (simulation.tags(), simulation.patches()),
         (vec!["old"; 3], vec![2, 0, 0])
     );
-    assert_eq!(simulation.images.select(None, image), OLD);
+    assert_eq!(simulation.images.default_image(), Some(OLD));
 }
 
 #[rstest]
@@ -84,6 +84,7 @@ fn unready_pod_of_a_stateful_set_is_deleted_for_the_rollback() {
 
 #[rstest]
 #[case::new_pods_cannot_run("fragile", "WorkloadFailed", 2)]
+#[case::quota_refuses_new_pods("quota", "WorkloadFailed", 2)]
 #[case::policy_rejects_the_patch("locked", "RestartRejected", 0)]
 #[case::webhook_is_down("failing", "RestartRejected", 0)]
 fn workload_that_fails_for_its_own_reasons_is_skipped(
@@ -114,13 +115,13 @@ fn image_does_not_become_the_default_without_a_canary() {
 }
 
 #[rstest]
-#[case::during_the_restart(1)]
-#[case::after_the_restart(2)]
-fn reverted_annotation_is_not_written_again(#[case] wave: i32) {
+#[case::during_the_restart(0)]
+#[case::after_the_restart(1)]
+fn reverted_annotation_is_not_written_again(#[case] verified: i32) {
     let mut simulation = Simulation::new(&["a", "b"]);
     simulation.upgrade(NEW);
     simulation.run_while(|simulation| {
-        simulation.status().wave != wave || simulation.steps() != [Step::Updating]
+        simulation.status().verified != verified || simulation.steps() != [Step::Updating]
     });
     simulation.edit(
         "a",
@@ -173,6 +174,7 @@ fn abort_returns_a_workload_that_broke_after_its_soak_time() {
     for pod in &mut simulation.apps.get_mut("a").unwrap().pods {
         pod["status"]["conditions"][0]["status"] = "False".into();
     }
+    simulation.rollout.spec.paused = false;
     simulation.rollout.spec.aborted_image = Some(NEW.into());
     simulation.run_for(10);
     assert_eq!(simulation.tags(), ["old"; 2]);

@@ -17,6 +17,7 @@ fn strategy(strategy: &Value) -> Value {
 
 #[rstest]
 #[case("OptedOut", annotated("trilby.dev/restart-window", "never"))]
+#[case("InvalidWindow", annotated("trilby.dev/restart-window", "at night"))]
 #[case("RecreateStrategy", strategy(&json!({"type": "Recreate"})))]
 #[case("OnDeleteStrategy", strategy(&json!({"type": "OnDelete"})))]
 #[case("UpdatePartitioned", strategy(&json!({"rollingUpdate": {"partition": 1}})))]
@@ -83,51 +84,55 @@ fn unready_workload_restarts_when_it_has_recovered() {
     assert_eq!(simulation.tags(), ["new"; 2]);
 }
 
-#[rstest]
-#[case("14:00-14:01 Europe/Berlin", "OutsideWindow", [1, 0])]
-#[case("at night", "InvalidWindow", [0, 0])]
-fn restart_begins_only_in_the_window(
-    #[case] window: &str,
-    #[case] reason: &str,
-    #[case] patches: [usize; 2],
-) {
+#[test]
+fn restart_begins_only_in_the_window() {
+    let window = "14:00-14:01 Europe/Berlin";
     let mut simulation = Simulation::new(&["a", "b"]);
     simulation.namespace["metadata"]["annotations"] = json!({"trilby.dev/restart-window": window});
     simulation.upgrade(NEW);
     simulation.run_for(59);
     assert_eq!(
         (simulation.patches(), simulation.held()),
-        (vec![0, 0], vec![reason.to_owned(); 2])
+        (vec![0, 0], vec!["OutsideWindow".to_owned(); 2])
     );
     // The window closes before the canary has passed.
     simulation.run_for(20);
     assert_eq!(
         (simulation.status().phase, simulation.patches()),
-        (Phase::Waiting, patches.into())
+        (Phase::Waiting, vec![1, 0])
     );
     assert_eq!(simulation.images.default_image(), Some(OLD));
 }
 
-#[test]
-fn wave_stays_within_a_disruption_budget() {
-    let mut simulation = Simulation::new(&["a", "stateful-1", "stateful-2"]);
-    let budget = |allowed: u8| {
-        let object = json!({"metadata": {"name": "team", "namespace": "shop"},
-            "spec": {"selector": {"matchLabels": {"team": "a"}}}, "status": {"disruptionsAllowed": allowed}});
-        vec![(Source::Budgets, object)]
-    };
-    simulation.others = budget(0);
+/// Returns a budget for four pods that requires `required` of them, and of which `ready` are ready.
+fn budget(required: u8, ready: u8) -> Vec<(Source, Value)> {
+    let status = json!({"expectedPods": 4, "desiredHealthy": required, "disruptionsAllowed": ready - required});
+    let object = json!({"metadata": {"name": "team", "namespace": "shop"},
+        "spec": {"selector": {"matchLabels": {"team": "a"}}}, "status": status});
+    vec![(Source::Budgets, object)]
+}
+
+#[rstest]
+#[case::never_allows_a_disruption(budget(4, 4), "DisruptionBudgetTooStrict")]
+#[case::has_an_unready_pod(budget(3, 3), "DisruptionBudgetExhausted")]
+fn rollout_completes_without_the_workloads_of_a_budget(
+    #[case] budget: Vec<(Source, Value)>,
+    #[case] reason: &str,
+) {
+    let mut simulation = Simulation::new(&["a", "stateful"]);
+    simulation.others = budget;
     simulation.upgrade(NEW);
-    simulation.run_for(10);
+    simulation.run_until(Phase::Complete);
     // The Deployment adds a pod before it removes one, so it causes no disruption.
-    assert_eq!(
-        (simulation.patches(), simulation.held()),
-        (
-            vec![1, 0, 0],
-            vec!["DisruptionBudgetTooStrict".to_owned(); 2]
-        )
-    );
-    simulation.others = budget(1);
+    assert_eq!(simulation.patches(), [1, 0]);
+    assert_eq!(simulation.held(), [reason]);
+}
+
+#[test]
+fn restarts_stay_within_a_disruption_budget() {
+    let mut simulation = Simulation::new(&["a", "stateful-1", "stateful-2"]);
+    simulation.others = budget(3, 4);
+    simulation.upgrade(NEW);
     simulation.run_while(|simulation| {
         assert!(
             simulation
@@ -139,6 +144,7 @@ fn wave_stays_within_a_disruption_budget() {
         );
         simulation.status().phase != Phase::Complete
     });
+    assert_eq!(simulation.tags(), ["new"; 3]);
 }
 
 #[test]

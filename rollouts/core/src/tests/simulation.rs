@@ -6,8 +6,9 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use trilby_crds::sidecar_rollout::{Baseline, Phase, SidecarRollout, SidecarRolloutStatus, Step};
 use trilby_diagnostics::Reason;
-use trilby_model::rollout::{Images, REVISION};
+use trilby_model::rollout::{Images, REVISION, Scope};
 
+use super::app::{App, namespace_of};
 use crate::{
     Action, Cluster, Feedback, Item, Planner, Rejection, SampleRequest, Settings, Source,
     sample_requests,
@@ -16,15 +17,6 @@ use crate::{
 pub(super) const OLD: &str = "daprd:old";
 pub(super) const NEW: &str = "daprd:new";
 const ROUND: SignedDuration = SignedDuration::from_secs(2);
-
-/// A workload with two replicas. Its behavior depends on its name and on the name of its image.
-pub(super) struct App {
-    pub(super) source: Source,
-    pub(super) object: Value,
-    pub(super) pods: Vec<Value>,
-    /// Number of times that the controller has changed the annotation.
-    pub(super) patches: usize,
-}
 
 pub(super) struct Simulation {
     pub(super) settings: Settings,
@@ -46,14 +38,14 @@ pub(super) struct Simulation {
 
 impl Simulation {
     /// Returns a cluster in which these Deployments run the old image, and the rollout is complete.
-    pub(super) fn new(names: &[&str]) -> Self {
+    pub(super) fn new(names: &[impl AsRef<str>]) -> Self {
         let settings = Settings {
             namespace: "dapr-system".into(),
             control_plane_revision: None,
             image: Some(OLD.into()),
             previous_image: None,
             default_window: "always".parse().unwrap(),
-            max_wave_size: 4,
+            max_concurrent_restarts: Some(8),
             soak_time: SignedDuration::from_mins(1),
             progress_deadline: SignedDuration::from_mins(5),
         };
@@ -65,7 +57,7 @@ impl Simulation {
             now: "2026-01-01T12:00:00Z".parse().unwrap(),
             apps: names
                 .iter()
-                .map(|name| ((*name).to_owned(), App::new(name)))
+                .map(|name| (name.as_ref().to_owned(), App::new(name.as_ref())))
                 .collect(),
             images: Images::default(),
             anchors: "roots",
@@ -117,6 +109,20 @@ impl Simulation {
         images
             .map(|image| image.as_str().unwrap().trim_start_matches("daprd:"))
             .collect()
+    }
+
+    /// Returns the image that a new pod of a workload would get, unless its template selects one.
+    pub(super) fn image_of(&self, name: &str) -> &str {
+        let app = Scope::app(namespace_of(name), Some(name));
+        self.images.select(app, None).unwrap()
+    }
+
+    /// Makes the trust anchors of all pods expire soon.
+    pub(super) fn expire_anchors(&mut self) {
+        for pod in self.apps.values_mut().flat_map(|app| &mut app.pods) {
+            let conditions = pod["status"]["conditions"].as_array_mut().unwrap();
+            conditions.push(json!({"type": "trilby.dev/TrustAnchorsExpiring", "status": "True"}));
+        }
     }
 
     pub(super) fn patches(&self) -> Vec<usize> {
@@ -193,6 +199,12 @@ impl Simulation {
             &json!({"data": {"ca.crt": self.anchors}}),
         );
         for app in self.apps.values() {
+            if app.namespace() != "shop" {
+                add(
+                    Source::Namespaces,
+                    &json!({"metadata": {"name": app.namespace()}}),
+                );
+            }
             add(app.source, &app.object);
             for pod in &app.pods {
                 add(Source::Pods, pod);
@@ -229,7 +241,7 @@ impl Simulation {
             Action::WriteImages(images) => self.images = images,
             Action::DeletePod(pod) => self.deleted_pods.push(pod.name.into()),
             Action::Patch { workload, .. } if workload.name.starts_with("failing") => {}
-            Action::Patch { workload, .. } if workload.name.starts_with("locked") => {
+            Action::Patch { workload, .. } if workload.name.contains("locked") => {
                 self.feedback
                     .annotations
                     .insert(workload, Err(Rejection::new("denied by policy")));
@@ -249,84 +261,5 @@ impl Simulation {
                 self.feedback.annotations.insert(workload, Ok(()));
             }
         }
-    }
-}
-
-impl App {
-    fn new(name: &str) -> Self {
-        let is_stateful = name.starts_with("stateful");
-        let mut object = json!({
-            "metadata": {"name": name, "namespace": "shop", "uid": name},
-            "spec": {
-                "replicas": 2,
-                "strategy": {"rollingUpdate": {"maxSurge": "25%", "maxUnavailable": "25%"}},
-                "template": {"metadata": {"labels": {"team": "a"}, "annotations": {"dapr.io/enabled": "true"}}},
-            },
-        });
-        if name.ends_with("-shared") {
-            object["metadata"]["ownerReferences"] =
-                json!([{"kind": "SharedInstance", "name": "x", "controller": true}]);
-        }
-        let source = if is_stateful {
-            Source::StatefulSets
-        } else {
-            Source::Deployments
-        };
-        Self {
-            source,
-            object,
-            pods: Vec::new(),
-            patches: 0,
-        }
-    }
-
-    pub(super) fn annotation(&self) -> &Value {
-        &self.object["spec"]["template"]["metadata"]["annotations"][REVISION]
-    }
-
-    /// Creates pods for the current template, and removes the other pods if the new ones are ready.
-    fn reconcile(&mut self, images: &Images, configured: &str, anchors: &str, now: Timestamp) {
-        let annotation = self.annotation().clone();
-        let is_current = |pod: &Value| pod["metadata"]["annotations"][REVISION] == annotation;
-        let is_ready = |pod: &Value| pod["status"]["conditions"][0]["status"] == "True";
-        if !self.pods.iter().any(is_current) {
-            let image = images.select(annotation.as_str(), configured);
-            self.pods
-                .extend([0, 1].map(|index| self.pod(index, image, anchors, now)));
-        } else if self.pods.iter().filter(|pod| is_current(pod)).all(is_ready) {
-            self.pods.retain(is_current);
-        }
-        let ready = self.pods.iter().filter(|pod| is_ready(pod)).count();
-        self.object["status"] =
-            json!({"replicas": self.pods.len(), "updatedReplicas": 2, "availableReplicas": ready});
-    }
-
-    fn pod(&self, index: u8, image: &str, anchors: &str, now: Timestamp) -> Value {
-        let name = self.object["metadata"]["name"].as_str().unwrap();
-        let now = now.to_string();
-        let waiting = |reason| json!({"waiting": {"reason": reason}});
-        let status = match image {
-            "daprd:crash" => {
-                json!({"name": "daprd", "lastState": {"terminated": {"reason": "Error", "message": "a\npanic"}}})
-            }
-            "daprd:missing" => json!({"name": "daprd", "state": waiting("ErrImagePull")}),
-            "daprd:hangs" => json!({"name": "daprd"}),
-            _ if name.starts_with("fragile") && image != OLD => {
-                json!({"name": "app", "state": waiting("CreateContainerConfigError")})
-            }
-            _ => Value::Null,
-        };
-        let ready = if status.is_null() { "True" } else { "False" };
-        let owner =
-            json!({"kind": self.source.resource_type().kind, "name": name, "controller": true});
-        let mut annotations = self.object["spec"]["template"]["metadata"]["annotations"].clone();
-        annotations[REVISION] = self.annotation().clone();
-        json!({
-            "metadata": {"name": format!("{name}-{now}-{index}"), "namespace": "shop", "creationTimestamp": now,
-                "labels": {"dapr.io/sidecar-injected": "true"}, "annotations": annotations, "ownerReferences": [owner]},
-            "spec": {"containers": [{"name": "daprd", "image": image, "env": [{"name": "DAPR_TRUST_ANCHORS", "value": anchors}]}]},
-            "status": {"podIP": "10.0.0.1", "containerStatuses": [status],
-                "conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": now}]},
-        })
     }
 }

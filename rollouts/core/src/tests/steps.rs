@@ -5,4 +5,4 @@ mod gates;
 mod obstacle;
 mod restart;
 mod scene;
-mod wave;
+mod slots;

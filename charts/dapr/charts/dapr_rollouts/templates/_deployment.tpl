@@ -41,7 +41,9 @@ spec:
             {{- end }}
             {{- end }}
             - {{ print "--default-window=" (ternary $rollouts.window "never" $rollouts.enabled) | quote }}
-            - --max-wave-size={{ $rollouts.maxWaveSize | int64 }}
+            {{- with $rollouts.maxConcurrentRestarts }}
+            - --max-concurrent-restarts={{ . | int64 }}
+            {{- end }}
             - --soak-time={{ $rollouts.soakTime }}
             - --progress-deadline={{ $rollouts.progressDeadline }}
             {{- with .Values.global.revision }}

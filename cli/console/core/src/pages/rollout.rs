@@ -56,7 +56,7 @@ fn parts(view: View<'_>, status: &SidecarRolloutStatus) -> [Part; 3] {
     [
         summary(view, status),
         Part::Table(Table::new(
-            "Current wave",
+            "Restarts in progress",
             &["Workload", "Namespace", "Step", "Since"],
             "No workload is restarting.",
             restarts,
@@ -72,6 +72,7 @@ fn parts(view: View<'_>, status: &SidecarRolloutStatus) -> [Part; 3] {
 
 fn summary(view: View<'_>, status: &SidecarRolloutStatus) -> Part {
     let tone = match status.phase {
+        _ if status.workloads.expiring > 0 => Tone::Critical,
         Phase::Complete => Tone::Good,
         Phase::Progressing => Tone::Plain,
         Phase::Waiting | Phase::Paused | Phase::Aborted => Tone::Warning,

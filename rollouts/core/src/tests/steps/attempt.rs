@@ -1,7 +1,5 @@
 //! Tests how outcomes change an attempt.
 
-use std::collections::BTreeSet;
-
 use trilby_crds::sidecar_rollout::Step;
 use trilby_diagnostics::Reason;
 
@@ -35,33 +33,57 @@ fn outcomes_of_a_replaced_image_do_not_count() {
 }
 
 #[test]
-fn first_failure_is_kept() {
-    let scene = Scene::new(&["a"]);
-    let restart = scene.restart("a", Step::Updating);
-    let attempt = Attempt::default()
-        .after(scene.round(), &restart, &failed(Reason::SidecarCrashing))
-        .after(scene.round(), &restart, &failed(Reason::PodNotReady));
-    assert_eq!(attempt.failure.unwrap().reason, "SidecarCrashing");
+fn halt_keeps_its_first_failure_unless_a_later_one_stops_more() {
+    let halt = |attempt: Attempt, reason| attempt.halted_by(note(&deployment("a"), reason, ""));
+    let reasons = [Reason::SidecarCrashing, Reason::PodNotReady];
+    let attempt = reasons.into_iter().fold(Attempt::default(), halt);
+    assert_eq!(attempt.failure.as_ref().unwrap().reason, "SidecarCrashing");
+    let attempt = halt(attempt, Reason::RestartStalled);
+    assert_eq!(attempt.failure.unwrap().reason, "RestartStalled");
 }
 
-#[test]
-fn too_many_exclusions_halt_the_attempt() {
-    let exclude = |attempt: Attempt, number: u16| {
-        attempt.excluding(&deployment(&number.to_string()), &Outcome::Reverted)
+#[rstest::rstest]
+#[case::one_in_twenty(19, None)]
+#[case::one_in_ten(9, Some(13))]
+fn only_the_recent_share_of_failures_counts(#[case] gap: i32, #[case] halts_at: Option<usize>) {
+    let scene = Scene::new(&["a"]);
+    let mut attempt = Attempt {
+        verified: 4000,
+        succeeded: 4000,
+        ..Attempt::default()
     };
-    let attempt = (0..500).fold(Attempt::default(), exclude);
-    let attempt = exclude(attempt, 0);
-    assert_eq!(attempt.failure, None);
-    let attempt = exclude(attempt, 500);
-    assert_eq!(attempt.excluded.len(), 500);
-    assert_eq!(attempt.failure.unwrap().reason, "TooManyExcluded");
+    let halt = (1..100).find(|number| {
+        let restart = scene.restart(&format!("n{number}.x"), Step::Updating);
+        let outcome = failed(Reason::SidecarCrashing);
+        attempt = attempt.clone().after(scene.round(), &restart, &outcome);
+        attempt.succeeded += gap;
+        attempt.failure.is_some()
+    });
+    assert_eq!(halt, halts_at);
+}
+
+#[rstest::rstest]
+#[case::one_namespace("a.x#", 101, None)]
+#[case::many_namespaces("n#.x", 500, Some("TooManyExcluded"))]
+fn exclusions_are_bounded(
+    #[case] pattern: &str,
+    #[case] excluded: usize,
+    #[case] halt: Option<&str>,
+) {
+    let exclude = |attempt: Attempt, number: u16| {
+        let name = pattern.replace('#', &number.to_string());
+        attempt.excluding(&deployment(&name), &Outcome::Reverted)
+    };
+    let attempt = (0..600).fold(Attempt::default(), exclude);
+    assert_eq!(attempt.excluded.len(), excluded);
+    assert_eq!(attempt.failure.as_ref().map(|note| &*note.reason), halt);
 }
 
 #[test]
 fn revert_is_announced_once_on_the_workload_and_the_rollout() {
     let mut scene = Scene::new(&["kept", "reverted"]);
     scene.update("kept", NEW);
-    let reached = BTreeSet::from(["kept", "reverted", "deleted"].map(deployment));
+    let reached = ["kept", "reverted", "deleted"].map(deployment);
     let (attempt, notices) = exclude_reverted(scene.round(), Attempt::default(), &reached);
     let subjects: Vec<_> = notices
         .iter()

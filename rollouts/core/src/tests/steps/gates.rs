@@ -6,6 +6,7 @@ use trilby_diagnostics::Reason;
 
 use super::scene::Scene;
 use crate::{
+    Feedback,
     attempt::Attempt,
     outcome::Outcome,
     restart::advance,
@@ -83,4 +84,29 @@ fn pod_that_got_the_old_image_fails() {
         failure_reason(outcome.as_ref()),
         Some(Reason::UnexpectedImage)
     );
+}
+
+#[rstest]
+#[case::canary(0, 20, 1, false)]
+#[case::small_workload(1, 19, 1, false)]
+#[case::small_share(1, 20, 1, true)]
+#[case::larger_share(1, 20, 2, false)]
+fn small_share_of_pods_may_fail_after_the_canary(
+    #[case] verified: i32,
+    #[case] replicas: u32,
+    #[case] crashed: usize,
+    #[case] passes: bool,
+) {
+    let mut scene = Scene::new(&["a"]);
+    scene.update("a", NEW);
+    scene.scale("a", replicas);
+    scene.crash("a", crashed);
+    let restart = scene.restart("a", Step::Verifying);
+    scene.wait(60);
+    let attempt = Attempt {
+        verified,
+        ..Attempt::default()
+    };
+    let outcome = advance(scene.round(), &attempt, &Feedback::default(), &restart).outcome;
+    assert_eq!(outcome.unwrap() == Outcome::Verified, passes);
 }

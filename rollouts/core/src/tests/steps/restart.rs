@@ -1,7 +1,7 @@
 //! Tests the transitions of restarts.
 
 use rstest::rstest;
-use trilby_crds::sidecar_rollout::{Baseline, Cause, Restart, Step};
+use trilby_crds::sidecar_rollout::{Baseline, Cause, RecentFailure, Restart, Step};
 
 use super::scene::{Scene, deployment};
 use crate::{
@@ -61,7 +61,10 @@ fn second_actor_host_waits_and_keeps_its_first_baseline() {
         ..Baseline::default()
     };
     let restarts = ["a", "b"].map(|name| scene.restart(name, Step::Pending));
-    let mut attempt = Attempt::default().with_wave(restarts.into());
+    let mut attempt = Attempt {
+        restarts: restarts.into(),
+        ..Attempt::default()
+    };
     for calls in [1, 2] {
         let feedback = scene.sampled(&["a", "b"], &host(calls));
         attempt = advance_restarts(scene.round(), attempt, &feedback).attempt;
@@ -71,13 +74,17 @@ fn second_actor_host_waits_and_keeps_its_first_baseline() {
 }
 
 #[test]
-fn failure_cancels_a_pending_restart_in_the_same_round() {
+fn halt_cancels_a_pending_restart_in_the_same_round() {
     let mut scene = Scene::new(&["a", "b"]);
     scene.update("a", OLD);
-    let attempt = Attempt::default().with_wave(vec![
-        scene.restart("a", Step::Updating),
-        scene.restart("b", Step::Pending),
-    ]);
+    let attempt = Attempt {
+        restarts: vec![
+            scene.restart("a", Step::Updating),
+            scene.restart("b", Step::Pending),
+        ],
+        recent_failures: vec![RecentFailure::default()],
+        ..Attempt::default()
+    };
     let feedback = scene.sampled(&["b"], &Baseline::default());
     let supervised = advance_restarts(scene.round(), attempt, &feedback);
     assert_eq!(steps(&supervised.attempt), [Step::Restoring]);
@@ -93,7 +100,7 @@ fn baseline_is_bounded() {
     };
     let feedback = scene.sampled(&["a"], &sample);
     let advance = advance_alone(&scene, &feedback, &scene.restart("a", Step::Pending));
-    assert_eq!(advance.restart.unwrap().baseline.unwrap().features.len(), 8);
+    assert_eq!(advance.restart.unwrap().baseline.unwrap().features.len(), 4);
 }
 
 #[test]
@@ -116,7 +123,22 @@ fn restart_for_trust_anchors_has_no_health_gates() {
         ..scene.restart("a", Step::Updating)
     };
     let advance = advance_alone(&scene, &Feedback::default(), &restart);
-    assert_eq!(advance, Advance::default());
+    let cause = restart.cause;
+    assert_eq!(advance.outcome, Some(Outcome::Replaced { cause }));
+    assert_eq!(advance.restart, None);
+}
+
+#[test]
+fn actor_host_does_not_wait_for_a_slow_one() {
+    let mut scene = Scene::new(&["a", "b"]);
+    let mut attempt = Attempt::default();
+    attempt.start(scene.restart("a", Step::Updating));
+    let restart = scene.restart("b", Step::Pending);
+    for (seconds, step) in [(660, Step::Pending), (1, Step::Starting)] {
+        scene.wait(seconds);
+        let advance = advance(scene.round(), &attempt, &Feedback::default(), &restart);
+        assert_eq!(advance.restart.unwrap().step, step);
+    }
 }
 
 #[rstest]

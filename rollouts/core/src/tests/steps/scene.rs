@@ -6,13 +6,16 @@ use serde_json::{Value, json};
 use trilby_crds::sidecar_rollout::{
     Baseline, Cause, Restart, SidecarRolloutSpec, Step, WorkloadRef,
 };
-use trilby_model::rollout::{Images, REVISION, revision};
+use trilby_model::rollout::{CHOSEN_IMAGE, Images, REVISION, revision};
 
 use crate::{
     Cluster, Feedback, Item, Settings, Source,
     round::Round,
     sample::SampleRequest,
-    tests::simulation::{NEW, OLD, Simulation},
+    tests::{
+        app::namespace_of,
+        simulation::{NEW, OLD, Simulation},
+    },
 };
 
 /// A cluster in which the new image is published, and all workloads run the old image.
@@ -63,7 +66,26 @@ impl Scene {
         json_patch::merge(&mut app.object["spec"]["template"], &metadata);
         for pod in &mut app.pods {
             json_patch::merge(pod, &metadata);
-            pod["spec"]["containers"][0]["image"] = image.into();
+            pod["metadata"]["annotations"][CHOSEN_IMAGE] = image.into();
+        }
+        self.cluster = self.simulation.cluster();
+    }
+
+    /// Changes the size of a workload at rest, but not its list of pods.
+    pub(super) fn scale(&mut self, name: &str, replicas: u32) {
+        let status = json!({"replicas": replicas, "updatedReplicas": replicas, "availableReplicas": replicas});
+        self.simulation.edit(
+            name,
+            &json!({"spec": {"replicas": replicas}, "status": status}),
+        );
+        self.cluster = self.simulation.cluster();
+    }
+
+    /// Lets daprd exit once in the first pods of a workload.
+    pub(super) fn crash(&mut self, name: &str, pods: usize) {
+        let status = json!({"name": "daprd", "lastState": {"terminated": {"reason": "OOMKilled"}}});
+        for pod in &mut self.simulation.apps.get_mut(name).unwrap().pods[..pods] {
+            pod["status"]["containerStatuses"] = json!([status]);
         }
         self.cluster = self.simulation.cluster();
     }
@@ -102,7 +124,7 @@ impl Scene {
 
 pub(super) fn deployment(name: &str) -> WorkloadRef {
     WorkloadRef {
-        namespace: "shop".into(),
+        namespace: namespace_of(name).into(),
         name: name.into(),
         kind: "Deployment".into(),
     }
