@@ -19,6 +19,10 @@ use crate::resource::{self, resource};
 use crate::shared_instance::GROUP;
 use crate::{SchemaError, schema};
 
+/// Annotation with the time at which a key was first created. A restore resets the creation
+/// timestamp, which would otherwise extend the key's lifetime.
+pub const CREATED_AT: &str = "trilby.dev/created-at";
+
 /// Longest time before its expiry at which a key is reported as expiring.
 const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
@@ -66,6 +70,7 @@ pub struct ApiKey {
     pub spec: ApiKeySpec,
     /// Observed state of the key.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-default" = crate::status::unobserved()))]
     pub status: Option<ApiKeyStatus>,
 }
 
@@ -79,7 +84,7 @@ impl ApiKey {
     pub fn expires_at(&self) -> Option<Timestamp> {
         let lifetime = self.spec.lifetime()?;
         Some(
-            self.created()
+            self.first_created()
                 .checked_add(lifetime)
                 .unwrap_or(Timestamp::MAX),
         )
@@ -124,6 +129,14 @@ impl ApiKey {
         let created = self.metadata.creation_timestamp.as_ref();
         created.map_or(Timestamp::UNIX_EPOCH, |time| time.0)
     }
+
+    /// Returns the time from which the key's lifetime counts. For a restored key, it is earlier than
+    /// [`Self::created`]. It is never later, so the annotation cannot extend a key.
+    pub fn first_created(&self) -> Timestamp {
+        let annotations = self.metadata.annotations.as_ref();
+        let recorded = annotations.and_then(|all| all.get(CREATED_AT)?.parse().ok());
+        self.created().min(recorded.unwrap_or(Timestamp::MAX))
+    }
 }
 
 pub(crate) fn definition() -> Result<CustomResourceDefinition, SchemaError> {
@@ -153,6 +166,22 @@ mod tests {
             let times = key.expires_at().zip(key.expiring_from());
             let seconds = times.map(|(expiry, notice)| (expiry.as_second(), notice.as_second()));
             assert_eq!(seconds, expected, "{expires_after}");
+        }
+    }
+
+    #[test]
+    fn recorded_creation_time_can_only_shorten_the_lifetime() {
+        for (recorded, expected) in [
+            ("2026-01-01T00:00:00Z", "2026-01-01T01:00:00Z"),
+            ("2027-01-01T00:00:00Z", "2026-06-01T01:00:00Z"),
+            ("yesterday", "2026-06-01T01:00:00Z"),
+        ] {
+            let metadata = json!({
+                "creationTimestamp": "2026-06-01T00:00:00Z", "annotations": {CREATED_AT: recorded},
+            });
+            let key = json!({"metadata": metadata, "spec": {"expiresAfter": "1h"}});
+            let key: ApiKey = serde_json::from_value(key).unwrap();
+            assert_eq!(key.expires_at(), expected.parse().ok(), "{recorded}");
         }
     }
 }

@@ -46,9 +46,11 @@ pub struct SharedInstance {
     /// Desired state of the shared instance. Omitted settings are derived from the workloads that
     /// use the instance.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-default" = {"strategy": "Deployment", "replicas": 1}))]
     pub spec: Option<SharedInstanceSpec>,
     /// Observed state of the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-default" = crate::status::unobserved()))]
     pub status: Option<SharedInstanceStatus>,
 }
 
@@ -66,13 +68,9 @@ resource!(
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [
     {
-        "rule": "!(has(self.replicas) && has(self.autoscaling))",
-        "message": "replicas and autoscaling are mutually exclusive: remove one of them",
-    },
-    {
-        "rule": "self.strategy != 'DaemonSet' || !(has(self.replicas) || has(self.autoscaling))",
-        "message": "the DaemonSet strategy runs one pod on each node: remove replicas and autoscaling, \
-             or set strategy to Deployment",
+        "rule": "self.strategy != 'DaemonSet' || (self.replicas == 1 && !has(self.autoscaling))",
+        "message": "the DaemonSet strategy runs one pod on each node and cannot be scaled: set \
+             replicas to 1 and remove autoscaling, or set strategy to Deployment",
     },
     {
         "rule": "has(self.appId) == has(oldSelf.appId) && (!has(self.appId) || self.appId == oldSelf.appId)",
@@ -93,11 +91,11 @@ pub struct SharedInstanceSpec {
     /// App that daprd calls. Defaults to the pods that use this shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<App>,
-    /// Number of daprd replicas. Defaults to 1. Mutually exclusive with `autoscaling`.
+    /// Number of daprd replicas. Defaults to 1. `kubectl scale` and autoscalers set this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::replicas")]
     pub replicas: Option<i32>,
-    /// Scales the number of daprd replicas based on load. Mutually exclusive with `replicas`.
+    /// Creates an autoscaler that sets `replicas` based on load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<Autoscaling>,
     /// daprd settings, given as the same `dapr.io/*` annotations that configure a sidecar.
@@ -119,7 +117,8 @@ pub struct SharedInstanceSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::resources")]
     pub resources: Option<ResourceRequirements>,
-    /// Resource requests and limits of the proxy container that runs next to daprd.
+    /// Resource requests and limits of the proxy container that runs next to daprd. By default, the
+    /// proxy gets only the values that a `ResourceQuota` requires, which are copied from daprd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::resources")]
     pub proxy_resources: Option<ResourceRequirements>,
@@ -159,6 +158,10 @@ pub struct SharedInstanceSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::pod_annotations")]
     pub pod_annotations: Option<BTreeMap<String, String>>,
+    /// Additional labels for the daprd pods, for example to enable a cloud's workload identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "pods::labels")]
+    pub pod_labels: Option<BTreeMap<String, String>>,
     /// Settings of the Service through which apps reach the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<Service>,

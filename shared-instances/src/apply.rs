@@ -1,13 +1,13 @@
 //! Applies the Kubernetes objects of a shared instance and reports the result in its status.
 
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Event, Secret};
 use kube::Api;
-use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
 use trilby_k8s::is_missing;
 use trilby_runtime::chain;
 use trilby_shared_instances_core::{
-    Certificate, DesiredObject, FIELD_MANAGER, LocalObjectKey, ObservedObject, Outcome, Plan,
-    RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
+    Certificate, DesiredObject, FIELD_MANAGER, LocalObjectKey, ObjectKind, ObservedObject, Outcome,
+    Plan, RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
 };
 use trilby_sidecar::InjectionInputs;
 
@@ -31,8 +31,13 @@ impl Reconciler<'_> {
         let applied = self.build(plan, job, &mut outcome).await;
         if let Err(error) = &applied {
             outcome.error = Some(chain(error));
+            outcome.is_forbidden = error.is_forbidden();
         }
-        if !outcome.blocked.is_empty() {
+        let incomplete = plan.incomplete_daemon_set();
+        if let Some(uid) = incomplete {
+            outcome.rejected_pod = self.rejected_pod(uid).await;
+        }
+        if !outcome.blocked.is_empty() || incomplete.is_some() {
             self.requeue(BLOCKED_RETRY_INTERVAL);
         }
         let status = plan.status(&outcome, trilby_runtime::now());
@@ -42,6 +47,23 @@ impl Reconciler<'_> {
             Ok(())
         };
         applied.and(written)
+    }
+
+    /// Returns the message of the latest Event in which a DaemonSet reports a rejected pod.
+    async fn rejected_pod(&self, uid: &str) -> Option<String> {
+        let api: Api<Event> = Api::namespaced(self.context.client.clone(), &self.app.namespace);
+        let fields = format!("involvedObject.uid={uid},reason=FailedCreate");
+        let events = api.list(&ListParams::default().fields(&fields)).await;
+        let events = events.inspect_err(|error| {
+            tracing::warn!(
+                error = chain(error),
+                "failed to list the Events of a DaemonSet"
+            );
+        });
+        let events = events.ok()?.into_iter();
+        events
+            .max_by_key(|event| event.last_timestamp.clone())?
+            .message
     }
 
     async fn build(
@@ -112,7 +134,9 @@ impl Reconciler<'_> {
         let warnings = template.warnings.iter().map(ToString::to_string);
         let warnings = warnings.chain(inputs.exclusive.warnings.iter().cloned());
         let configured = inputs.configuration.is_some();
+        let accounts = plan.accounts().iter();
         outcome.warnings = warnings
+            .chain(accounts.filter_map(|account| plan.account_warning(account)))
             .chain(plan.missing_configuration_warning(configured))
             .collect();
         let host = plan.names.host(&plan.namespace, &outcome.domain);
@@ -131,15 +155,15 @@ impl Reconciler<'_> {
         steps: &[Step],
         outcome: &mut Outcome,
     ) -> Result<(), ReconcileError> {
+        let owner = plan.owner();
         for step in steps {
-            match step {
-                Step::Blocked(key) => outcome.blocked.push(key.to_string()),
-                Step::Apply { desired, is_owned } if !is_owned => {
-                    if !self.is_free(plan, &desired.key).await? {
-                        outcome.blocked.push(desired.key.to_string());
-                    }
-                }
-                Step::Apply { .. } | Step::Delete { .. } => {}
+            if let Step::Apply {
+                desired,
+                is_owned: false,
+            } = step
+                && !self.claim(&owner, &desired.key).await?
+            {
+                outcome.blocked.push(desired.key.to_string());
             }
         }
         Ok(())
@@ -149,17 +173,7 @@ impl Reconciler<'_> {
         match step {
             Step::Apply { desired, .. } => self.apply_object(desired).await,
             Step::Delete { key, uid } => self.delete_object(&key, &uid).await,
-            Step::Blocked(_) => Ok(()),
         }
-    }
-
-    /// Returns true if no object with this name exists, or if the existing object belongs to the
-    /// shared instance.
-    async fn is_free(&self, plan: &Plan, key: &LocalObjectKey) -> Result<bool, ReconcileError> {
-        let existing = self.objects(key).get_opt(&key.name).await;
-        let existing = existing.map_err(|error| failed(format!("read {key}"), error))?;
-        let observed = existing.and_then(|object| ObservedObject::of(&object.metadata));
-        Ok(observed.is_none_or(|observed| observed.owner.as_deref() == Some(plan.uid())))
     }
 
     async fn apply_object(&mut self, desired: DesiredObject) -> Result<(), ReconcileError> {
@@ -203,10 +217,12 @@ impl Reconciler<'_> {
         let api: Api<Secret> = Api::namespaced(self.context.client.clone(), &plan.namespace);
         let existing = api.get_opt(&name).await;
         let existing = existing.map_err(|error| failed(format!("read Secret {name}"), error))?;
-        let observed = existing
-            .as_ref()
-            .and_then(|secret| ObservedObject::of(&secret.metadata));
-        if observed.is_some_and(|observed| observed.owner.as_deref() != Some(plan.uid())) {
+        let key = LocalObjectKey::new(ObjectKind::Secret, &name);
+        if let Some(secret) = &existing
+            && !self
+                .claim_existing(&plan.owner(), &key, &secret.metadata)
+                .await?
+        {
             return Ok(None);
         }
         let before = existing

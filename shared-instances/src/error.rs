@@ -21,6 +21,13 @@ pub(crate) enum ReconcileError {
     Anchors,
 }
 
+impl ReconcileError {
+    /// Returns true if a quota, an admission policy or RBAC refused the request.
+    pub(crate) fn is_forbidden(&self) -> bool {
+        matches!(self, Self::Api { source, .. } if trilby_k8s::is_forbidden(source))
+    }
+}
+
 pub(crate) fn failed(operation: impl Into<String>, source: kube::Error) -> ReconcileError {
     ReconcileError::Api {
         operation: operation.into(),

@@ -1,24 +1,31 @@
 //! Creates, updates and deletes `SharedInstance`s, and hands their Services over to sidecars.
 
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{ObjectReference, Service};
 use kube::Api;
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions,
 };
 use serde_json::{Value, json};
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Strategy};
+use trilby_diagnostics::Reason;
 use trilby_k8s::{is_conflict, is_missing};
+use trilby_runtime::chain;
 use trilby_shared_instances_core::{FIELD_MANAGER, ServicePatch, may_set_strategy};
 
 use crate::error::{ReconcileError, failed};
-use crate::reconciler::Reconciler;
+use crate::reconciler::{Reconciler, merge_params};
 
 // === impl Reconciler ===
 
 impl Reconciler<'_> {
     /// Creates a `SharedInstance` with a create request. Server-side apply is not used, because it
-    /// could overwrite a `SharedInstance` that a user has just created.
-    pub(crate) async fn create(&self, instance: &SharedInstance) -> Result<(), ReconcileError> {
+    /// could overwrite a `SharedInstance` that a user has just created. If the request is
+    /// refused, for example by a quota, the `requesters` get an Event.
+    pub(crate) async fn create(
+        &self,
+        instance: &SharedInstance,
+        requesters: &[ObjectReference],
+    ) -> Result<(), ReconcileError> {
         let params = PostParams {
             field_manager: Some(FIELD_MANAGER.to_owned()),
             ..PostParams::default()
@@ -27,7 +34,17 @@ impl Reconciler<'_> {
         match self.instances().create(&params, &object).await {
             Ok(_) => tracing::info!("created a SharedInstance"),
             Err(error) if is_conflict(&error) => {}
-            Err(source) => return Err(failed("create a SharedInstance", source)),
+            Err(source) => {
+                let error = failed("create a SharedInstance", source);
+                let note = chain(&error);
+                for requester in requesters.iter().filter(|_| error.is_forbidden()) {
+                    let events = &self.context.events;
+                    events
+                        .warn_once(requester, "Bind", Reason::ObjectRejected, &note)
+                        .await;
+                }
+                return Err(error);
+            }
         }
         Ok(())
     }
@@ -53,13 +70,12 @@ impl Reconciler<'_> {
             return Ok(());
         }
         let version = existing.metadata.resource_version;
+        // A DaemonSet cannot be scaled, so the number of replicas returns to its default.
         let patch = json!({
-            "metadata": {"resourceVersion": version}, "spec": {"strategy": strategy},
+            "metadata": {"resourceVersion": version},
+            "spec": {"strategy": strategy, "replicas": null},
         });
-        let params = PatchParams {
-            field_manager: Some(FIELD_MANAGER.to_owned()),
-            ..PatchParams::default()
-        };
+        let params = merge_params();
         let patched = api.patch(name, &params, &Patch::Merge(patch)).await;
         patched.map(drop).map_err(|error| failed(operation, error))
     }
@@ -67,10 +83,7 @@ impl Reconciler<'_> {
     /// Patches Services so that they route to the app's sidecars. A Service that was deleted or
     /// replaced is skipped, because it no longer routes to the shared instance.
     pub(crate) async fn hand_over(&self, patches: &[ServicePatch]) -> Result<(), ReconcileError> {
-        let params = PatchParams {
-            field_manager: Some(FIELD_MANAGER.to_owned()),
-            ..PatchParams::default()
-        };
+        let params = merge_params();
         let api: Api<Service> = Api::namespaced(self.context.client.clone(), &self.app.namespace);
         for ServicePatch { name, patch } in patches {
             let done = api

@@ -6,22 +6,54 @@ use kube::{Api, Resource, ResourceExt};
 use serde_json::{Map, Value, json};
 use trilby_crds::api_key::ApiKey;
 use trilby_k8s::{is_conflict, is_missing};
+use trilby_model::shared::key::TokenDigest;
+use trilby_runtime::chain;
 use trilby_shared_instances_core::{FIELD_MANAGER, KeyPlan, SecretState, SecretStep};
 
 use crate::error::{ReconcileError, failed};
-use crate::reconciler::{BLOCKED_RETRY_INTERVAL, Reconciler, entropy};
+use crate::reconciler::{BLOCKED_RETRY_INTERVAL, Reconciler, entropy, merge_params};
 
 impl Reconciler<'_> {
     /// Writes the key's Secret if the key needs one, and then the key's status.
     pub(crate) async fn issue(&mut self, plan: &KeyPlan) -> Result<(), ReconcileError> {
-        let secret = if plan.has_secret() && (self.checks_secrets || !plan.is_issued()) {
-            self.write_secret(plan).await?
-        } else {
-            SecretState::NotRead
-        };
-        if secret == SecretState::NameTaken {
-            self.requeue(BLOCKED_RETRY_INTERVAL);
+        if !plan.has_secret() || (plan.is_issued() && !self.checks_secrets) {
+            return self.write_status(plan, SecretState::NotRead).await;
         }
+        let secret = match self.write_secret(plan).await {
+            Err(error) if error.is_forbidden() => SecretState::Rejected(chain(&error)),
+            result => result?,
+        };
+        match secret {
+            SecretState::Holds(digest) => self.record(plan, digest).await?,
+            _ => self.requeue(BLOCKED_RETRY_INTERVAL),
+        }
+        self.write_status(plan, secret).await
+    }
+
+    /// Records the key's token in the key's annotations.
+    async fn record(&self, plan: &KeyPlan, digest: TokenDigest) -> Result<(), ReconcileError> {
+        let Some(patch) = plan.record(digest) else {
+            return Ok(());
+        };
+        let name = plan.key.name_any();
+        let params = merge_params();
+        match self
+            .keys()
+            .patch(&name, &params, &Patch::Merge(patch))
+            .await
+        {
+            Err(error) if !is_missing(&error) && !is_conflict(&error) => {
+                Err(failed(format!("annotate ApiKey {name}"), error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn write_status(
+        &self,
+        plan: &KeyPlan,
+        secret: SecretState,
+    ) -> Result<(), ReconcileError> {
         let Some(status) = plan.status(secret, trilby_runtime::now()) else {
             return Ok(());
         };
@@ -33,9 +65,9 @@ impl Reconciler<'_> {
             "apiVersion": ApiKey::api_version(&()), "kind": ApiKey::kind(&()),
             "metadata": {"name": name, "uid": uid}, "status": status,
         });
-        let api: Api<ApiKey> = Api::namespaced(self.context.client.clone(), &self.app.namespace);
         let params = PatchParams::apply(FIELD_MANAGER).force();
-        match api
+        match self
+            .keys()
             .patch_status(&name, &params, &Patch::Apply(object))
             .await
         {
@@ -63,7 +95,20 @@ impl Reconciler<'_> {
         };
         written.map_err(|error| failed(format!("write Secret {name}"), error))?;
         tracing::info!(key = name, "wrote the Secret of an API key");
+        if let SecretState::Holds(digest) = state
+            && let Some((reason, note)) = plan.restore_event(existing.as_ref(), digest)
+        {
+            let key = plan.key.object_ref(&());
+            self.context
+                .events
+                .publish(&key, "Issue", reason, note)
+                .await;
+        }
         Ok(state)
+    }
+
+    fn keys(&self) -> Api<ApiKey> {
+        Api::namespaced(self.context.client.clone(), &self.app.namespace)
     }
 
     /// Removes the reports of `pods` from the usage `ConfigMap` `name`.

@@ -15,6 +15,7 @@
 //! Imports point in one direction: `start`, `controller`, `reconcile`, then the modules that write
 //! to the API server (`apply`, `keys`, `instance`), then `reconciler`, `context` and `error`.
 
+mod adopt;
 mod apply;
 mod context;
 mod controller;

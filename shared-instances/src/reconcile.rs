@@ -71,7 +71,10 @@ async fn run(reconciler: &mut Reconciler<'_>, mut job: ReconcileJob) -> Result<(
     let mut result = Ok(());
     for action in std::mem::take(&mut job.decision.actions) {
         let done = match action {
-            Action::Create(instance) => reconciler.create(&instance).await,
+            Action::Create(instance) => {
+                reconciler.create(&instance, &job.decision.requesters).await
+            }
+            Action::Adopt { owner, objects } => reconciler.adopt(&owner, &objects).await,
             Action::SetStrategy { name, strategy } => {
                 reconciler.set_strategy(&name, strategy).await
             }

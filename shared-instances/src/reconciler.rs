@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kube::Api;
-use kube::api::DynamicObject;
+use kube::api::{DynamicObject, PatchParams};
 use trilby_model::NamespacedName;
 use trilby_shared_instances_core::{
-    AppliedObjects, Decision, ENTROPY_BYTES, LocalObjectKey, Notice, ObservedObject,
+    AppliedObjects, Decision, ENTROPY_BYTES, FIELD_MANAGER, LocalObjectKey, Notice, ObservedObject,
 };
 use trilby_sidecar::Defaults;
 
 use crate::context::Context;
 use crate::error::ReconcileError;
 
-/// Time to wait before checking again whether an object's name is still taken.
+/// Time to wait before checking again an obstacle that no watch reports, such as a taken name.
 pub(crate) const BLOCKED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The inputs of one reconciliation.
@@ -53,6 +53,14 @@ impl Reconciler<'_> {
     pub(crate) fn objects(&self, key: &LocalObjectKey) -> Api<DynamicObject> {
         let resource = key.kind.resource_type().into();
         Api::namespaced_with(self.context.client.clone(), &self.app.namespace, &resource)
+    }
+}
+
+/// Returns the parameters of a merge patch in the name of the controller.
+pub(crate) fn merge_params() -> PatchParams {
+    PatchParams {
+        field_manager: Some(FIELD_MANAGER.to_owned()),
+        ..PatchParams::default()
     }
 }
 

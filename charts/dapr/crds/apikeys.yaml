@@ -168,6 +168,8 @@ spec:
             - message: 'appId is immutable: create an ApiKey for the new app ID and delete this one'
               rule: self.appId == oldSelf.appId
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the key.
             properties:
               conditions:
@@ -222,6 +224,9 @@ spec:
                 description: Start of the last hour in which a client used the key. Absent if the key was never used.
                 format: date-time
                 type: string
+              observedGeneration:
+                description: Generation of the `ApiKey` that this status describes.
+                type: integer
               url:
                 description: URL of the Dapr HTTP API for this key.
                 type: string

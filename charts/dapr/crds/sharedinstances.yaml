@@ -56,6 +56,9 @@ spec:
           metadata:
             type: object
           spec:
+            default:
+              replicas: 1
+              strategy: Deployment
             description: |-
               Desired state of the shared instance. Omitted settings are derived from the workloads that
               use the instance.
@@ -131,7 +134,7 @@ spec:
                 - message: 'appId must consist of at most 50 lowercase letters, digits and hyphens, and must start and end with a letter or digit: choose another app ID'
                   rule: self.size() <= 50 && self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               autoscaling:
-                description: Scales the number of daprd replicas based on load. Mutually exclusive with `replicas`.
+                description: Creates an autoscaler that sets `replicas` based on load.
                 properties:
                   max:
                     description: Maximum number of replicas.
@@ -222,6 +225,16 @@ spec:
                 x-kubernetes-validations:
                 - message: 'daprd settings have no effect in podAnnotations: move keys that start with dapr.io/ to annotations'
                   rule: self.all(key, key == 'trilby.dev/sidecar-revision' || !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))
+              podLabels:
+                additionalProperties:
+                  maxLength: 63
+                  type: string
+                description: Additional labels for the daprd pods, for example to enable a cloud's workload identity.
+                maxProperties: 64
+                type: object
+                x-kubernetes-validations:
+                - message: 'labels that start with dapr.io/ or trilby.dev/ are reserved: remove them from podLabels'
+                  rule: self.all(key, !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))
               priorityClassName:
                 description: |-
                   Priority class of the daprd pods. Defaults to the priority class of the oldest workload that
@@ -230,7 +243,9 @@ spec:
                 minLength: 1
                 type: string
               proxyResources:
-                description: Resource requests and limits of the proxy container that runs next to daprd.
+                description: |-
+                  Resource requests and limits of the proxy container that runs next to daprd. By default, the
+                  proxy gets only the values that a `ResourceQuota` requires, which are copied from daprd.
                 properties:
                   limits:
                     additionalProperties:
@@ -244,7 +259,8 @@ spec:
                     type: object
                 type: object
               replicas:
-                description: Number of daprd replicas. Defaults to 1. Mutually exclusive with `autoscaling`.
+                default: 1
+                description: Number of daprd replicas. Defaults to 1. `kubectl scale` and autoscalers set this field.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -356,13 +372,13 @@ spec:
                 type: array
             type: object
             x-kubernetes-validations:
-            - message: 'replicas and autoscaling are mutually exclusive: remove one of them'
-              rule: '!(has(self.replicas) && has(self.autoscaling))'
-            - message: 'the DaemonSet strategy runs one pod on each node: remove replicas and autoscaling, or set strategy to Deployment'
-              rule: self.strategy != 'DaemonSet' || !(has(self.replicas) || has(self.autoscaling))
+            - message: 'the DaemonSet strategy runs one pod on each node and cannot be scaled: set replicas to 1 and remove autoscaling, or set strategy to Deployment'
+              rule: self.strategy != 'DaemonSet' || (self.replicas == 1 && !has(self.autoscaling))
             - message: 'appId is immutable: create a SharedInstance for the new app ID and delete this one'
               rule: has(self.appId) == has(oldSelf.appId) && (!has(self.appId) || self.appId == oldSelf.appId)
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the shared instance.
             properties:
               boundPods:
@@ -453,6 +469,9 @@ spec:
                 description: Number of daprd pods that are ready.
                 format: int32
                 type: integer
+              selector:
+                description: Label selector of the daprd pods. Autoscalers use it to find the metrics of the pods.
+                type: string
               urls:
                 description: URLs at which apps reach the shared instance.
                 properties:
@@ -476,4 +495,8 @@ spec:
     served: true
     storage: true
     subresources:
+      scale:
+        labelSelectorPath: .status.selector
+        specReplicasPath: .spec.replicas
+        statusReplicasPath: .status.desiredInstances
       status: {}

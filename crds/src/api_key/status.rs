@@ -18,6 +18,9 @@ pub const CAN_RECEIVE: &str = "CanReceive";
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApiKeyStatus {
+    /// Generation of the `ApiKey` that this status describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     /// Conditions of the key: `Ready` (clients can use the key), `Exposed` (the Gateway routes to the
     /// app; only if a Gateway is configured) and `CanReceive` (only if `spec.receive` is set).
     #[schemars(schema_with = "schema::conditions")]

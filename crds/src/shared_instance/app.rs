@@ -151,8 +151,10 @@ pub(crate) fn app_id(_: &mut SchemaGenerator) -> Schema {
     }]})
 }
 
+/// Returns the schema of `spec.replicas`. The scale subresource fails if the field is absent, so the
+/// field has a default.
 pub(super) fn replicas(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"type": "integer", "format": "int32", "x-kubernetes-validations": [{
+    json_schema!({"type": "integer", "format": "int32", "x-default": 1, "x-kubernetes-validations": [{
         "rule": "self >= 0",
         "message": "replicas must not be negative: use 0 to stop the pods without deleting the \
              SharedInstance",

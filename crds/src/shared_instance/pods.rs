@@ -11,6 +11,21 @@ pub(super) fn resources(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// Returns the schema of `spec.podLabels`. The Services and policies of other apps select pods by
+/// Dapr's and Trilby's labels, so these are reserved.
+pub(super) fn labels(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "additionalProperties": {"type": "string", "maxLength": 63},
+        "maxProperties": 64,
+        "x-kubernetes-validations": [{
+            "rule": "self.all(key, !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))",
+            "message": "labels that start with dapr.io/ or trilby.dev/ are reserved: remove them \
+                 from podLabels",
+        }],
+    })
+}
+
 pub(super) fn references(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "array", "items": {
         "type": "object",

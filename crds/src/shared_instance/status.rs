@@ -31,6 +31,9 @@ pub struct SharedInstanceStatus {
     /// Desired number of daprd pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub desired_instances: Option<i32>,
+    /// Label selector of the daprd pods. Autoscalers use it to find the metrics of the pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
     /// URLs at which apps reach the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub urls: Option<Urls>,

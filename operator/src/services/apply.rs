@@ -5,7 +5,7 @@ use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use trilby_k8s::is_missing;
-use trilby_model::NamespacedName;
+use trilby_model::{NamespacedName, managed_fields::with_spec_of};
 use trilby_operator_core::service::{
     FIELD_MANAGER, ServicePlan, adopted_fields, is_operator_managed,
 };
@@ -65,7 +65,12 @@ async fn write(
 
 async fn adopt(api: &Api<Service>, existing: &Service) -> Result<(), kube::Error> {
     let metadata = &existing.metadata;
-    let entries = adopted_fields(metadata.managed_fields.as_deref().unwrap_or_default());
+    let entries = metadata.managed_fields.as_deref().unwrap_or_default();
+    // The operator sets an owner on each Service, so one without owners was restored from a backup.
+    let entries = match existing.owner_references() {
+        [] => with_spec_of(FIELD_MANAGER, entries).or_else(|| adopted_fields(entries)),
+        _ => adopted_fields(entries),
+    };
     if let (Some(entries), Some(name)) = (entries, &metadata.name) {
         let version = &metadata.resource_version;
         let patch = json!({"metadata": {"resourceVersion": version, "managedFields": entries}});
@@ -130,6 +135,10 @@ mod tests {
     #[case::not_managed(Some(json!({"metadata": {"name": "checkout-dapr"}})), &["GET"])]
     #[case::former(
         Some(managed(&json!([{"manager": "operator", "operation": "Update"}]))),
+        &["GET", MERGE, APPLY]
+    )]
+    #[case::restored(
+        Some(managed(&json!([{"manager": "velero", "fieldsV1": {"f:spec": {}}}]))),
         &["GET", MERGE, APPLY]
     )]
     #[tokio::test]

@@ -2,6 +2,7 @@
 
 pub(crate) mod action;
 mod conflict;
+mod restore;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
@@ -24,6 +25,7 @@ use crate::objects::inputs::TemplateInputs;
 use crate::plan::usage::Usage;
 use crate::plan::{CONFIGURATION, Plan};
 use crate::registry::Registry;
+use crate::registry::binding::Binding;
 use crate::status::Outcome;
 
 /// Decides how to reconcile the shared instance and the API keys of an app.
@@ -57,7 +59,10 @@ fn decide_instance(app: &App<'_>, names: &Names, decision: &mut Decision) {
     let is_frozen = app_id_conflict.is_some();
     match app.instances.as_slice() {
         [] if is_frozen => {}
-        [] => create(app, decision),
+        [] => match restore::remaining_wait(app, names) {
+            Some(remaining) => decision.requeue(remaining),
+            None => create(app, decision),
+        },
         // The desired state depends on workloads that cannot be listed, so change nothing.
         [instance, ..] if app.registry.has_unlisted_workloads(instance) => {}
         [instance, others @ ..] => {
@@ -86,6 +91,9 @@ fn create(app: &App<'_>, decision: &mut Decision) {
     if let Some(mode) = app.shared.first().map(|(_, mode)| *mode).or_else(for_keys) {
         let instance = new_managed_instance(app.name, mode, lost_configuration(app));
         decision.actions.push(Action::Create(Box::new(instance)));
+        let workloads = app.shared_workloads().map(Binding::reference);
+        let keys = app.keys_in_use().map(|key| key.object_ref(&()));
+        decision.requesters = workloads.chain(keys).collect();
     }
 }
 
@@ -100,6 +108,7 @@ fn reconcile(
     if instance.metadata.deletion_timestamp.is_some() {
         return;
     }
+    decision.actions.extend(restore::adoption(app, &plan));
     let idle_since = plan.inputs.idle_since;
     if is_managed(instance) && has_timed_out(app, instance, idle_since, decision) {
         if !is_retained(app, instance) {
@@ -114,6 +123,7 @@ fn reconcile(
     // left, its objects keep their last settings.
     let is_orphaned = is_managed(instance) && !app.is_requested();
     if !is_frozen && !is_orphaned {
+        report_accounts(app, &plan, decision);
         decision.inputs = TemplateInputs::new(app, &plan);
         decision.actions.push(Action::Apply(Box::new(plan)));
         return;
@@ -124,6 +134,15 @@ fn reconcile(
             .push(Action::HandOver(hand_over(app, &plan)));
     }
     decision.actions.extend(status_update(&plan, app.now));
+}
+
+/// Adds an Event for each workload whose service account daprd does not use.
+fn report_accounts(app: &App<'_>, plan: &Plan, decision: &mut Decision) {
+    for workload in app.shared_workloads() {
+        if let Some(note) = plan.account_warning(&workload.account) {
+            decision.notice(workload.reference(), Reason::ServiceAccountDiffers, note);
+        }
+    }
 }
 
 /// Returns the action that updates the status of an instance whose objects are not applied. Returns

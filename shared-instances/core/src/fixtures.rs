@@ -53,7 +53,7 @@ pub(crate) fn workload(kind: BoundKind, name: &str, age: i64, annotations: &Valu
     for (key, value) in annotations.as_object().unwrap() {
         all[key] = value.clone();
     }
-    let template = json!({"metadata": {"annotations": all}, "spec": {"serviceAccountName": name}});
+    let template = json!({"metadata": {"annotations": all}});
     let spec = match kind {
         BoundKind::CronJob => json!({"jobTemplate": {"spec": {"template": template}}}),
         _ => json!({"template": template}),

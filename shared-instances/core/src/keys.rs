@@ -8,6 +8,7 @@
 //! therefore do not depend on the controller.
 
 pub(crate) mod issue;
+pub(crate) mod record;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use trilby_crds::api_key::{ApiKey, CAN_RECEIVE, EXPOSED, READY, ReceiveProtocol};
@@ -19,6 +20,7 @@ use trilby_sidecar::shared::App as AppLocation;
 use self::issue::{KeyPlan, Stage};
 use crate::app::App;
 use crate::condition::ConditionValue;
+use crate::ownership::RESTORE_TIMEOUT;
 use crate::plan::Plan;
 use crate::plan::usage::Usage;
 
@@ -31,16 +33,19 @@ pub(crate) fn key_plans(app: &App<'_>, names: &Names, usage: &Usage<'_>) -> Vec<
     let key_plan = |(index, key): (usize, &ApiKey)| {
         let receives = key.spec.receive.zip(plan.as_ref());
         let receives = receives.map(|(receive, plan)| can_receive(receive.protocol, plan));
+        let configuration = configuration(app, key, plan.as_ref());
+        let age = app.now.duration_since(key.created());
         KeyPlan {
             key: key.clone(),
-            stage: stage(app, index, key, instance),
+            stage: stage(app, index, key, configuration.as_deref()),
+            awaits_secret: record::is_restored(key) && age < RESTORE_TIMEOUT,
             conditions: exposed
                 .map(ConditionValue::of)
                 .into_iter()
                 .chain(receives)
                 .collect(),
             last_used: usage.last_used(key),
-            configuration: configuration(app, key, plan.as_ref()),
+            configuration,
         }
     };
     app.keys.iter().copied().enumerate().map(key_plan).collect()
@@ -55,7 +60,8 @@ fn configuration(app: &App<'_>, key: &ApiKey, plan: Option<&Plan>) -> Option<Str
     }
 }
 
-fn stage(app: &App<'_>, index: usize, key: &ApiKey, instance: Option<&SharedInstance>) -> Stage {
+fn stage(app: &App<'_>, index: usize, key: &ApiKey, configuration: Option<&str>) -> Stage {
+    let instance = app.instances.first().copied();
     let not_ready = |reason, message| ConditionValue::new(READY, "False", reason, message);
     let app_id = app.id();
     if let Some(sidecar) = app.sidecars.first() {
@@ -77,6 +83,15 @@ fn stage(app: &App<'_>, index: usize, key: &ApiKey, instance: Option<&SharedInst
     if let Some(expiry) = key.expires_at().filter(|_| key.is_expired(app.now)) {
         let message = format!("the key expired at {expiry}; create a new key, and delete this one");
         return Stage::Unchanged(not_ready(Reason::ApiKeyExpired, message));
+    }
+    let lost = record::configuration(key).filter(|name| Some(*name) != configuration);
+    if let Some(name) = lost.filter(|_| record::is_restored(key) && instance.is_some()) {
+        let message = format!(
+            "Configuration {name} restricted the key before it was restored, but app {app_id} does \
+             not use it now, so the key is not issued; set dapr.io/config to {name} in \
+             spec.annotations of the SharedInstance, or create a new key"
+        );
+        return Stage::Withheld(not_ready(Reason::ConfigurationLost, message));
     }
     let urls = instance.and_then(|instance| instance.status.as_ref()?.key_urls.clone());
     match urls.and_then(|urls| Some([urls.http?, urls.grpc?])) {

@@ -210,7 +210,8 @@ impl ObjectKind {
 // === impl LocalObjectKey ===
 
 impl LocalObjectKey {
-    pub(crate) fn new(kind: ObjectKind, name: &str) -> Self {
+    /// Creates the key of the object with this kind and name.
+    pub fn new(kind: ObjectKind, name: &str) -> Self {
         Self {
             kind,
             name: name.into(),

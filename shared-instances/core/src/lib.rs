@@ -11,7 +11,8 @@
 //!
 //! The modules form layers, and each layer imports only from the layers listed before it:
 //!
-//! 1. The basic types: `manager`, `kind`, `watched`, `settings`, `condition`, `instance`, `tokens`.
+//! 1. The basic types: `manager`, `kind`, `watched`, `settings`, `condition`, `instance`, `tokens`,
+//!    `ownership`.
 //! 2. `registry` caches the watched objects. `app` is the view of one app in that cache.
 //! 3. `plan` merges an app's workloads, API keys and `SharedInstance` into a [`Plan`].
 //! 4. `objects` builds the Kubernetes objects of a plan, and compares them with the observed ones.
@@ -29,6 +30,7 @@ mod keys;
 mod kind;
 mod manager;
 mod objects;
+mod ownership;
 mod plan;
 mod registry;
 mod settings;
@@ -46,9 +48,11 @@ pub use objects::desired::DesiredObject;
 pub use objects::handover::ServicePatch;
 pub use objects::inputs::{Certificate, TemplateInputs};
 pub use objects::{objects, secret};
+pub use ownership::{Owner, Ownership};
 pub use plan::Plan;
 pub use registry::exclusive::ExclusiveBindings;
 pub use registry::observed::ObservedObject;
+pub use registry::quota::ResourceFields;
 pub use registry::{Apps, Registry};
 pub use settings::{Gateway, Peers, Settings};
 pub use status::Outcome;

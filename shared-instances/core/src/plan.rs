@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube_core::Resource as _;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceSpec, Strategy};
-use trilby_model::shared::Names;
+use trilby_model::shared::{INSTANCE, Names};
 use trilby_sidecar::shared::{App as AppLocation, Instance};
 
 use self::key_inputs::KeyInputs;
@@ -20,7 +20,10 @@ use crate::app::App;
 use crate::condition::Conflict;
 use crate::instance::{duration, is_managed};
 use crate::kind::ObjectKind;
+use crate::ownership::Owner;
+use crate::registry::binding::DEFAULT_ACCOUNT;
 use crate::registry::knative::KnativeService;
+use crate::registry::observed::MissingPods;
 use crate::registry::pods::PodSettings;
 
 /// Default interval between token rotations.
@@ -122,6 +125,7 @@ impl Plan {
             namespace: self.namespace.clone(),
             annotations: self.settings.clone(),
             pod_annotations: self.pod_annotations(),
+            pod_labels: spec.pod_labels.clone().unwrap_or_default(),
             app: self.app(),
             proxy_image: proxy_image.to_owned(),
             proxy_args: Vec::new(),
@@ -201,6 +205,28 @@ impl Plan {
         ))
     }
 
+    /// Returns a warning if the app runs as its own service `account`, which a sidecar would share.
+    /// A user who has chosen the instance's account needs no warning.
+    pub fn account_warning(&self, account: &str) -> Option<String> {
+        (account != DEFAULT_ACCOUNT && self.spec.service_account_name.is_none()).then(|| {
+            format!(
+                "the app runs as service account {account}, but its shared daprd runs as {}, so \
+                 Components cannot use the app's cloud identity or permissions; if they need them, \
+                 set spec.serviceAccountName and spec.podLabels on SharedInstance {}",
+                self.names.instance(),
+                self.name,
+            )
+        })
+    }
+
+    /// Returns the UID of the instance's DaemonSet if it has not created all of its pods.
+    pub fn incomplete_daemon_set(&self) -> Option<&str> {
+        match self.inputs.missing_pods.as_ref()? {
+            MissingPods::SeeEvents { uid } => Some(uid),
+            MissingPods::Rejected(_) => None,
+        }
+    }
+
     /// Returns the UID of the `SharedInstance`.
     pub fn uid(&self) -> &str {
         &self.uid
@@ -228,14 +254,20 @@ impl Plan {
         ObjectKind::of_workload(self.strategy())
     }
 
-    pub(crate) fn owner(&self) -> OwnerReference {
-        OwnerReference {
+    /// Returns the `SharedInstance` as the owner of its objects.
+    pub fn owner(&self) -> Owner {
+        let reference = OwnerReference {
             api_version: SharedInstance::api_version(&()).into_owned(),
             kind: SharedInstance::kind(&()).into_owned(),
             name: self.name.clone(),
             uid: self.uid.clone(),
             controller: Some(true),
             block_owner_deletion: Some(true),
+        };
+        Owner {
+            reference,
+            label: INSTANCE,
+            app_id: self.names.app_id().to_owned(),
         }
     }
 

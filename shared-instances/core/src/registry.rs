@@ -8,6 +8,7 @@ pub(crate) mod item;
 pub(crate) mod knative;
 pub(crate) mod observed;
 pub(crate) mod pods;
+pub(crate) mod quota;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,8 @@ use trilby_sidecar::Defaults;
 use self::binding::Binding;
 use self::exclusive::Component;
 use self::item::{BoundPod, Item, read};
-use self::observed::{Counts, ObservedObject};
+use self::observed::ObservedObject;
+use self::quota::ResourceFields;
 use crate::kind::{LocalObjectKey, ObjectKind};
 use crate::settings::Settings;
 use crate::watched::WatchedKind;
@@ -277,17 +279,6 @@ impl Registry {
         pods.collect()
     }
 
-    /// Returns the pod counts of the instance's Deployment or DaemonSet, or `None` if it does not
-    /// exist.
-    pub(crate) fn counts(
-        &self,
-        app: &NamespacedName,
-        kind: ObjectKind,
-        name: &str,
-    ) -> Option<Counts> {
-        Some(self.object(app, kind, name)?.counts)
-    }
-
     /// Returns the number of ready endpoints of a Service.
     pub(crate) fn ready(&self, app: &NamespacedName, service: &str) -> usize {
         let slices = self.items(app).filter_map(|(_, item)| match item {
@@ -299,15 +290,31 @@ impl Registry {
 
     /// Returns the binding Components of a namespace.
     pub(crate) fn components(&self, namespace: &str) -> impl Iterator<Item = &Component> {
-        let first = ObjectKey::typed(WatchedKind::Components, namespace, "");
-        let in_namespace = self
-            .objects
-            .range(first.clone()..)
-            .take_while(move |(key, _)| key.kind == first.kind && key.namespace == first.namespace);
-        in_namespace.filter_map(|(_, item)| match item {
+        let items = self.in_namespace(WatchedKind::Components, namespace);
+        items.filter_map(|item| match item {
             Item::Component(component) => Some(component),
             _ => None,
         })
+    }
+
+    /// Returns the requests and limits without which a namespace rejects a container.
+    pub(crate) fn required_resources(&self, namespace: &str) -> ResourceFields {
+        let fields = |watched| {
+            self.in_namespace(watched, namespace)
+                .filter_map(Item::resources)
+        };
+        ResourceFields::missing(
+            fields(WatchedKind::Quotas),
+            fields(WatchedKind::LimitRanges),
+        )
+    }
+
+    fn in_namespace(&self, watched: WatchedKind, namespace: &str) -> impl Iterator<Item = &Item> {
+        let first = ObjectKey::typed(watched, namespace, "");
+        self.objects
+            .range(first.clone()..)
+            .take_while(move |(key, _)| key.kind == first.kind && key.namespace == first.namespace)
+            .map(|(_, item)| item)
     }
 
     pub(crate) fn object(

@@ -4,11 +4,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Urls};
 use trilby_diagnostics::Reason;
+use trilby_model::shared::INSTANCE;
 use trilby_sidecar::shared::App;
 
 use crate::condition::{ConditionValue, Conflict, conditions};
 use crate::plan::Plan;
 use crate::plan::exposure::Route;
+use crate::registry::observed::{Counts, MissingPods};
 
 /// Maximum number of workloads listed in `status.boundWorkloads`.
 const MAX_WORKLOADS: usize = 100;
@@ -21,6 +23,10 @@ pub struct Outcome {
     pub blocked: Vec<String>,
     /// The error that prevented the objects from being built or applied, if any.
     pub error: Option<String>,
+    /// True if the error is a refusal by a quota, an admission policy or RBAC.
+    pub is_forbidden: bool,
+    /// The message of the latest Event that reports a rejected pod of the instance's DaemonSet.
+    pub rejected_pod: Option<String>,
     /// Warnings about settings that could not be used.
     pub warnings: Vec<String>,
     /// The cluster's DNS domain, such as `cluster.local`.
@@ -72,6 +78,7 @@ impl Plan {
             bound_pods: count(inputs.pods),
             ready_instances: Some(counts.ready),
             desired_instances: Some(counts.desired),
+            selector: Some(self.selector()),
             urls: self.urls(outcome),
             key_urls: self.key_urls(outcome),
             workload_configuration: self
@@ -86,8 +93,10 @@ impl Plan {
     fn ready(&self, outcome: &Outcome) -> ConditionValue {
         let condition =
             |status, reason, message: String| ConditionValue::new("Ready", status, reason, message);
-        let notes = outcome.warnings.join("\n");
         match (&outcome.error, self.inputs.counts) {
+            (Some(error), _) if outcome.is_forbidden => {
+                condition("False", Reason::ObjectRejected, error.clone())
+            }
             (Some(error), _) => condition("False", Reason::InvalidSpec, error.clone()),
             (None, None) if !outcome.blocked.is_empty() => {
                 let message = "no objects are created while their names are taken; see the Conflict \
@@ -104,29 +113,45 @@ impl Plan {
                 Reason::Starting,
                 "the pods of the shared instance are being created".to_owned(),
             ),
-            (None, Some(counts)) if counts.ready > 0 => {
-                condition("True", Reason::InstancesReady, notes)
-            }
-            (None, Some(counts)) if counts.desired == 0 => {
-                let remedy = "the desired number of pods is 0; set replicas to 1 or more, or select nodes \
-                     that exist";
-                condition("False", Reason::NoInstances, remedy.to_owned())
-            }
-            (None, Some(_)) => {
-                let remedy = format!(
-                    "no pod of the shared instance is ready yet; run `kubectl get pods -l {}={}` \
-                     to check their status",
-                    trilby_model::shared::INSTANCE,
-                    self.names.app_id(),
-                );
-                let all = outcome.warnings.iter().cloned().chain([remedy]);
-                condition(
-                    "False",
-                    Reason::InstancesNotReady,
-                    all.collect::<Vec<_>>().join("\n"),
-                )
+            (None, Some(counts)) => {
+                let status = if counts.ready > 0 { "True" } else { "False" };
+                let (reason, problem) = self.pods_state(counts, outcome);
+                let lines: Vec<_> = outcome.warnings.iter().cloned().chain(problem).collect();
+                condition(status, reason, lines.join("\n"))
             }
         }
+    }
+
+    /// Returns the reason for the readiness of the instance's pods, and their problem if any.
+    fn pods_state(&self, counts: Counts, outcome: &Outcome) -> (Reason, Option<String>) {
+        let rejection = match &self.inputs.missing_pods {
+            Some(MissingPods::Rejected(message)) => Some(&**message),
+            _ => outcome.rejected_pod.as_deref(),
+        };
+        let rejection = rejection
+            .map(|cause| format!("failed to create a pod of the shared instance: {cause}"));
+        match (counts.ready, rejection) {
+            (1.., None) => (Reason::InstancesReady, None),
+            (1.., rejection) => (Reason::SomePodsRejected, rejection),
+            _ if counts.desired == 0 => {
+                let remedy = "the desired number of pods is 0; set replicas to 1 or more, or select \
+                     nodes that exist";
+                (Reason::NoInstances, Some(remedy.to_owned()))
+            }
+            (_, None) => {
+                let remedy = format!(
+                    "no pod of the shared instance is ready yet; run `kubectl get pods -l {}` to \
+                     check their status",
+                    self.selector(),
+                );
+                (Reason::InstancesNotReady, Some(remedy))
+            }
+            (_, rejection) => (Reason::PodsRejected, rejection),
+        }
+    }
+
+    fn selector(&self) -> String {
+        format!("{INSTANCE}={}", self.names.app_id())
     }
 
     fn app_ready(&self) -> ConditionValue {

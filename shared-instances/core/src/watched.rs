@@ -26,6 +26,10 @@ pub enum WatchedKind {
     Configurations,
     /// Dapr Components, which are watched to find input bindings.
     Components,
+    /// `ResourceQuota`s, which can require requests and limits of the proxy.
+    Quotas,
+    /// `LimitRange`s, which can provide these requests and limits.
+    LimitRanges,
 }
 
 // === impl WatchedKind ===
@@ -44,6 +48,8 @@ impl WatchedKind {
             Self::EndpointSlices,
             Self::Configurations,
             Self::Components,
+            Self::Quotas,
+            Self::LimitRanges,
         ];
         let workloads = BoundKind::ALL.into_iter().map(Self::Workloads);
         let others = others.into_iter().chain(workloads);
@@ -71,6 +77,8 @@ impl WatchedKind {
                 ResourceType::new("dapr.io", "v1alpha1", "Configuration", "configurations")
             }
             Self::Components => ResourceType::new("dapr.io", "v1alpha1", "Component", "components"),
+            Self::Quotas => ResourceType::new("", "v1", "ResourceQuota", "resourcequotas"),
+            Self::LimitRanges => ResourceType::new("", "v1", "LimitRange", "limitranges"),
         }
     }
 

@@ -3,6 +3,7 @@ use std::time::Duration;
 use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_k8s::testing::{Script, scripted_api};
+use trilby_shared_instances_core::WatchedKind;
 
 use super::*;
 use crate::fixtures::{APPLY, app, context_with_anchors, job, not_found, with_instance};
@@ -92,6 +93,54 @@ async fn applies_no_objects_while_a_name_is_taken(
     assert_eq!(applied(&script), expected);
     assert_eq!(done.result.unwrap(), Some(BLOCKED_RETRY_INTERVAL));
     assert!(conditions(&script).contains(&("Conflict".to_owned(), "NameTaken".to_owned())));
+}
+
+#[tokio::test]
+async fn adopts_restored_objects() {
+    let labels = json!({"trilby.dev/instance": "checkout"});
+    let restored = json!({"metadata": {"name": "x", "uid": "u", "labels": labels}});
+    let script = scripted_api(move |_, _| (200, restored.clone()));
+    apply(&script).await;
+    assert_eq!(applied(&script).len(), 13);
+    let is_adoption = |body: &&Value| {
+        body["kind"].is_null() && body["metadata"]["ownerReferences"][0]["uid"] == "i"
+    };
+    assert_eq!(script.bodies().iter().filter(is_adoption).count(), 12);
+}
+
+#[tokio::test]
+async fn quotes_the_event_of_a_daemon_set_whose_pods_are_rejected() {
+    let mut registry = with_instance(&json!({}), &json!({"strategy": "DaemonSet"}));
+    let mut daemon_set = object("i");
+    daemon_set["metadata"]["name"] = "checkout-shared".into();
+    daemon_set["metadata"]["namespace"] = "shop".into();
+    daemon_set["metadata"]["labels"] = json!({"trilby.dev/instance": "checkout"});
+    daemon_set["status"] = json!({"desiredNumberScheduled": 1});
+    registry.apply(WatchedKind::Objects(ObjectKind::DaemonSet), &daemon_set);
+    let event = json!({"metadata": {}, "involvedObject": {}, "message": "exceeded quota"});
+    let script = scripted_api(move |_, path| {
+        if path.contains("/events") {
+            (200, json!({"metadata": {}, "items": [event]}))
+        } else {
+            (200, object("i"))
+        }
+    });
+    reconcile(
+        context_with_anchors(&script),
+        app(),
+        job(&registry),
+        State::default(),
+    )
+    .await;
+    let ready = &script.bodies().pop().unwrap()["status"]["conditions"][0];
+    assert_eq!(ready["reason"], "PodsRejected");
+    assert!(
+        ready["message"]
+            .as_str()
+            .unwrap()
+            .ends_with(": exceeded quota"),
+        "{ready}"
+    );
 }
 
 #[tokio::test]

@@ -186,6 +186,7 @@ fn shared_instances_add_a_controller_with_its_policies() {
     for name in [
         controller,
         "dapr-api-keys",
+        "dapr-token-secrets",
         "dapr-api-key-routes",
         "dapr-tenant",
     ] {

@@ -41,6 +41,8 @@ rules:
   - apiGroups: [gateway.networking.k8s.io, dapr.io, trilby.dev]
     resources: [httproutes, components, apikeys]
     verbs: [create]
+  - {apiGroups: [''], resources: [secrets], verbs: [create]}
+  - {apiGroups: [''], resources: [secrets], resourceNames: [readable], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -129,6 +131,29 @@ fn tenant_may_use_only_listed_component_settings() {
         (component("pubsub.kafka", "Brokers"), None),
         (component("pubsub.kafka", "channelBufferSize"), None),
         (component("state.redis", "actorStateStore"), None),
+    ]);
+}
+
+#[test]
+fn planting_a_token_requires_permission_to_read_it() {
+    let secret = |name: &str, mut metadata: Value| {
+        metadata["name"] = name.into();
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata})
+    };
+    let labeled = |label: &str| json!({"labels": {label: "shop"}});
+    let owned = |api_version: &str| {
+        let owner = json!({"apiVersion": api_version, "kind": "ApiKey", "name": "a", "uid": "u"});
+        json!({"ownerReferences": [owner]})
+    };
+    let refused = Some("requires permission to read it");
+    check(&[
+        (secret("planted", labeled("trilby.dev/api-key-of")), refused),
+        (secret("planted", labeled("trilby.dev/instance")), refused),
+        (secret("planted", owned("trilby.dev/v1alpha1")), refused),
+        (secret("readable", labeled("trilby.dev/api-key-of")), None),
+        (secret("other", labeled("app")), None),
+        (secret("other", owned("example.com/v1")), None),
+        (secret("other", json!({})), None),
     ]);
 }
 

@@ -5,6 +5,7 @@ mod attacks;
 mod connect;
 mod lifecycle;
 mod request;
+mod restore;
 mod restrictions;
 
 use std::{collections::BTreeMap, path::PathBuf, sync::LazyLock};

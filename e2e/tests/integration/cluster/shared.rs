@@ -10,13 +10,15 @@ mod guard;
 mod jobs;
 mod nodes;
 mod rollout;
+mod scaling;
 mod tokens;
 pub(crate) mod workflows;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_e2e::Apps;
+use trilby_cluster::until;
+use trilby_e2e::{Apps, modes::describe_namespace};
 
 const BROKER: &str = include_str!("../../../manifests/broker.yaml");
 /// The `trilby.dev/mode` value for tests that would work with either a shared Deployment or a
@@ -81,4 +83,34 @@ pub(crate) fn instance(apps: &Apps<'_>, name: &str, spec: &Value) {
         "metadata": {"name": name}, "spec": spec,
     });
     apps.kube.apply(&object.to_string()).unwrap();
+}
+
+/// Creates the Configuration that a `TestApp` names, for tests without the demo apps.
+pub(crate) fn empty_configuration(apps: &Apps<'_>) {
+    let object = json!({
+        "apiVersion": "dapr.io/v1alpha1", "kind": "Configuration",
+        "metadata": {"name": "demo"}, "spec": {},
+    });
+    apps.kube.apply(&object.to_string()).unwrap();
+}
+
+/// Merges `spec` into the spec of an object such as `shared/shop`.
+pub(crate) fn patch_spec(apps: &Apps<'_>, object: &str, spec: &Value) {
+    let patch = json!({"spec": spec}).to_string();
+    let args = ["patch", object, "--type=merge", "--patch", &patch];
+    apps.kube.run(&args).unwrap();
+}
+
+/// Returns the field of an object at a JSON path, or an empty string if the field is absent.
+pub(crate) fn field(apps: &Apps<'_>, object: &str, path: &str) -> String {
+    let output = format!("--output=jsonpath={{{path}}}");
+    apps.kube.run(&["get", object, &output]).unwrap()
+}
+
+/// Waits until `condition` is true. After two minutes, panics with the state of the namespace.
+pub(crate) fn wait_until(apps: &Apps<'_>, what: &str, condition: impl Fn() -> bool) {
+    let result = until(what, Duration::from_mins(2), || {
+        Ok(condition().then_some(()))
+    });
+    result.unwrap_or_else(|error| panic!("{error:#}\n{}", describe_namespace(apps)));
 }

@@ -10,6 +10,7 @@ use crate::keys::issue::KeyPlan;
 use crate::kind::LocalObjectKey;
 use crate::objects::handover::ServicePatch;
 use crate::objects::inputs::TemplateInputs;
+use crate::ownership::Owner;
 use crate::plan::Plan;
 
 /// The actions and Events that reconcile the shared instance of an app.
@@ -19,6 +20,8 @@ pub struct Decision {
     pub actions: Vec<Action>,
     /// Warning Events to publish.
     pub notices: Vec<Notice>,
+    /// The workloads and API keys that get an Event if [`Action::Create`] is rejected.
+    pub requesters: Vec<ObjectReference>,
     /// Delay after which the app must be reconciled again, even if no object changes.
     pub requeue_after: Option<SignedDuration>,
     /// The cluster state that is needed, in addition to the [`Plan`], to build the shared
@@ -38,6 +41,13 @@ pub enum Action {
         name: String,
         /// The strategy to set.
         strategy: Strategy,
+    },
+    /// Adopt each of these objects that is still an orphan.
+    Adopt {
+        /// The `SharedInstance`.
+        owner: Box<Owner>,
+        /// The objects to adopt.
+        objects: Vec<LocalObjectKey>,
     },
     /// Apply the Kubernetes objects of the shared instance, then update its status.
     Apply(Box<Plan>),
@@ -77,7 +87,7 @@ pub enum Action {
     },
 }
 
-/// A Warning Event to publish.
+/// An Event to publish.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Notice {
     /// The object that the Event refers to.

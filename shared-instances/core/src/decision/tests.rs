@@ -18,6 +18,7 @@ fn names(decision: &Decision) -> Vec<&'static str> {
     let name = |action: &Action| match action {
         Action::Create(_) => "create",
         Action::SetStrategy { .. } => "set strategy",
+        Action::Adopt { .. } => "adopt",
         Action::Apply(_) => "apply",
         Action::HandOver(_) => "hand over",
         Action::UpdateStatus { .. } => "update status",

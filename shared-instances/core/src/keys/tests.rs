@@ -1,3 +1,5 @@
+mod restore;
+
 use k8s_openapi::api::core::v1::Secret;
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -29,7 +31,7 @@ fn registry() -> Registry {
 fn api_key(name: &str, age: i64, mut spec: Value) -> Value {
     spec["appId"] = "checkout".into();
     let metadata = json!({
-        "name": name, "namespace": "shop", "uid": format!("uid-{name}"),
+        "name": name, "namespace": "shop", "uid": format!("uid-{name}"), "generation": 2,
         "creationTimestamp": at(NOW - age).to_string(),
     });
     json!({"metadata": metadata, "spec": spec})
@@ -120,6 +122,7 @@ fn first_key_creates_an_instance_and_waits_for_it() {
         (reason(&status, READY), status.digest),
         ("Starting".to_owned(), None)
     );
+    assert_eq!(status.observed_generation, Some(2));
 }
 
 #[test]
@@ -166,6 +169,7 @@ fn foreign_secret_is_never_written() {
     let plan = &key_plans(&with_key(json!({}), &json!({})))[0];
     let mut secret = new_secret(plan);
     secret.metadata.owner_references = None;
+    secret.metadata.labels = None;
     let (step, state) = plan.secret(Some(&secret), &[8; 32]);
     assert!(matches!(step, SecretStep::Keep));
     let status = plan.status(state, at(NOW)).unwrap();

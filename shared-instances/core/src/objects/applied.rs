@@ -31,9 +31,6 @@ pub enum Step {
         /// check the owner before it applies the object.
         is_owned: bool,
     },
-    /// The object cannot be applied, because its name is taken by an object that the shared
-    /// instance does not own.
-    Blocked(LocalObjectKey),
     /// Delete an object that the shared instance no longer needs.
     Delete {
         /// Kind and name of the object to delete.
@@ -56,15 +53,11 @@ impl AppliedObjects {
     ) -> Vec<Step> {
         let mut steps = delete_steps(owner, &desired, observed);
         for desired in desired {
-            match observed.get(&desired.key) {
-                Some(object) if object.owner.as_deref() != Some(owner) => {
-                    steps.push(Step::Blocked(desired.key));
-                }
-                Some(object) if self.is_up_to_date(&desired, object) => {}
-                object => {
-                    let is_owned = object.is_some();
-                    steps.push(Step::Apply { desired, is_owned });
-                }
+            let object = observed.get(&desired.key);
+            let own = object.filter(|object| object.owner.as_deref() == Some(owner));
+            if !own.is_some_and(|object| self.is_up_to_date(&desired, object)) {
+                let is_owned = own.is_some();
+                steps.push(Step::Apply { desired, is_owned });
             }
         }
         steps

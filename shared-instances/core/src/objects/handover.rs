@@ -52,7 +52,7 @@ pub(crate) fn hand_over(app: &App<'_>, plan: &Plan) -> Vec<ServicePatch> {
 /// The patch removes the instance label. The operator then adopts the Service and points it at the
 /// sidecars. A Service that is not adopted is garbage-collected with the `SharedInstance`.
 fn release(plan: &Plan, uid: &str) -> Value {
-    let mut owner = plan.owner();
+    let mut owner = plan.owner().reference;
     owner.controller = None;
     owner.block_owner_deletion = None;
     json!({"metadata": {

@@ -4,6 +4,7 @@ use crate::app::App;
 use crate::kind::ObjectKind;
 use crate::plan::Plan;
 use crate::registry::exclusive::ExclusiveBindings;
+use crate::registry::quota::ResourceFields;
 use crate::settings::Peers;
 
 /// The cluster state that is needed, in addition to the [`Plan`], to build the objects of a shared
@@ -32,6 +33,8 @@ pub struct TemplateInputs {
     /// Additional clients that may connect to the shared instance. The app's pods that use the
     /// instance may always connect. If `None`, no `NetworkPolicy` is created.
     pub peers: Option<Peers>,
+    /// The requests and limits without which the namespace rejects a container.
+    pub required_resources: ResourceFields,
     /// The instance's certificate, if the instance serves its API over TLS.
     pub tls: Option<Certificate>,
 }
@@ -64,6 +67,7 @@ impl TemplateInputs {
             daprd_token: None,
             exclusive: ExclusiveBindings::of(components, app.id(), plan.exclusive_bindings()),
             peers: registry.settings.peers.clone(),
+            required_resources: registry.required_resources(namespace),
             tls: None,
         }
     }

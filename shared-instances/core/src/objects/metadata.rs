@@ -12,7 +12,7 @@ pub(super) fn metadata(plan: &Plan, name: String) -> ObjectMeta {
         name: Some(name),
         namespace: Some(plan.namespace.clone()),
         labels: Some(labels(plan)),
-        owner_references: Some(vec![plan.owner()]),
+        owner_references: Some(vec![plan.owner().reference]),
         ..ObjectMeta::default()
     }
 }

@@ -19,6 +19,7 @@ fn inputs() -> TemplateInputs {
         revision: None,
         exclusive: ExclusiveBindings::default(),
         tls: None,
+        required_resources: crate::ResourceFields::default(),
         peers: Some(peers()),
     }
 }
@@ -177,18 +178,18 @@ fn new_app_revision_changes_pod_template() {
 }
 
 #[test]
-fn omits_replicas_when_autoscaling() {
-    let spec = json!({"autoscaling": {"min": 2, "max": 6, "targetInFlight": 40}});
+fn autoscaler_scales_the_shared_instance() {
+    let spec = json!({"replicas": 3, "autoscaling": {"min": 2, "max": 6, "targetInFlight": 40}});
     let all = build(&spec, &inputs());
-    assert_eq!(
-        get(&all, ObjectKind::Deployment)["spec"]["replicas"],
-        Value::Null
-    );
+    assert_eq!(get(&all, ObjectKind::Deployment)["spec"]["replicas"], 3);
     let scaler = get(&all, ObjectKind::HorizontalPodAutoscaler)["spec"].clone();
     assert_eq!(
         (&scaler["minReplicas"], &scaler["maxReplicas"]),
         (&json!(2), &json!(6))
     );
+    let target =
+        json!({"apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance", "name": "checkout"});
+    assert_eq!(scaler["scaleTargetRef"], target);
     let metric = &scaler["metrics"][0]["pods"];
     assert_eq!(metric["metric"]["name"], "trilby_proxy_in_flight");
     assert_eq!(

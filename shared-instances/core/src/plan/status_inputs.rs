@@ -10,7 +10,7 @@ use crate::app::App;
 use crate::condition::Conflict;
 use crate::kind::ObjectKind;
 use crate::registry::binding::Binding;
-use crate::registry::observed::Counts;
+use crate::registry::observed::{Counts, MissingPods};
 
 /// Inputs for the status of a `SharedInstance`, as observed before the reconciliation.
 #[derive(Clone, Debug)]
@@ -28,6 +28,7 @@ pub(crate) struct StatusInputs {
     pub(crate) endpoints: usize,
     /// Pod counts of the instance's Deployment or DaemonSet, or `None` if it does not exist yet.
     pub(crate) counts: Option<Counts>,
+    pub(crate) missing_pods: Option<MissingPods>,
     pub(crate) previous: SharedInstanceStatus,
 }
 
@@ -42,6 +43,7 @@ impl StatusInputs {
     ) -> Self {
         let strategy = instance.spec.as_ref().and_then(|spec| spec.strategy);
         let kind = ObjectKind::of_workload(strategy.unwrap_or_default());
+        let workload = app.registry.object(app.name, kind, &names.instance());
         let pods = app.registry.pods(app.name);
         Self {
             conflict,
@@ -54,7 +56,8 @@ impl StatusInputs {
             oldest_pod: pods.iter().map(|pod| pod.created).min(),
             idle_since: app.idle_since(instance),
             endpoints: app.registry.ready(app.name, &names.app_service()),
-            counts: app.registry.counts(app.name, kind, &names.instance()),
+            counts: workload.map(|workload| workload.counts),
+            missing_pods: workload.and_then(|workload| workload.missing_pods.clone()),
             previous: instance.status.clone().unwrap_or_default(),
         }
     }

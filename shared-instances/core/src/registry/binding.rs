@@ -45,7 +45,7 @@ struct MetadataOnly {
 }
 
 /// Service account of pods that do not specify one.
-const DEFAULT_ACCOUNT: &str = "default";
+pub(crate) const DEFAULT_ACCOUNT: &str = "default";
 const DAPR_PREFIX: &str = "dapr.io/";
 
 // === impl Binding ===

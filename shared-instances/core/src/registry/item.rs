@@ -15,6 +15,7 @@ use trilby_sidecar::Defaults;
 use super::binding::Binding;
 use super::exclusive::Component;
 use super::observed::ObservedObject;
+use super::quota::ResourceFields;
 use crate::watched::WatchedKind;
 
 /// A watched Kubernetes object, reduced to the fields that affect shared instances.
@@ -45,6 +46,8 @@ pub(crate) enum Item {
         mtls: bool,
     },
     Component(Component),
+    /// The fields that a `ResourceQuota` requires, or that a `LimitRange` provides.
+    Resources(ResourceFields),
 }
 
 /// A pod that uses a shared instance.
@@ -77,6 +80,13 @@ impl Item {
         }
     }
 
+    pub(crate) const fn resources(&self) -> Option<&ResourceFields> {
+        match self {
+            Self::Resources(fields) => Some(fields),
+            _ => None,
+        }
+    }
+
     /// Returns the app that the item belongs to, or `None` if the item can affect several apps.
     pub(crate) fn app(&self, key: &ObjectKey<WatchedKind>) -> Option<NamespacedName> {
         let app_id = match self {
@@ -85,7 +95,10 @@ impl Item {
             Self::Key(api_key) => &api_key.spec.app_id,
             Self::Pod { app_id, .. } | Self::Object { app_id, .. } => app_id,
             Self::Slice(slice) => &slice.app_id,
-            Self::Namespace { .. } | Self::Configuration { .. } | Self::Component(_) => {
+            Self::Namespace { .. }
+            | Self::Configuration { .. }
+            | Self::Component(_)
+            | Self::Resources(_) => {
                 return None;
             }
         };
@@ -113,6 +126,8 @@ pub(crate) fn read(watched: WatchedKind, object: &Value) -> Option<Item> {
         WatchedKind::Namespaces => namespace(&object["metadata"])?,
         WatchedKind::Configurations => configuration(&object["spec"]),
         WatchedKind::Components => Item::Component(Component::read(object)?),
+        WatchedKind::Quotas => Item::Resources(ResourceFields::of_quota(object)),
+        WatchedKind::LimitRanges => Item::Resources(ResourceFields::of_limit_range(object)),
     })
 }
 

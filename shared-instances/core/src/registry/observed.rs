@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use trilby_model::shared::key::UsageReport;
@@ -11,18 +12,22 @@ use trilby_proxy_core::app_config_drift::REVISION;
 use super::gateway::GatewayObject;
 use crate::kind::ObjectKind;
 use crate::manager::FIELD_MANAGER;
+use crate::ownership::controller;
 
 /// An existing Kubernetes object, reduced to the fields that reconciliation needs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ObservedObject {
     /// UID of the object.
     pub uid: Box<str>,
+    pub(crate) created: Option<Timestamp>,
     /// UID of the object's controller, from its owner references.
     pub owner: Option<Box<str>>,
     /// The fields that Trilby applied and still owns, from the object's `managedFields`.
     pub(crate) fields: Option<Value>,
     /// Pod counts of a Deployment or DaemonSet. They are zero for other kinds.
     pub(crate) counts: Counts,
+    /// `None` unless a Deployment or DaemonSet lacks pods that it should have created.
+    pub(crate) missing_pods: Option<MissingPods>,
     /// The revision of the app's configuration. The instance's pods write a new revision to their
     /// Lease to request a restart. Only that Lease has this value.
     pub(crate) revision: Option<Box<str>>,
@@ -41,6 +46,15 @@ pub(crate) struct Counts {
     pub(crate) desired: i32,
 }
 
+/// The reason why a Deployment or DaemonSet has not created all of its pods.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum MissingPods {
+    /// The API server rejected a pod with this message.
+    Rejected(Box<str>),
+    /// A DaemonSet reports a rejection only in its Events.
+    SeeEvents { uid: Box<str> },
+}
+
 // === impl ObservedObject ===
 
 impl ObservedObject {
@@ -49,6 +63,7 @@ impl ObservedObject {
         let metadata = ObjectMeta::deserialize(&object["metadata"]).ok()?;
         Some(Self {
             counts: Counts::read(kind, object),
+            missing_pods: MissingPods::read(kind, object),
             reports: reports(kind, object),
             gateway: GatewayObject::read(kind, object).map(Box::new),
             ..Self::of(&metadata)?
@@ -58,11 +73,10 @@ impl ObservedObject {
     /// Summarizes an object from its metadata alone, regardless of its owner. Returns `None` if the
     /// object has no UID.
     pub fn of(metadata: &ObjectMeta) -> Option<Self> {
-        let mut owners = metadata.owner_references.iter().flatten();
-        let owner = owners.find(|owner| owner.controller == Some(true));
         Some(Self {
             uid: metadata.uid.as_deref()?.into(),
-            owner: owner.map(|owner| owner.uid.as_str().into()),
+            created: metadata.creation_timestamp.as_ref().map(|time| time.0),
+            owner: controller(metadata).map(Box::from),
             fields: fields(metadata),
             revision: revision(metadata),
             ..Self::default()
@@ -92,6 +106,30 @@ impl Counts {
                 desired: number(&status["desiredNumberScheduled"]),
             },
             _ => Self::default(),
+        }
+    }
+}
+
+// === impl MissingPods ===
+
+impl MissingPods {
+    fn read(kind: ObjectKind, object: &Value) -> Option<Self> {
+        let status = &object["status"];
+        match kind {
+            ObjectKind::Deployment => {
+                let mut conditions = status["conditions"].as_array()?.iter();
+                let failure = conditions.find(|condition| {
+                    condition["reason"] == "FailedCreate" && condition["status"] == "True"
+                })?;
+                Some(Self::Rejected(failure["message"].as_str()?.into()))
+            }
+            ObjectKind::DaemonSet => {
+                let count = |field: &str| status[field].as_i64().unwrap_or(0);
+                let is_missing = count("currentNumberScheduled") < count("desiredNumberScheduled");
+                let uid = object["metadata"]["uid"].as_str().filter(|_| is_missing)?;
+                Some(Self::SeeEvents { uid: uid.into() })
+            }
+            _ => None,
         }
     }
 }

@@ -91,6 +91,45 @@ fn app_ready_condition_reflects_app_endpoints(
     assert!(!message.is_empty());
 }
 
+#[rstest]
+#[case(0, "False", "PodsRejected")]
+#[case(1, "True", "SomePodsRejected")]
+fn quotes_why_pods_are_rejected(#[case] ready: i32, #[case] status: &str, #[case] reason: &str) {
+    let failure = json!({
+        "type": "ReplicaFailure", "status": "True", "reason": "FailedCreate",
+        "message": "exceeded quota",
+    });
+    let deployment = json!({
+        "spec": {"replicas": 2}, "status": {"readyReplicas": ready, "conditions": [failure]},
+    });
+    let reported = plan(&json!({}), Some(&deployment), &[]).status(&outcome(), at(5));
+    let message = "failed to create a pod of the shared instance: exceeded quota";
+    let expected = (status.to_owned(), reason.to_owned(), message.to_owned());
+    assert_eq!(condition(&reported, "Ready"), expected);
+}
+
+#[rstest]
+#[case::own_account("clerk", json!({}), true)]
+#[case::default_account("default", json!({}), false)]
+#[case::chosen_account("clerk", json!({"serviceAccountName": "daprd"}), false)]
+fn reports_that_daprd_runs_as_another_account(
+    #[case] account: &str,
+    #[case] spec: Value,
+    #[case] is_reported: bool,
+) {
+    let mut registry = Registry::default();
+    let mut workload = shared("web", 10);
+    workload.account = account.into();
+    registry.apply_workload(workload);
+    registry.apply_instance(fixtures::instance(&spec));
+    let notices = crate::decide(&registry, &key(), at(5)).notices;
+    let reasons: Vec<_> = notices.iter().map(|notice| notice.reason).collect();
+    assert_eq!(
+        reasons,
+        Vec::from_iter(is_reported.then_some(Reason::ServiceAccountDiffers))
+    );
+}
+
 #[test]
 fn reports_https_urls_when_tls_is_enabled() {
     let outcome = Outcome {

@@ -5,9 +5,10 @@ its namespace, because RBAC lets the controller grant only permissions that it h
 - apiGroups: [trilby.dev]
   resources: [sharedinstances]
   verbs: [get, list, watch, create, patch, delete]
+# The controller annotates each key with the facts that must survive a restore.
 - apiGroups: [trilby.dev]
   resources: [apikeys]
-  verbs: [list, watch]
+  verbs: [list, watch, patch]
 - apiGroups: [trilby.dev]
   resources: [sharedinstances/status, apikeys/status]
   verbs: [patch]
@@ -21,6 +22,14 @@ its namespace, because RBAC lets the controller grant only permissions that it h
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]
+# The proxy gets resources only if a quota requires them and no LimitRange provides them.
+- apiGroups: [""]
+  resources: [resourcequotas, limitranges]
+  verbs: [list, watch]
+# Only an Event reports why the pods of a DaemonSet are rejected.
+- apiGroups: [""]
+  resources: [events]
+  verbs: [list]
 - apiGroups: [apps]
   resources: [statefulsets, replicasets]
   verbs: [list, watch]

@@ -18,7 +18,7 @@ pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
     for (key, instance) in facts.shared_instances() {
         let conditions = Vec::<Condition>::deserialize(&instance["status"]["conditions"]);
         let conditions = conditions.unwrap_or_default();
-        let fault = [("Conflict", "True"), ("Ready", "False")]
+        let fault = [("Conflict", "True"), ("Ready", "False"), ("Ready", "True")]
             .into_iter()
             .find_map(|expected| {
                 let mut conditions = conditions.iter();

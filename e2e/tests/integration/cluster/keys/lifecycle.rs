@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use trilby_cluster::until;
 use trilby_e2e::Apps;
 
 use super::request::{Client, Request, url};
-use crate::cluster::stage::without_apps;
+use crate::cluster::{shared::patch_spec, stage::without_apps};
 
 const TIMEOUT: Duration = Duration::from_mins(3);
 
@@ -23,14 +23,14 @@ fn configuration_outlasts_the_expiry_of_the_key_and_the_deletion_of_the_instance
         let key = Client::with_key(apps, "key", "outside", "");
         let restricted =
             json!({"annotations": {"dapr.io/config": "strict"}, "idle": {"after": "1s"}});
-        patch(apps, "shared/outside", &restricted);
+        patch_spec(apps, "shared/outside", &restricted);
         let is_restricted =
             || Ok(metadata(apps, &key).filter(|response| !response.contains(" 200")));
         until("the Configuration applies", TIMEOUT, is_restricted).unwrap();
 
-        patch(apps, "apikey/key", &json!({"expiresAfter": "1s"}));
+        patch_spec(apps, "apikey/key", &json!({"expiresAfter": "1s"}));
         wait_for_no_pods(apps);
-        patch(apps, "apikey/key", &json!({"expiresAfter": "1h"}));
+        patch_spec(apps, "apikey/key", &json!({"expiresAfter": "1h"}));
         assert_restricted(apps, &key);
 
         apps.kube
@@ -38,13 +38,6 @@ fn configuration_outlasts_the_expiry_of_the_key_and_the_deletion_of_the_instance
             .unwrap();
         assert_restricted(apps, &key);
     });
-}
-
-fn patch(apps: &Apps<'_>, object: &str, spec: &Value) {
-    let patch = json!({"spec": spec}).to_string();
-    apps.kube
-        .run(&["patch", object, "--type=merge", "--patch", &patch])
-        .unwrap();
 }
 
 fn wait_for_no_pods(apps: &Apps<'_>) {

@@ -21,6 +21,8 @@ pub struct Instance {
     /// Additional annotations for the instance's pods. On a conflict, the `dapr.io/...` keys in the
     /// `annotations` field take precedence.
     pub pod_annotations: BTreeMap<String, String>,
+    /// Additional labels for the instance's pods. On a conflict, Trilby's labels take precedence.
+    pub pod_labels: BTreeMap<String, String>,
     /// Location of the app that daprd calls.
     pub app: App,
     /// Container image of the proxy.

@@ -11,6 +11,7 @@ use k8s_openapi::{
 };
 use trilby_model::{
     APP_ID, ENABLED,
+    rollout::CHOSEN_IMAGE,
     shared::{ACCEPTED, INSTANCE, TOKEN},
 };
 
@@ -71,7 +72,9 @@ impl Instance {
             (APP_ID, self.app_id()),
             (METRICS_ENABLED, &metrics),
         ];
-        owned(labels)
+        let mut all = self.pod_labels.clone();
+        all.extend(owned(labels));
+        all
     }
 
     /// Returns the annotations of the instance's pods. The daprd settings are included, because
@@ -83,7 +86,11 @@ impl Instance {
             .iter()
             .filter(|(key, _)| key.starts_with("dapr.io/"));
         annotations.extend(settings.map(|(key, value)| (key.clone(), value.clone())));
-        annotations.extend(owned([(ENABLED, "true"), (APP_ID, self.app_id())]));
+        annotations.extend(owned([
+            (ENABLED, "true"),
+            (APP_ID, self.app_id()),
+            (CHOSEN_IMAGE, &daprd.options.container.image),
+        ]));
         let configuration = &daprd.options.services.configuration;
         if !configuration.is_empty() {
             annotations.insert(CONFIGURATION.into(), configuration.clone());

@@ -21,6 +21,7 @@ fn instance(app: App, annotations: &[(&str, &str)]) -> Instance {
         namespace: "shop".into(),
         annotations: map(annotations),
         pod_annotations: BTreeMap::new(),
+        pod_labels: BTreeMap::new(),
         app,
         proxy_image: "proxy:test".into(),
         proxy_args: Vec::new(),
@@ -286,7 +287,8 @@ fn sets_pod_labels_and_annotations() {
         "dapr.io/metrics-enabled": "true"});
     assert_eq!(pods["metadata"]["labels"], labels);
     let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "app1",
-        "dapr.io/config": "tracing", "dapr.io/log-level": "debug", "example.com/team": "x"});
+        "dapr.io/config": "tracing", "dapr.io/log-level": "debug", "example.com/team": "x",
+        "trilby.dev/chosen-sidecar-image": "daprd:test"});
     assert_eq!(pods["metadata"]["annotations"], annotations);
     assert!(args(daprd(&pods)).contains("--config tracing "));
 }

@@ -77,14 +77,17 @@ fn reapplies_changed_or_replaced_object() {
 }
 
 #[test]
-fn never_touches_objects_of_other_owners() {
+fn never_deletes_or_blindly_applies_objects_of_other_owners() {
     let applied = AppliedObjects::default();
     let service = desired(ObjectKind::Service, "a");
     let other = desired(ObjectKind::Role, "b");
     for owner in [None, Some("another")] {
         let foreign = observed(owner, &json!({}));
         let observed = [(&service, foreign.clone()), (&other, foreign)];
-        let expected = [Step::Blocked(service.key.clone())];
+        let expected = [Step::Apply {
+            desired: service.clone(),
+            is_owned: false,
+        }];
         assert_eq!(steps(&applied, from_ref(&service), &observed), expected);
     }
 }

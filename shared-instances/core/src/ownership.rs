@@ -1,0 +1,105 @@
+//! Decides whether an existing object belongs to a `SharedInstance` or an `ApiKey`.
+//!
+//! A restore from a backup gives each object a new UID and removes its owner references, but keeps
+//! its labels. An object with Trilby's label and without a controller is therefore adopted. An
+//! object with a stale owner reference is not, because the garbage collector is about to delete it.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::jiff::SignedDuration;
+use serde_json::{Value, json};
+use trilby_model::managed_fields::with_spec_of;
+
+use crate::manager::FIELD_MANAGER;
+
+/// How long the controller waits for the missing objects of a restore before it creates new ones.
+/// Backup tools skip objects that already exist.
+pub(crate) const RESTORE_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+
+/// A `SharedInstance` or an `ApiKey`, as the owner of other objects.
+#[derive(Clone, Debug)]
+pub struct Owner {
+    pub(crate) reference: OwnerReference,
+    /// The label that marks the owner's objects. Its value is the app ID.
+    pub(crate) label: &'static str,
+    pub(crate) app_id: String,
+}
+
+/// The relation of an [`Owner`] to an object that has the name of one of its objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ownership {
+    /// The owner is the object's controller.
+    Own,
+    /// Trilby created the object, but the object has lost its owner. It must be adopted.
+    Orphan,
+    /// The object must not be changed or deleted.
+    Foreign,
+}
+
+// === impl Owner ===
+
+impl Owner {
+    /// Returns the relation to the object with this metadata.
+    pub fn ownership(&self, metadata: &ObjectMeta) -> Ownership {
+        let label = metadata.labels.as_ref().and_then(|all| all.get(self.label));
+        let is_adoptable = label == Some(&self.app_id) && metadata.deletion_timestamp.is_none();
+        match controller(metadata) {
+            Some(uid) if uid == self.reference.uid => Ownership::Own,
+            None if is_adoptable => Ownership::Orphan,
+            _ => Ownership::Foreign,
+        }
+    }
+
+    /// Returns the JSON merge patch that adopts an orphan. The patch fails if the object has changed
+    /// since `metadata` was read.
+    pub fn adoption(&self, metadata: &ObjectMeta) -> Value {
+        let owners = metadata.owner_references.iter().flatten();
+        let owners: Vec<_> = owners.chain([&self.reference]).collect();
+        let mut patch =
+            json!({"resourceVersion": metadata.resource_version, "ownerReferences": owners});
+        let entries = metadata.managed_fields.as_deref().unwrap_or_default();
+        if let Some(entries) = with_spec_of(FIELD_MANAGER, entries) {
+            patch["managedFields"] = json!(entries);
+        }
+        json!({"metadata": patch})
+    }
+}
+
+/// Returns the UID of the object's controller.
+pub(crate) fn controller(metadata: &ObjectMeta) -> Option<&str> {
+    let mut owners = metadata.owner_references.iter().flatten();
+    Some(&owners.find(|owner| owner.controller == Some(true))?.uid)
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use trilby_model::shared::INSTANCE;
+
+    use super::*;
+    use crate::fixtures::plan;
+
+    fn controlled_by(uid: &str) -> Value {
+        json!([{"kind": "SharedInstance", "name": "checkout", "uid": uid, "controller": true}])
+    }
+
+    #[rstest]
+    #[case::own(json!({"ownerReferences": controlled_by("uid-checkout")}), Ownership::Own)]
+    #[case::restored(json!({"labels": {INSTANCE: "checkout"}}), Ownership::Orphan)]
+    #[case::unrelated(json!({}), Ownership::Foreign)]
+    #[case::other_app(json!({"labels": {INSTANCE: "cart"}}), Ownership::Foreign)]
+    #[case::stale_owner(
+        json!({"labels": {INSTANCE: "checkout"}, "ownerReferences": controlled_by("old")}),
+        Ownership::Foreign
+    )]
+    #[case::terminating(
+        json!({"labels": {INSTANCE: "checkout"}, "deletionTimestamp": "2026-01-01T00:00:00Z"}),
+        Ownership::Foreign
+    )]
+    fn adopts_only_labeled_objects_without_a_controller(
+        #[case] metadata: Value,
+        #[case] expected: Ownership,
+    ) {
+        let metadata = serde_json::from_value(metadata).unwrap();
+        assert_eq!(plan(&json!({})).owner().ownership(&metadata), expected);
+    }
+}
