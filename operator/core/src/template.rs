@@ -17,7 +17,7 @@ use trilby_sidecar::{
     misspelt, preview, workload::pod_of,
 };
 
-use crate::configuration_refs::CONFIG;
+use crate::configuration_refs::{CONFIG, first_field};
 use crate::status::Presence;
 use secret_key::{SecretKey, find_secrets};
 
@@ -47,30 +47,29 @@ pub struct TemplateProblem {
 
 // === impl Template ===
 
-/// Parses the pod template of a workload. Returns the default `Template` if there is nothing to
-/// check. That is the case if the pod template has no problems and references nothing that could be
-/// deleted later.
-impl From<Value> for Template {
-    fn from(workload: Value) -> Self {
-        Self::read(workload).unwrap_or_default()
-    }
-}
-
 impl Template {
-    fn read(mut workload: Value) -> Option<Self> {
-        // The actual workload kind does not matter here.
+    /// Parses the pod template of a workload, or a bare pod. `kind` is a separate argument, because
+    /// the items of a list response have none.
+    ///
+    /// Returns the default `Template` if there is nothing to check. That is the case if the pod
+    /// template has no problems and references nothing that could be deleted later.
+    pub fn new(kind: &str, mut workload: Value) -> Self {
         if let Some(fields) = workload.as_object_mut() {
-            fields.insert("kind".to_owned(), "Deployment".into());
+            fields.insert("kind".to_owned(), kind.into());
         }
+        Self::read(&workload).unwrap_or_default()
+    }
+
+    fn read(workload: &Value) -> Option<Self> {
         let owner = &workload["metadata"]["ownerReferences"][0]["kind"];
-        let pod = pod_of(&workload, "")?;
+        let pod = pod_of(workload, "")?;
         let labels = &pod["metadata"]["labels"];
         let annotations = &pod["metadata"]["annotations"];
         // Problems of a Job that a CronJob owns are reported on the CronJob.
-        if !labels[INSTANCE].is_null() || owner == "CronJob" {
+        if !labels[INSTANCE].is_null() || owner == "CronJob" || is_finished_job(workload) {
             return None;
         }
-        if let Some(warning) = misplaced(&workload, &pod) {
+        if let Some(warning) = misplaced(workload, &pod) {
             return Some(Self::warned(vec![warning]));
         }
         let mut template = Self::of_pod(&pod, annotations)?;
@@ -103,7 +102,7 @@ impl Template {
     }
 
     fn injected(injection: Injection, annotations: &Value) -> Self {
-        let configuration = annotations[CONFIG].as_str().filter(|name| !name.is_empty());
+        let configuration = annotations[CONFIG].as_str().and_then(first_field);
         let mut secrets = Vec::new();
         let patch = serde_json::to_value(&injection.patch).unwrap_or_default();
         find_secrets(&patch, annotations, &mut secrets);
@@ -163,6 +162,16 @@ impl Template {
         });
         warnings.chain(missing).take(MAX_PROBLEMS).collect()
     }
+}
+
+/// Returns true for a Job that creates no more pods.
+fn is_finished_job(workload: &Value) -> bool {
+    let conditions = workload["status"]["conditions"].as_array();
+    let is_final = |condition: &Value| {
+        matches!(condition["type"].as_str(), Some("Complete" | "Failed"))
+            && condition["status"] == "True"
+    };
+    workload["kind"] == "Job" && conditions.into_iter().flatten().any(is_final)
 }
 
 #[cfg(test)]

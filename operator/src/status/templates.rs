@@ -1,39 +1,32 @@
 //! Reports problems in pod templates as Events on the workload. When pods crash or are not created,
 //! users look at the workload first.
 
+use std::fmt::Debug;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join_all, ready};
+use futures::future::{FutureExt, ready};
 use futures::stream::{self, Stream, StreamExt};
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
+use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::ApiResource;
 use kube::runtime::controller::{self, Action, Config, Controller};
 use kube::runtime::watcher;
 use kube::{Client, Resource, ResourceExt};
+use serde_json::Value;
 use tokio::sync::mpsc::unbounded_channel;
 use tracing::Instrument;
 use trilby_crds::ResourceType;
 use trilby_k8s::{Events, Object};
 use trilby_model::ObjectKey;
-use trilby_operator_core::{
-    service::WorkloadKind,
-    template::{Template, TemplateProblem},
-};
+use trilby_operator_core::template::{Template, TemplateProblem};
 use trilby_runtime::{chain, reconcile_span};
 
 use crate::object::api;
 use crate::secrets::{SecretError, Secrets};
 use crate::store::Store;
-
-/// Kinds of workloads that are checked.
-const KINDS: [ResourceType; 5] = [
-    WorkloadKind::Deployment.resource_type(),
-    WorkloadKind::StatefulSet.resource_type(),
-    WorkloadKind::DaemonSet.resource_type(),
-    ResourceType::new("batch", "v1", "Job", "jobs"),
-    ResourceType::new("batch", "v1", "CronJob", "cronjobs"),
-];
 
 /// Delay before a changed pod template is checked. The delay gives the operator time to see
 /// referenced resources that were created by the same `kubectl apply`.
@@ -45,9 +38,20 @@ const CHECK_INTERVAL: Duration = Duration::from_mins(5);
 /// Delay before a workload is checked again after a check failed or found a problem.
 const RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
-/// A workload reduced to its parsed template. Full workloads are not kept in memory, which matters
-/// in large clusters.
-type Workload = Object<Template>;
+/// A workload of the kind `K`, reduced to its parsed template. Full workloads are not kept in
+/// memory, which matters in large clusters.
+type Workload<K> = Object<TemplateOf<K>>;
+
+/// The template of a workload of the kind `K`. The kind is part of the type, because the items of a
+/// list response do not name it.
+#[derive(Clone, Debug)]
+struct TemplateOf<K>(Template, PhantomData<K>);
+
+impl<K: k8s_openapi::Resource> From<Value> for TemplateOf<K> {
+    fn from(workload: Value) -> Self {
+        Self(Template::new(K::KIND, workload), PhantomData)
+    }
+}
 
 struct Context {
     configurations: Arc<Store>,
@@ -68,25 +72,30 @@ pub(crate) async fn check_templates(
         secrets: Secrets::new(client.clone()),
         events: Events::new(client.clone(), "dapr-operator"),
     });
-    let control = |kind| control(&client, kind, namespace.as_deref(), Arc::clone(&context));
-    join_all(KINDS.map(control)).await;
+    let namespace = namespace.as_deref();
+    tokio::join!(
+        control::<Deployment>(&client, namespace, Arc::clone(&context)).boxed(),
+        control::<StatefulSet>(&client, namespace, Arc::clone(&context)).boxed(),
+        control::<DaemonSet>(&client, namespace, Arc::clone(&context)).boxed(),
+        control::<Job>(&client, namespace, Arc::clone(&context)).boxed(),
+        control::<CronJob>(&client, namespace, context).boxed(),
+    );
 }
 
-async fn control(
-    client: &Client,
-    kind: ResourceType,
-    namespace: Option<&str>,
-    context: Arc<Context>,
-) {
+async fn control<K>(client: &Client, namespace: Option<&str>, context: Arc<Context>)
+where
+    K: k8s_openapi::Resource + Clone + Debug + Send + Sync + 'static,
+{
+    let kind = ResourceType::new(K::GROUP, K::VERSION, K::KIND, K::URL_PATH_SEGMENT);
     let api = api(client.clone(), kind, namespace);
     let resource = ApiResource::from(kind);
     let controller = Controller::new_with(api, watcher::Config::default(), resource.clone())
         .reconcile_all_on(deletions(Arc::clone(&context.configurations)));
-    let check = |workload: Arc<Workload>, context: Arc<Context>| {
+    let check = |workload: Arc<Workload<K>>, context: Arc<Context>| {
         let regarding = workload.object_ref(&resource);
         let namespace = workload.namespace().unwrap_or_default();
         let key = ObjectKey::new(kind.kind, &namespace, &workload.name_any());
-        let checked = async move { context.check(&workload.content, regarding).await };
+        let checked = async move { context.check(&workload.content.0, regarding).await };
         checked.instrument(reconcile_span("template", key))
     };
     let config = Config::default().concurrency(1).debounce(CHECK_DELAY);

@@ -20,7 +20,7 @@ fn workload(annotations: &[(&str, &str)]) -> Value {
 /// Returns the reason and message of each problem. The namespace contains only the Secret `there`
 /// with the key `a`.
 fn problems(annotations: &[(&str, &str)]) -> Vec<(&'static str, String)> {
-    let template = Template::from(workload(annotations));
+    let template = Template::new("Deployment", workload(annotations));
     let presence = |secret: &str| match secret {
         "there" => Presence::Found(["a".into()].into()),
         _ => Presence::Missing,
@@ -63,12 +63,52 @@ fn valid_template_has_no_problems(#[case] annotations: &[(&str, &str)]) {
     assert_eq!(problems(annotations), []);
 }
 
+/// Checks that the pod name is the app ID only where Kubernetes names a pod before admission.
+#[rstest]
+#[case("StatefulSet", true)]
+#[case("Pod", true)]
+#[case("Deployment", false)]
+#[case("DaemonSet", false)]
+#[case("Job", false)]
+fn app_id_is_optional_for_named_pods(#[case] kind: &str, #[case] is_valid: bool) {
+    let mut object = workload(&[("dapr.io/app-id", "")]);
+    if kind == "Pod" {
+        object = object["spec"]["template"].take();
+        object["metadata"]["name"] = "checkout".into();
+    }
+    let found = Template::new(kind, object).problems("shop", true, &BTreeMap::new());
+    assert_eq!(found.is_empty(), is_valid, "{found:?}");
+}
+
+#[test]
+fn sidecar_may_mount_a_claim_of_a_stateful_set() {
+    let mut object = workload(&[("dapr.io/volume-mounts", "state:/state")]);
+    object["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "state"}}]);
+    assert_eq!(Template::new("StatefulSet", object), Template::default());
+}
+
+#[test]
+fn only_the_first_configuration_of_a_list_is_needed() {
+    let template = Template::new("Deployment", workload(&[("dapr.io/config", "a,b")]));
+    assert_eq!(template.configuration(), Some("a"));
+}
+
+#[rstest]
+#[case("Complete", None)]
+#[case("Failed", None)]
+#[case("Suspended", Some("x"))]
+fn finished_job_needs_nothing(#[case] condition: &str, #[case] expected: Option<&str>) {
+    let mut job = workload(&[("dapr.io/config", "x")]);
+    job["status"] = json!({"conditions": [{"type": condition, "status": "True"}]});
+    assert_eq!(Template::new("Job", job).configuration(), expected);
+}
+
 #[test]
 fn reports_annotations_placed_on_workload() {
     let mut misplaced = workload(&[]);
     misplaced["metadata"]["annotations"] =
         misplaced["spec"]["template"]["metadata"]["annotations"].take();
-    let found = Template::from(misplaced).problems("shop", true, &BTreeMap::new());
+    let found = Template::new("Deployment", misplaced).problems("shop", true, &BTreeMap::new());
     let text = &found[0].text;
     assert!(
         text.contains("spec.template.metadata.annotations"),
@@ -81,9 +121,12 @@ fn reports_on_cron_job_instead_of_its_jobs() {
     let mut job = workload(&[("dapr.io/config", "x")]);
     let metadata = json!({"name": "nightly", "namespace": "shop"});
     let cron_job = json!({"metadata": metadata, "spec": {"jobTemplate": {"spec": job["spec"]}}});
-    assert_eq!(Template::from(cron_job), Template::from(job.clone()));
+    assert_eq!(
+        Template::new("CronJob", cron_job),
+        Template::new("Job", job.clone())
+    );
     job["metadata"]["ownerReferences"] = json!([{"kind": "CronJob", "name": "nightly"}]);
-    assert_eq!(Template::from(job), Template::default());
+    assert_eq!(Template::new("Job", job), Template::default());
 }
 
 /// Checks that a misspelled `dapr.io/enabled` annotation is reported. The injector cannot warn
@@ -91,8 +134,10 @@ fn reports_on_cron_job_instead_of_its_jobs() {
 #[test]
 fn reports_misspelled_enabled_annotation() {
     let template = json!({"metadata": {"annotations": {"dapr.io/enable": "true"}}, "spec": {"containers": []}});
-    let template =
-        Template::from(json!({"metadata": {"name": "c"}, "spec": {"template": template}}));
+    let template = Template::new(
+        "Deployment",
+        json!({"metadata": {"name": "c"}, "spec": {"template": template}}),
+    );
     let found = template.problems("shop", true, &BTreeMap::new());
     assert_eq!(
         found[0].text,
@@ -105,5 +150,5 @@ fn reports_misspelled_enabled_annotation() {
 #[case(json!({"spec": null}))]
 #[case(json!([]))]
 fn workloads_without_dapr_have_no_problems(#[case] workload: Value) {
-    assert_eq!(Template::from(workload), Template::default());
+    assert_eq!(Template::new("Deployment", workload), Template::default());
 }

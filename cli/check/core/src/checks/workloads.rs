@@ -221,13 +221,15 @@ pub(super) fn unreachable_apps(facts: &Facts, findings: &mut Findings) {
 }
 
 /// Returns the ready pods that can serve calls through a sidecar, by namespace and app ID. Omits
-/// the pods of Jobs and pods without a workload, which get no Service.
+/// the pods that get no Service: those of Jobs, those without a workload, and those whose name is
+/// their app ID.
 fn invocable_pods(facts: &Facts) -> BTreeMap<(&str, &str), Vec<&Pod>> {
     let mut apps = BTreeMap::<_, Vec<_>>::new();
     for (key, pod) in facts.pods() {
         let is_serving = pod.sidecar().is_some() && pod.app_port.is_some() && pod.is_ready();
         if let Some(app_id) = pod.app_id.as_deref()
             && is_serving
+            && key.name != app_id
             && !matches!(&*pod.owner.kind, "Job" | "Pod")
         {
             apps.entry((&*key.namespace, app_id)).or_default().push(pod);

@@ -80,6 +80,7 @@ impl Workload {
         if object["metadata"]["ownerReferences"][0].is_object() {
             return None;
         }
+        let template = Template::new(&key.kind, object.clone());
         let object = with_template(&key.kind, object);
         let annotations = &object["spec"]["template"]["metadata"]["annotations"];
         let mut annotations = BTreeMap::deserialize(annotations).unwrap_or_default();
@@ -93,7 +94,6 @@ impl Workload {
         let replica_failure = replica_failure(&object);
         let has_pre_stop_hook = has_pre_stop_hook(&object);
         let starts_new_pods_first = key.kind == "Deployment" && has_surge(&object);
-        let template = Template::from(object);
         (!annotations.is_empty() || template != Template::default()).then_some(Self {
             template,
             service,
