@@ -119,7 +119,8 @@ where
 /// columns.
 fn columns(own: &[Column]) -> Vec<CustomResourceColumnDefinition> {
     let valid = ("Valid", ".status.conditions[?(@.type==\"Valid\")].status");
-    let own = own.iter().copied().chain([valid]);
+    let ready = ("Ready", ".status.conditions[?(@.type==\"Ready\")].status");
+    let own = own.iter().copied().chain([valid, ready]);
     let mut columns: Vec<_> = own
         .map(|(name, path)| column(name, "string", path))
         .collect();

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Parser;
 use trilby_config::GoDuration;
 use trilby_model::shared::Mode;
+use trilby_operator_core::status::Readiness;
 use trilby_operator_core::watchdog::Schedule;
 
 /// Run the Dapr operator
@@ -41,6 +42,10 @@ pub struct Flags {
     /// missing sidecars
     #[arg(long)]
     pub disable_resource_status: bool,
+    /// Report a resource as not ready while a Secret or Component that it needs is missing, and
+    /// write status.observedGeneration
+    #[arg(long)]
+    pub strict_readiness: bool,
     /// Send a changed Component to one sidecar of each app first, and withhold a changed resource
     /// from the other sidecars if that sidecar exits
     #[arg(long)]
@@ -87,6 +92,15 @@ pub struct Flags {
 // === impl Flags ===
 
 impl Flags {
+    /// Returns what the `Ready` condition of a resource depends on.
+    pub(crate) const fn readiness(&self) -> Readiness {
+        if self.strict_readiness {
+            Readiness::Strict
+        } else {
+            Readiness::Lenient
+        }
+    }
+
     /// Returns the namespace to watch, or `None` to watch all namespaces.
     pub(crate) fn watched(&self) -> Option<&str> {
         Some(&*self.watch_namespace).filter(|namespace| !namespace.is_empty())

@@ -40,6 +40,15 @@ pub(crate) struct Secrets {
 type Read = (Instant, SharedSecret);
 type SharedSecret = Arc<OnceCell<Option<Secret>>>;
 
+// === impl SecretError ===
+
+impl SecretError {
+    /// Returns true if the operator is not allowed to read the Secret.
+    pub(crate) fn is_forbidden(&self) -> bool {
+        is_forbidden(&self.1)
+    }
+}
+
 // === impl Secrets ===
 
 impl Secrets {
@@ -82,7 +91,7 @@ impl Secrets {
             let presence = match self.read(namespace, name).await {
                 Ok(Some(secret)) => Presence::Found(secret.keys().map(Box::from).collect()),
                 Ok(None) => Presence::Missing,
-                Err(SecretError(_, cause)) if is_forbidden(&cause) => Presence::Forbidden,
+                Err(error) if error.is_forbidden() => Presence::Forbidden,
                 Err(error) => return Err(error),
             };
             found.insert(name.into(), presence);

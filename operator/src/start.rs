@@ -223,7 +223,12 @@ impl Operator {
         let components = Arc::clone(stores.of(Kind::Component));
         let reporting = sidecars::report_crashes(client.clone(), components);
         self.spawn("crashes", leadership.then(reporting));
-        let writing = status::run(client.clone(), watched.clone(), stores);
+        let writing = status::run(
+            client.clone(),
+            watched.clone(),
+            stores,
+            self.flags.readiness(),
+        );
         self.spawn("status", leadership.then(writing));
     }
 

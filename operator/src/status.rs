@@ -19,7 +19,7 @@ use trilby_k8s::{Event, WorkQueue, scoped_api, watch_reduced};
 use trilby_model::{APP_ID, Kind, NamespacedName, ObjectKey};
 use trilby_operator_core::{
     resource::Resource,
-    status::{AppPod, Apps, StatusInputs, next_check, other_actor_stores, plan},
+    status::{AppPod, Apps, Readiness, StatusInputs, next_check, other_actor_stores, plan},
 };
 use trilby_runtime::{BoxError, reconcile_span};
 
@@ -46,6 +46,7 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_m
 /// Maintains the status of all resources in the stores.
 struct Controller {
     start: Instant,
+    readiness: Readiness,
     stores: Stores,
     secrets: Secrets,
     writer: StatusWriter,
@@ -55,13 +56,19 @@ struct Controller {
 
 /// Runs the status controller, which writes conditions and Events. Never returns. Pods are watched
 /// in `namespace`, or in all namespaces if `namespace` is `None`.
-pub(crate) async fn run(client: Client, namespace: Option<String>, stores: Stores) {
+pub(crate) async fn run(
+    client: Client,
+    namespace: Option<String>,
+    stores: Stores,
+    readiness: Readiness,
+) {
     let pods = scoped_api(client.clone(), namespace.as_deref());
     let labeled = ListParams::default().labels(APP_ID);
     let read = |pod: PartialObjectMeta<Pod>| app_pod(pod.metadata);
     let pods = watch_reduced(pods, "Pod", labeled, read);
     let controller = Controller {
         start: Instant::now(),
+        readiness,
         stores,
         secrets: Secrets::new(client.clone()),
         writer: StatusWriter::new(client),
@@ -202,7 +209,7 @@ impl Controller {
             apps: self.apps.as_ref(),
         };
         let now = trilby_runtime::now();
-        let Some(plan) = plan(resource, inputs, now) else {
+        let Some(plan) = plan(resource, inputs, self.readiness, now) else {
             return Ok(next_check(resource, resource.conditions(), now));
         };
         self.writer.write(resource, &plan).await?;

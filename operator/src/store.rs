@@ -2,6 +2,7 @@
 //! store.
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 
 use jiff::Timestamp;
@@ -56,8 +57,10 @@ struct State {
 pub struct Stores([Arc<Store>; Kind::ALL.len()]);
 
 /// The pending changes of one update stream.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Queue {
+    /// The remote address of the stream's connection.
+    address: SocketAddr,
     changes: Mutex<ChangeQueue>,
     filled: Notify,
 }
@@ -198,11 +201,20 @@ impl Store {
         self.state.lock().index.get(namespace, name).cloned()
     }
 
-    /// Subscribes to all future changes in a namespace. If `since` is set, also replays the changes
-    /// that a sidecar may have missed since that time.
-    pub fn subscribe(&self, namespace: &str, since: Option<Timestamp>) -> Subscription {
+    /// Subscribes to all future changes in a namespace, for the connection from `address`. If
+    /// `since` is set, also replays the changes that a sidecar may have missed since that time.
+    pub fn subscribe(
+        &self,
+        namespace: &str,
+        address: SocketAddr,
+        since: Option<Timestamp>,
+    ) -> Subscription {
         let mut state = self.state.lock();
-        let queue = Arc::<Queue>::default();
+        let queue = Arc::new(Queue {
+            address,
+            changes: Mutex::default(),
+            filled: Notify::new(),
+        });
         if let Some(since) = since {
             state
                 .missed(namespace, since)
@@ -212,6 +224,19 @@ impl Store {
         let stream = (namespace.into(), Arc::downgrade(&queue));
         state.streams.push(stream);
         Subscription { queue }
+    }
+
+    /// Queues all resources of a namespace for the subscriptions of the connection from `address`.
+    pub fn resend(&self, namespace: &str, address: SocketAddr) {
+        let state = self.state.lock();
+        let streams = state.streams.iter().filter(|(own, _)| **own == *namespace);
+        let queues = streams.filter_map(|(_, queue)| queue.upgrade());
+        for queue in queues.filter(|queue| queue.address == address) {
+            for resource in state.index.list(namespace) {
+                queue.changes.lock().resend(Arc::clone(resource));
+            }
+            queue.filled.notify_one();
+        }
     }
 }
 
@@ -308,115 +333,4 @@ impl Subscription {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use serde_json::json;
-    use tokio::sync::mpsc::unbounded_channel;
-    use tokio::time::advance;
-
-    use super::*;
-
-    fn component(namespace: &str, name: &str) -> Resource {
-        let object = json!({"metadata": {"namespace": namespace, "name": name}});
-        Resource::new(Kind::Component, object).unwrap()
-    }
-
-    #[test]
-    fn each_kind_has_its_store() {
-        let stores = Stores::default();
-        assert_eq!(Kind::ALL.map(|kind| stores.of(kind).kind()), Kind::ALL);
-    }
-
-    #[tokio::test]
-    async fn subscription_receives_own_namespace_and_is_removed_when_dropped() {
-        let store = Store::new(Kind::Component);
-        store.reset(vec![component("shop", "old")]);
-        drop(store.subscribe("shop", None));
-        let mut stream = store.subscribe("shop", None);
-        assert_eq!(store.state.lock().streams.len(), 1);
-        store.apply(component("bank", "other"));
-        store.apply(component("shop", "new"));
-        assert_eq!(stream.next().await.new.unwrap().name(), "new");
-    }
-
-    #[tokio::test]
-    async fn replays_recent_writes_after_fresh_changes() {
-        let written = |name: &str, time: &str| {
-            let metadata = json!({"namespace": "shop", "name": name, "creationTimestamp": time});
-            Resource::new(Kind::Resiliency, json!({"metadata": metadata})).unwrap()
-        };
-        let store = Store::new(Kind::Resiliency);
-        store.reset(vec![
-            written("old", "2026-01-01T00:00:59Z"),
-            written("new", "2026-01-01T00:01:00Z"),
-        ]);
-        let mut stream = store.subscribe("shop", "2026-01-01T00:01:00Z".parse().ok());
-        store.apply(written("newer", "2026-01-01T00:02:00Z"));
-        for (name, known) in [("newer", false), ("new", true)] {
-            let change = stream.next().await;
-            assert_eq!(change.may_be_known, known);
-            assert_eq!(change.new.unwrap().name(), name);
-        }
-    }
-
-    /// Checks that recent deletions are replayed, unless the resource was recreated. A sidecar can
-    /// miss a deletion in two cases. The sidecar listed the resource just before the deletion, or
-    /// the operator exited before sending the deletion.
-    #[tokio::test(start_paused = true)]
-    async fn replays_recent_deletions_unless_recreated() {
-        let store = Store::new(Kind::Resiliency);
-        store.reset(Vec::new());
-        let named = |name| {
-            let metadata = json!({"namespace": "shop", "name": name});
-            Resource::new(Kind::Resiliency, json!({"metadata": metadata})).unwrap()
-        };
-        let delete = |name| {
-            store.apply(named(name));
-            store.delete(&named(name));
-        };
-        delete("before");
-        advance(Duration::from_secs(2)).await;
-        let since = now() - Duration::from_secs(1);
-        ["back", "after"].into_iter().for_each(delete);
-        store.apply(named("back"));
-        let mut stream = store.subscribe("shop", Some(since));
-        assert_eq!(stream.next().await.old.unwrap().name(), "after");
-        assert_eq!(stream.queue.changes.lock().pop(), None);
-        (0..2 * MAX_DELETED).for_each(|_| delete("many"));
-        assert_eq!(store.state.lock().deleted.len(), MAX_DELETED);
-        advance(2 * MAX_ROLLING_RESTART).await;
-        delete("last");
-        assert_eq!(store.state.lock().deleted.len(), 1);
-    }
-
-    #[tokio::test]
-    async fn observers_are_notified_of_all_events() {
-        let store = Store::new(Kind::Component);
-        let (observer, mut names) = unbounded_channel();
-        let mut notified = || {
-            let names = std::iter::from_fn(|| names.try_recv().ok());
-            names
-                .map(|key: ObjectKey<Kind>| key.name.to_string())
-                .collect::<Vec<_>>()
-        };
-        store.reset(vec![component("shop", "a"), component("shop", "b")]);
-        store.notify(observer);
-        assert_eq!(notified(), ["a", "b"]);
-        store.apply(component("shop", "a"));
-        assert_eq!(notified(), ["a"]);
-        store.delete(&component("shop", "a"));
-        assert_eq!(notified(), ["a"]);
-        store.reset(Vec::new());
-        assert_eq!(notified(), ["b"]);
-    }
-
-    #[tokio::test]
-    async fn available_waits_for_api_server_response() {
-        let store = Store::new(Kind::McpServer);
-        let (availability, ()) = tokio::join!(store.available(), async { store.set_missing() });
-        assert_eq!(availability, Availability::Missing);
-        store.reset(Vec::new());
-        assert_eq!(store.available().await, Availability::Listed);
-    }
-}
+mod tests;

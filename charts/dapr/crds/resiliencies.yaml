@@ -22,6 +22,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Valid")].status
       name: Valid
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
     - jsonPath: .status.conditions[?(@.status!="True")].reason
       name: Problem
       type: string
@@ -240,6 +243,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              observedGeneration:
+                description: |-
+                  Generation of the resource that the operator has checked. Set only with the Helm value
+                  `dapr_operator.resourceStatus.strictReadiness`. Each condition always has its own generation.
+                type: integer
             type: object
         type: object
     served: true

@@ -39,6 +39,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Valid")].status
       name: Valid
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
     - jsonPath: .status.conditions[?(@.status!="True")].reason
       name: Problem
       type: string
@@ -149,6 +152,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              observedGeneration:
+                description: |-
+                  Generation of the resource that the operator has checked. Set only with the Helm value
+                  `dapr_operator.resourceStatus.strictReadiness`. Each condition always has its own generation.
+                type: integer
             type: object
         type: object
     served: true
@@ -167,6 +175,9 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Valid")].status
       name: Valid
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
       type: string
     - jsonPath: .status.conditions[?(@.status!="True")].reason
       name: Problem
@@ -299,6 +310,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              observedGeneration:
+                description: |-
+                  Generation of the resource that the operator has checked. Set only with the Helm value
+                  `dapr_operator.resourceStatus.strictReadiness`. Each condition always has its own generation.
+                type: integer
             type: object
         type: object
     served: true

@@ -4,6 +4,7 @@
 mod check;
 mod cli;
 mod console;
+mod control_plane_restore;
 mod ecosystem;
 mod jobs;
 mod keys;
@@ -22,6 +23,7 @@ mod rollouts;
 mod rotation;
 mod scheduler;
 mod scheduler_scaling;
+mod secrets;
 mod services;
 mod shared;
 mod silent_api_server;

@@ -9,8 +9,10 @@
 //! 1.19).
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 
 use crate::change::Change;
+use crate::resource::Resource;
 
 /// The changes that one stream has not sent yet, oldest first, all from one namespace.
 #[derive(Debug, Default)]
@@ -39,8 +41,18 @@ impl ChangeQueue {
         }
     }
 
-    /// Puts the most recently popped change back at the front of the queue. Call this if the change
-    /// was not sent. The change is merged with any later change of the same resource.
+    /// Adds a resource that the sidecar may already have, unless a change of it is pending.
+    pub fn resend(&mut self, resource: Arc<Resource>) {
+        if !self.changes.contains_key(resource.name()) {
+            self.push(Change::missed(resource));
+        }
+    }
+
+    /// Puts the most recently popped change back into the queue. Call this if the change was not
+    /// sent. The change is merged with any later change of the same resource.
+    ///
+    /// A change that restarts the sidecar stays first, because any restart would load it. Other
+    /// changes go last, so that they do not block the rest of the queue.
     pub fn put_back(&mut self, mut change: Change) {
         let Some(name) = change
             .resource()
@@ -52,7 +64,11 @@ impl ChangeQueue {
             change = change.followed_by(waiting);
             self.order.retain(|other| *other != name);
         }
-        self.order.push_front(name.clone());
+        if change.restarts_sidecars() {
+            self.order.push_front(name.clone());
+        } else {
+            self.order.push_back(name.clone());
+        }
         self.changes.insert(name, change);
     }
 
@@ -60,8 +76,8 @@ impl ChangeQueue {
     /// resource that was deleted and recreated is returned as two changes: a deletion, then a
     /// creation.
     ///
-    /// Replayed changes come last. Each replayed change must wait until the sidecar may restart,
-    /// and a single restart makes all replayed changes unnecessary.
+    /// Replayed changes that restart the sidecar come last. Each of them must wait until the sidecar
+    /// may restart, and a single restart makes all of them unnecessary.
     pub fn pop(&mut self) -> Option<Change> {
         while let Some(name) = self.pop_name() {
             let mut change = self.changes.remove(&name)?;
@@ -78,20 +94,18 @@ impl ChangeQueue {
     }
 
     fn pop_name(&mut self) -> Option<Box<str>> {
-        let is_fresh = |name| {
+        let is_urgent = |name| {
             self.changes
                 .get(name)
-                .is_some_and(|change| !change.may_be_known)
+                .is_some_and(|change| !(change.may_be_known && change.restarts_sidecars()))
         };
-        let position = self.order.iter().position(is_fresh);
+        let position = self.order.iter().position(is_urgent);
         self.order.remove(position.unwrap_or_default())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use proptest::prelude::*;
     use rstest::rstest;
     use serde_json::json;
@@ -100,7 +114,6 @@ mod tests {
     use crate::change::EventType;
     use crate::fixtures::component_with;
     use crate::index::Index;
-    use crate::resource::Resource;
 
     fn revision(name: &str, revision: u8) -> Resource {
         component_with(name, &json!({"spec": {"revision": revision}}))
@@ -121,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn merged_changes_keep_their_position_after_put_back() {
+    fn a_change_that_is_put_back_is_merged_and_goes_last() {
         let mut index = Index::default();
         let mut queue = ChangeQueue::default();
         for (name, number) in [("b", 1), ("a", 1), ("b", 2), ("c", 1)] {
@@ -131,7 +144,7 @@ mod tests {
         let first = queue.pop().unwrap();
         queue.push(index.apply(revision("b", 3)).unwrap());
         queue.put_back(first);
-        assert_eq!(pop_all(&mut queue), [("b".into(), 3), ("a".into(), 1)]);
+        assert_eq!(pop_all(&mut queue), [("a".into(), 1), ("b".into(), 3)]);
     }
 
     /// Checks that a deletion is sent even if a replayed change of the same resource is still

@@ -6,8 +6,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
-use serde_json::{Map, Value};
-use trilby_crds::status::Condition;
+use serde_json::{Map, Value, json};
+use trilby_crds::status::{Condition, Status};
 use trilby_model::{Kind, ObjectKey, is_in_scope};
 
 use crate::secrets;
@@ -26,7 +26,7 @@ pub struct Resource {
     scopes: Box<[Box<str>]>,
     secrets: Box<[Box<str>]>,
     generation: Option<i64>,
-    conditions: Box<[Condition]>,
+    status: Status,
     typed: bool,
     fingerprint: u64,
     json: Box<[u8]>,
@@ -38,15 +38,15 @@ impl Resource {
     /// Parses an object from the API server. Returns `None` if it has no name or namespace.
     ///
     /// `managedFields` and `status` are removed from the JSON because sidecars do not need them.
-    /// The status conditions are stored separately.
+    /// The status is stored separately.
     pub fn new(kind: Kind, mut object: Value) -> Option<Self> {
         let written = written(&object["metadata"]);
         if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("managedFields");
         }
-        let conditions = object
+        let status = object
             .as_object_mut()
-            .and_then(|fields| fields.remove("status"));
+            .and_then(|fields| serde_json::from_value(fields.remove("status")?).ok());
         let text = |field| Some(Box::from(object["metadata"][field].as_str()?));
         Some(Self {
             kind,
@@ -57,7 +57,7 @@ impl Resource {
             received: None,
             scopes: scopes(kind, &object),
             generation: object["metadata"]["generation"].as_i64(),
-            conditions: self::conditions(conditions),
+            status: status.unwrap_or_default(),
             typed: is_typed(kind, &object),
             fingerprint: fingerprint(&object),
             json: object.to_string().into_bytes().into_boxed_slice(),
@@ -138,7 +138,12 @@ impl Resource {
 
     /// Returns the conditions in the resource's status.
     pub fn conditions(&self) -> &[Condition] {
-        &self.conditions
+        self.status.conditions.as_deref().unwrap_or_default()
+    }
+
+    /// Returns `status.observedGeneration`, if it is set.
+    pub(crate) fn observed_generation(&self) -> Option<i64> {
+        self.status.observed_generation
     }
 
     /// Returns the app IDs that the resource is scoped to. An empty list means all apps.
@@ -202,6 +207,18 @@ impl Resource {
         typed(self.kind, self.to_value()).to_string().into_bytes()
     }
 
+    /// Returns a list entry that makes a running sidecar discard the whole list, and log `cause`.
+    ///
+    /// A list has no proper way to leave one resource as it is. daprd unloads an omitted resource.
+    /// If the call fails, daprd retries it for 15 minutes, and handles no events meanwhile. Only an
+    /// entry that it cannot parse makes it skip the list and continue (Dapr:
+    /// `pkg/runtime/hotreload/loader/operator`). Its error message quotes an invalid timestamp.
+    pub fn placeholder(&self, cause: &str) -> Vec<u8> {
+        let text = format!("the operator withholds {self:?}: {cause}");
+        let entry = json!({"metadata": {"name": self.name, "creationTimestamp": text}});
+        entry.to_string().into_bytes()
+    }
+
     /// Returns a reference to the resource for use in an Event.
     pub fn object_ref(&self) -> ObjectReference {
         let kind = self.kind.resource_type();
@@ -252,14 +269,6 @@ fn written(metadata: &Value) -> Option<Timestamp> {
     times.filter_map(|time| time.as_str()?.parse().ok()).max()
 }
 
-/// Extracts the conditions from a status and discards all other status fields.
-fn conditions(status: Option<Value>) -> Box<[Condition]> {
-    let conditions = status.and_then(|mut status| Some(status.get_mut("conditions")?.take()));
-    conditions
-        .and_then(|conditions| serde_json::from_value(conditions).ok())
-        .unwrap_or_default()
-}
-
 /// Extracts the scopes of an object. A Configuration has no scopes, because sidecars request it by
 /// name.
 fn scopes(kind: Kind, object: &Value) -> Box<[Box<str>]> {
@@ -271,139 +280,4 @@ fn scopes(kind: Kind, object: &Value) -> Box<[Box<str>]> {
 }
 
 #[cfg(test)]
-mod tests {
-    use rstest::rstest;
-    use serde_json::json;
-
-    use super::*;
-    use crate::fixtures::{component, component_with};
-
-    #[rstest]
-    #[case(json!({}), true)]
-    #[case(json!({"scopes": null}), true)]
-    #[case(json!({"scopes": []}), true)]
-    #[case(json!({"scopes": ["other", "app"]}), true)]
-    #[case(json!({"scopes": ["other"]}), false)]
-    fn scopes_determine_visibility(#[case] fields: Value, #[case] visible: bool) {
-        assert_eq!(component_with("c", &fields).is_visible_to("app"), visible);
-    }
-
-    #[rstest]
-    #[case::field(json!({"metadata": {"resourceVersion": "2", "uid": "u"}}), false)]
-    #[case::managed_fields(json!({"metadata": {"resourceVersion": "2", "managedFields": [2]}}), true)]
-    #[case::status(json!({"metadata": {"resourceVersion": "2"}, "status": {"conditions": []}}), true)]
-    #[case::label(json!({"metadata": {"resourceVersion": "2", "labels": {"a": "b"}}}), false)]
-    #[case::spec(json!({"metadata": {"resourceVersion": "2"}, "spec": {"type": "x"}}), false)]
-    #[case::scopes(json!({"metadata": {"resourceVersion": "2"}, "scopes": ["a"]}), false)]
-    #[case::no_version(json!({}), true)]
-    fn replays_and_status_updates_are_not_changes(#[case] newer: Value, #[case] same: bool) {
-        let metadata = json!({"resourceVersion": "1", "managedFields": [1]});
-        let older = component_with("c", &json!({"metadata": metadata}));
-        assert_eq!(older.is_same_as(&component_with("c", &newer)), same);
-    }
-
-    #[rstest]
-    #[case::same(json!({"uid": "a", "generation": 3}), json!({"uid": "a", "generation": 4}), false)]
-    #[case::another(json!({"uid": "a", "generation": 3}), json!({"uid": "b", "generation": 3}), true)]
-    #[case::generation_decreases(json!({"generation": 3}), json!({"generation": 1}), true)]
-    #[case::generation_increases(json!({"generation": 3}), json!({"generation": 4}), false)]
-    #[case::nothing_known(json!({}), json!({}), false)]
-    #[case::generation_lost(json!({"generation": 3}), json!({}), false)]
-    fn detects_replacement_by_uid_or_generation(
-        #[case] old: Value,
-        #[case] new: Value,
-        #[case] replaced: bool,
-    ) {
-        let with = |metadata: Value| component_with("c", &json!({"metadata": metadata}));
-        assert_eq!(with(old).is_replaced_by(&with(new)), replaced);
-    }
-
-    #[rstest]
-    #[case::label(json!({"metadata": {"labels": {"a": "b"}}}), true)]
-    #[case::typed(json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component"}), true)]
-    #[case::spec(json!({"spec": {"type": "x"}}), false)]
-    #[case::scopes(json!({"scopes": ["a"]}), false)]
-    #[case::secret(json!({"spec": {"metadata": [{"secretKeyRef": {"name": "s"}}]}}), false)]
-    fn metadata_only_changes_are_equivalent(#[case] fields: Value, #[case] same: bool) {
-        let older = component_with("c", &json!({"metadata": {"labels": {"a": "a"}}}));
-        assert_eq!(older.is_equivalent_to(&component_with("c", &fields)), same);
-    }
-
-    #[rstest]
-    #[case::unknown(json!({"creationTimestamp": null}), None)]
-    #[case::created(json!({"creationTimestamp": "2026-01-02T03:04:05Z"}), Some("2026-01-02T03:04:05Z"))]
-    #[case::changed(json!({"creationTimestamp": "2026-01-02T03:04:05Z", "managedFields": [
-        {"manager": "a", "time": "2026-02-02T00:00:00Z"},
-        {"manager": "b", "time": "2026-01-03T00:00:00Z"},
-        {"manager": "c", "time": "2026-03-02T00:00:00Z", "subresource": "status"},
-    ]}), Some("2026-02-02T00:00:00Z"))]
-    fn write_time_ignores_status_updates(#[case] metadata: Value, #[case] time: Option<&str>) {
-        let resource = component_with("c", &json!({"metadata": metadata}));
-        assert_eq!(resource.written(), time.map(|time| time.parse().unwrap()));
-    }
-
-    #[rstest]
-    #[case::status_update(1, 10, 20)]
-    #[case::changed_in_the_same_second(2, 10, 30)]
-    #[case::changed_later(2, 25, 30)]
-    #[case::operator_clock_is_behind(2, 40, 40)]
-    fn a_version_is_available_from_its_first_receipt(
-        #[case] generation: i64,
-        #[case] written: i64,
-        #[case] expected: i64,
-    ) {
-        let at = |second| Timestamp::from_second(second).unwrap();
-        let version = |generation, written| {
-            let metadata = json!({"generation": generation, "creationTimestamp": at(written)});
-            component_with("c", &json!({"metadata": metadata}))
-        };
-        let known = version(1, 10).received_at(at(20), None);
-        let resource = version(generation, written).received_at(at(30), Some(&known));
-        assert_eq!(resource.available_since(), Some(at(expected)));
-    }
-
-    #[test]
-    fn status_is_stored_separately() {
-        let condition = json!({"type": "Valid", "status": "True"});
-        let fields = json!({"status": {"conditions": [condition], "more": 1}});
-        let resource = component_with("c", &fields);
-        assert_eq!(resource.to_value().get("status"), None);
-        assert_eq!(resource.conditions()[0].type_, "Valid");
-    }
-
-    #[test]
-    fn only_typed_json_adds_missing_type_fields() {
-        let fields = json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component"});
-        let untyped = component("c");
-        let typed = component_with("c", &fields);
-        assert_eq!(untyped.to_value().get("kind"), None);
-        assert_eq!(typed.typed_json(), typed.json());
-        let added: Value = serde_json::from_slice(&untyped.typed_json()).unwrap();
-        assert_eq!(added, typed.to_value());
-    }
-
-    #[test]
-    fn preserves_unknown_json_fields() {
-        let object = json!({
-            "metadata": {"name": "c", "namespace": "n", "creationTimestamp": null},
-            "spec": {"metadata": [{"name": "a", "value": {"deep": [1, 2.5, "<&>", null]}}]},
-            "unknown": {"kept": true},
-        });
-        let resource = Resource::new(Kind::Component, object.clone()).unwrap();
-        assert_eq!(resource.to_value(), object);
-    }
-
-    #[rstest]
-    #[case(json!({"metadata": {"name": "c"}}))]
-    #[case(json!({"metadata": {"namespace": "n"}}))]
-    #[case(json!("text"))]
-    fn rejects_objects_without_name_or_namespace(#[case] object: Value) {
-        assert_eq!(Resource::new(Kind::Component, object), None);
-    }
-
-    #[test]
-    fn debug_shows_no_content() {
-        let resource = component_with("c", &json!({"spec": {"metadata": [{"value": "hush"}]}}));
-        assert_eq!(format!("{resource:?}"), "Component default/c");
-    }
-}
+mod tests;

@@ -10,13 +10,16 @@
 mod actor_store;
 mod apps;
 mod conditions;
+mod ready;
 mod references;
+mod secrets;
 
 pub use actor_store::{is_actor_store, other_actor_stores};
 pub(crate) use actor_store::{kept_store, second_store};
 pub use apps::{AppPod, Apps};
 pub use conditions::{
-    Assessment, Presence, REFERENCES, StatusInputs, StatusPlan, conditions, had_secrets,
-    has_secrets, is_fault, is_secret_store, next_check, plan,
+    Assessment, REFERENCES, StatusInputs, StatusPlan, conditions, is_fault, next_check, plan,
 };
-pub use references::missing_components;
+pub use ready::{READY, Readiness};
+pub use references::{missing_components, uses_middleware};
+pub use secrets::{Presence, had_keys, had_secrets, has_secrets, is_secret_store};

@@ -12,6 +12,29 @@ pub(super) struct Caller {
     /// Remote address, which is unique per connection.
     pub(super) address: SocketAddr,
     pub(super) peer: Peer,
+    pub(super) stage: Stage,
+}
+
+/// The stage of its life in which a sidecar requests resources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// The sidecar starts or restarts its runtime, and exits if the request fails.
+    Starting,
+    /// The sidecar has loaded its resources, and unloads those that a list omits.
+    Running,
+}
+
+impl Stage {
+    /// daprd sets a deadline only on the requests that it makes while it starts (Dapr:
+    /// `pkg/internal/loader/kubernetes`). An open stream would not be a reliable sign, because a
+    /// sidecar that reconnects can list before it opens its streams again.
+    fn of<T>(request: &Request<T>) -> Self {
+        if request.metadata().contains_key("grpc-timeout") {
+            Self::Starting
+        } else {
+            Self::Running
+        }
+    }
 }
 
 /// Returns the caller if the request is for the caller's own namespace. The caller may be in any
@@ -21,7 +44,8 @@ pub(super) fn authorize<T>(
     namespace: impl FnOnce(&T) -> &str,
 ) -> Result<Caller, Status> {
     let peer = request.extensions().get::<Peer>();
-    let caller = peer.and_then(identify).ok_or_else(|| {
+    let caller = peer.and_then(|peer| identify(peer, Stage::of(request)));
+    let caller = caller.ok_or_else(|| {
         Status::permission_denied("the identity of the caller could not be determined")
     })?;
     let own = &caller.app.namespace;
@@ -35,12 +59,13 @@ pub(super) fn authorize<T>(
     Ok(caller)
 }
 
-fn identify(peer: &Peer) -> Option<Caller> {
+fn identify(peer: &Peer, stage: Stage) -> Option<Caller> {
     let app = Workload::try_from(peer.spiffe_id()?).ok()?;
     let is_named = !app.namespace.is_empty() && !app.app_id.is_empty();
     is_named.then(|| Caller {
         app,
         address: peer.address(),
         peer: peer.clone(),
+        stage,
     })
 }

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use trilby_operator_core::{
     resource::{Resource, typed},
-    secrets::{Unresolved, resolve},
+    secrets::{Unresolved, require_keys, resolve},
+    status::had_keys,
 };
 
+use super::caller::Stage;
 use crate::secrets::{SecretError, Secrets};
 
 /// Error that prevents a resource from being sent to a sidecar.
@@ -21,12 +23,23 @@ pub(super) enum RenderError {
     Secret(#[from] SecretError),
 }
 
+impl RenderError {
+    /// Returns true if the error persists until the resource, its Secret or a permission changes.
+    pub(super) fn is_permanent(&self) -> bool {
+        match self {
+            Self::Unresolved(_) => true,
+            Self::Secret(error) => error.is_forbidden(),
+        }
+    }
+}
+
 /// Renders a resource for a unary response, with secrets resolved and `apiVersion` and `kind` set.
 pub(super) async fn response(
     resource: &Resource,
     secrets: &Secrets,
+    stage: Stage,
 ) -> Result<Vec<u8>, RenderError> {
-    let object = complete(resource, secrets).await?;
+    let object = complete(resource, secrets, stage).await?;
     let typed = object.map(|object| typed(resource.kind(), object).to_string().into_bytes());
     Ok(typed.unwrap_or_else(|| resource.typed_json()))
 }
@@ -34,13 +47,20 @@ pub(super) async fn response(
 /// Renders a resource for an update stream, with secrets resolved. Does not add a missing
 /// `apiVersion` or `kind` (Dapr: `tests/integration/suite/operator/api`).
 pub(super) async fn event(resource: &Resource, secrets: &Secrets) -> Result<Vec<u8>, RenderError> {
-    let object = complete(resource, secrets).await?;
+    let object = complete(resource, secrets, Stage::Running).await?;
     let json = object.map(|object| object.to_string().into_bytes());
     Ok(json.unwrap_or_else(|| resource.json().to_vec()))
 }
 
 /// Returns the resource with its secrets resolved, or `None` if it references no Secrets.
-async fn complete(resource: &Resource, secrets: &Secrets) -> Result<Option<Value>, RenderError> {
+///
+/// A missing key leaves its field empty, as with Dapr. For a running sidecar, a key that was removed
+/// is an error instead, because the empty field would replace a working value.
+async fn complete(
+    resource: &Resource,
+    secrets: &Secrets,
+    stage: Stage,
+) -> Result<Option<Value>, RenderError> {
     if resource.secrets().is_empty() {
         return Ok(None);
     }
@@ -51,6 +71,9 @@ async fn complete(resource: &Resource, secrets: &Secrets) -> Result<Option<Value
         }
     }
     let mut object = resource.to_value();
+    if stage == Stage::Running && had_keys(resource) {
+        require_keys(resource.kind(), &object, &known)?;
+    }
     resolve(resource.kind(), &mut object, &known)?;
     Ok(Some(object))
 }

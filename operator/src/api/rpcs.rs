@@ -1,90 +1,39 @@
 //! The RPC handlers of the operator API, implemented generically over the resource kind.
 
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 use trilby_identity_core::Workload;
 use trilby_model::Kind;
-use trilby_net::{Share, holding};
-use trilby_operator_core::{
-    canary::ROLLOUT_TIME,
-    resource::Resource,
-    secrets::Unresolved,
-    status::{had_secrets, has_secrets},
-};
+use trilby_net::holding;
 use trilby_proto::operator::v1::{self, operator_server::Operator};
 use trilby_runtime::chain;
 
-use super::caller::{Caller, authorize};
-use super::render::{RenderError, response};
+use super::Api;
+use super::caller::{Caller, Stage, authorize};
+use super::render::response;
 use super::updates::Update;
-use super::{Api, unread};
-
-/// Maximum time that a list request waits while its namespace has too much unsent response data.
-/// Requests wait only if some sidecars do not read their responses promptly.
-const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a read from the API server may take before the operator disconnects a starting sidecar.
 /// daprd sets a deadline of five seconds on each call (Dapr: `pkg/config`).
 const READ_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How often a waiting list request checks whether the canary sidecar has loaded a changed
-/// Component.
-const CANARY_POLL_INTERVAL: Duration = Duration::from_millis(500);
-
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 type RpcResult<T> = Result<Response<T>, Status>;
 
 impl Api {
-    /// Lists the resources that are visible to the caller, and builds the response with `message`.
-    /// If a resource references a Secret that does not exist, only that resource is omitted. The
-    /// list still succeeds.
-    async fn list<T>(
-        &self,
-        caller: &Caller,
-        kind: Kind,
-        message: fn(Vec<Vec<u8>>) -> T,
-    ) -> RpcResult<T> {
-        let store = self.available(kind).await?;
-        let app = &caller.app;
-        let mut resources = store.map_or_else(Vec::new, |store| store.list(&app.namespace));
-        // Filter first, so that only the Secrets of visible resources are read.
-        resources.retain(|resource| resource.is_visible_to(&app.app_id));
-        if kind == Kind::Component {
-            self.await_canaries(caller, &resources).await?;
-        }
-        let mut shares = vec![self.share(&app.namespace, &resources).await?];
-        let mut documents = Vec::with_capacity(resources.len());
-        for resource in resources {
-            if resource.secrets().is_empty() {
-                documents.push(resource.typed_json());
-                continue;
-            }
-            let reading = response(&resource, &self.secrets);
-            match self.disconnect_if_slow(caller, reading).await {
-                Ok(json) => {
-                    let secrets = json.len().saturating_sub(resource.json().len());
-                    shares.push(self.count(&app.namespace, secrets)?);
-                    documents.push(json);
-                }
-                Err(RenderError::Unresolved(error)) => {
-                    self.check_omittable(caller, &resource, &error)?;
-                }
-                Err(error) => return Err(Status::unknown(chain(&error))),
-            }
-        }
-        Ok(holding(message(documents), shares))
-    }
-
     /// Awaits a read from the API server, and disconnects a starting sidecar if the read is slow.
     ///
     /// Without the disconnect, the sidecar would keep retrying on the same connection while this
     /// operator cannot reach the API server. A new connection may reach another operator replica.
-    async fn disconnect_if_slow<F: Future>(&self, caller: &Caller, reading: F) -> F::Output {
+    pub(super) async fn disconnect_if_slow<F: Future>(
+        &self,
+        caller: &Caller,
+        reading: F,
+    ) -> F::Output {
         let mut reading = pin!(reading);
         if let Ok(read) = timeout(READ_TIMEOUT, &mut reading).await {
             return read;
@@ -97,70 +46,6 @@ impl Api {
         reading.await
     }
 
-    /// Decides whether a resource with unresolved secrets may be omitted from a list.
-    ///
-    /// Fails the request if a running sidecar may have loaded the resource. Omitting the resource
-    /// would make that sidecar unload it. A sidecar counts as running if it has an open stream.
-    /// Requests from starting sidecars do not fail, because these sidecars would exit on the error.
-    fn check_omittable(
-        &self,
-        caller: &Caller,
-        resource: &Resource,
-        cause: &Unresolved,
-    ) -> Result<(), Status> {
-        tracing::warn!("not sending {resource:?} to sidecars: {cause}");
-        if has_secrets(resource) {
-            self.stores.of(resource.kind()).notify_of(resource);
-        }
-        if self.streams.is_used_by(&(caller.address, resource.kind())) && had_secrets(resource) {
-            return Err(Status::unavailable(format!("{resource:?}: {cause}")));
-        }
-        Ok(())
-    }
-
-    /// Rejects a list request if the list includes a Component that the sidecar may not load yet.
-    /// Running sidecars list Components every minute and load new ones. If the request fails, these
-    /// sidecars keep their current Components.
-    ///
-    /// A sidecar without an open stream is restarting its runtime and would exit if the request
-    /// failed. For such a sidecar, this method first waits until the canary sidecar has loaded the
-    /// Component.
-    async fn await_canaries(
-        &self,
-        caller: &Caller,
-        components: &[Arc<Resource>],
-    ) -> Result<(), Status> {
-        let Some(canaries) = &self.canaries else {
-            return Ok(());
-        };
-        let app = &caller.app;
-        let address = caller.address.ip();
-        let deadline = Instant::now() + ROLLOUT_TIME.unsigned_abs();
-        while let Some(component) = canaries.first_withheld(app, address, components).await {
-            let is_running = self.streams.is_used_by(&(caller.address, Kind::Component));
-            if is_running || self.stopping.is_cancelled() || Instant::now() >= deadline {
-                let text =
-                    format!("{component:?} is not yet rolled out to all sidecars of the app");
-                return Err(Status::unavailable(text));
-            }
-            sleep(CANARY_POLL_INTERVAL).await;
-        }
-        Ok(())
-    }
-
-    /// Reserves space for this list in the namespace's quota of unsent response data, waiting if
-    /// necessary. The returned reservation counts against the quota until the response is sent.
-    async fn share(
-        &self,
-        namespace: &str,
-        resources: &[Arc<Resource>],
-    ) -> Result<Share<Box<str>>, Status> {
-        let bytes: usize = resources.iter().map(|resource| resource.json().len()).sum();
-        let share = self.unsent.take_many(namespace.into(), bytes / 1024);
-        let share = timeout(SEND_TIMEOUT, share).await;
-        share.map_err(|_| unread(namespace))
-    }
-
     /// Returns one resource from the caller's namespace. A resource that is scoped to other apps is
     /// reported as not found.
     async fn get(&self, caller: &Workload, kind: Kind, name: &str) -> RpcResult<Vec<u8>> {
@@ -169,7 +54,8 @@ impl Api {
         let Some(resource) = found.filter(|resource| resource.is_visible_to(&caller.app_id)) else {
             return Err(not_found(kind, &caller.namespace, name));
         };
-        let json = response(&resource, &self.secrets).await.map_err(|error| {
+        let json = response(&resource, &self.secrets, Stage::Starting).await;
+        let json = json.map_err(|error| {
             let place = format!("{}/{name}", caller.namespace);
             Status::unknown(format!("error getting {place}: {}", chain(&error)))
         })?;

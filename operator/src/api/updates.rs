@@ -20,7 +20,7 @@ use trilby_proto::operator::v1::ResourceEventType;
 use trilby_runtime::{chain, now};
 
 use super::caller::Caller;
-use super::render::{RenderError, event};
+use super::render::event;
 use super::rolling_restarts::Replica;
 use super::{Api, stopping};
 use crate::secrets::Secrets;
@@ -60,7 +60,7 @@ impl Api {
         let replica = restarts.then(|| self.restarts.open(&caller));
         let since = replica.as_ref().map(|replica| replica.synced_at);
         let store = self.stores.of(kind);
-        let subscription = store.subscribe(&caller.app.namespace, since);
+        let subscription = store.subscribe(&caller.app.namespace, caller.address, since);
         let subscriber = Subscriber {
             app: caller.app,
             address: caller.address.ip(),
@@ -108,9 +108,9 @@ fn resource_event_type(event_type: EventType) -> ResourceEventType {
 /// Renders the JSON for an update.
 ///
 /// A deletion is sent even if the resource's secrets cannot be resolved. For other updates, returns
-/// `None` if a Secret is missing. The sidecar then gets the resource from a later list request.
-/// Returns an error if reading a Secret fails. The error makes the sidecar list the resources again
-/// immediately.
+/// `None` if a Secret is missing or forbidden. The sidecar then gets the resource after a later list
+/// request. Returns an error if reading a Secret fails for another reason. The error makes the
+/// sidecar list the resources again immediately.
 async fn json(
     resource: &Resource,
     event_type: EventType,
@@ -119,8 +119,8 @@ async fn json(
     match event(resource, secrets).await {
         Ok(json) => Ok(Some(json)),
         Err(_) if event_type == EventType::Deleted => Ok(Some(resource.json().to_vec())),
-        Err(RenderError::Unresolved(error)) => {
-            tracing::warn!("not sending {resource:?} to sidecars: {error}");
+        Err(error) if error.is_permanent() => {
+            tracing::warn!("not sending {resource:?} to sidecars: {}", chain(&error));
             Ok(None)
         }
         Err(error) => Err(Status::unavailable(chain(&error))),
@@ -214,16 +214,15 @@ impl Subscriber {
         }
     }
 
-    /// Returns true if a Secret is missing for a Component that the app's sidecars may have loaded.
-    /// After a restart, the sidecars would run without that Component.
+    /// Returns true if a Secret or key is missing for a Component that the app's sidecars may have
+    /// loaded. After a restart, the sidecars would run without that Component or without its secret.
     async fn lacks_secret(&self) -> bool {
         let has_any =
             |component: &Arc<Resource>| !component.secrets().is_empty() && had_secrets(component);
         for component in self.components().filter(has_any) {
-            for name in component.secrets() {
-                if let Ok(None) = self.api.secrets.read(&self.app.namespace, name).await {
-                    return true;
-                }
+            let rendered = event(&component, &self.api.secrets).await;
+            if rendered.is_err_and(|error| error.is_permanent()) {
+                return true;
             }
         }
         false

@@ -22,7 +22,7 @@ fn start(server: &ApiServer) {
     for store in stores.all() {
         tokio::spawn(follow(server.client(), Arc::clone(store), None));
     }
-    tokio::spawn(run(server.client(), None, stores));
+    tokio::spawn(run(server.client(), None, stores, Readiness::Lenient));
 }
 
 fn put_component(server: &ApiServer, name: &str, mut component: Value) {
@@ -30,7 +30,7 @@ fn put_component(server: &ApiServer, name: &str, mut component: Value) {
     server.put(COMPONENTS, component);
 }
 
-/// Waits until the conditions of a Component have the expected reasons.
+/// Waits until the conditions of a Component, except `Ready`, have the expected reasons.
 async fn await_reasons(server: &ApiServer, name: &str, expected: &[&str]) {
     await_reasons_at(server, &format!("{COMPONENTS}/{name}"), expected).await;
 }
@@ -40,6 +40,7 @@ async fn await_reasons_at(server: &ApiServer, path: &str, expected: &[&str]) {
     for _ in 0..100_000 {
         conditions = server.get(path).unwrap()["status"]["conditions"].take();
         let found = conditions.as_array().into_iter().flatten();
+        let found = found.filter(|condition| condition["type"] != "Ready");
         if found.map(|condition| &condition["reason"]).eq(expected) {
             return;
         }
@@ -89,7 +90,7 @@ async fn log_line_of_a_reconciliation_identifies_its_resource() {
     let component = Resource::new(Kind::Component, component).unwrap();
     stores.of(Kind::Component).apply(component);
     let unavailable = scripted_api(|_, _| (500, json!({"code": 500})));
-    let controller = run(unavailable.client(), None, stores);
+    let controller = run(unavailable.client(), None, stores, Readiness::Lenient);
     let _ = tokio::time::timeout(PODS_TIMEOUT * 6, controller).await;
 
     let line = log.find("failed to update status").unwrap();
@@ -230,6 +231,23 @@ async fn template_problems_become_events_on_workload(#[case] path: &str) {
     let result = tokio::time::timeout(Duration::from_mins(10), checking).await;
     assert!(result.is_err());
     let expected = ["InvalidAnnotation", "ConfigurationNotFound"];
+    assert_eq!(events(&server), expected);
+}
+
+#[rstest]
+#[case("statefulsets", &["ConfigurationNotFound"])]
+#[case("daemonsets", &["InvalidAnnotation"])]
+#[tokio::test(start_paused = true)]
+async fn listed_workload_is_previewed_as_its_kind(#[case] plural: &str, #[case] expected: &[&str]) {
+    let server = ApiServer::new();
+    let mut workload = workload(json!({}));
+    workload["spec"]["template"]["metadata"]["annotations"]["dapr.io/app-id"] = "".into();
+    server.put(&format!("/apis/apps/v1/namespaces/shop/{plural}"), workload);
+    let configurations = Store::new(Kind::Configuration);
+    configurations.reset(Vec::new());
+    let checking = check_templates(server.client(), None, configurations);
+    let result = tokio::time::timeout(Duration::from_mins(1), checking).await;
+    assert!(result.is_err());
     assert_eq!(events(&server), expected);
 }
 

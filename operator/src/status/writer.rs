@@ -52,7 +52,11 @@ impl StatusWriter {
         let resource_type = resource.kind().resource_type();
         let namespace = Some(resource.namespace());
         let api = api::<Value>(self.client.clone(), resource_type, namespace);
-        let patch = Patch::Merge(json!({"status": {"conditions": plan.conditions}}));
+        let status = json!({
+            "observedGeneration": plan.observed_generation,
+            "conditions": plan.conditions,
+        });
+        let patch = Patch::Merge(json!({"status": status}));
         let params = PatchParams::apply(FIELD_MANAGER);
         api.patch_status(resource.name(), &params, &patch).await?;
         for Assessment { condition, reason } in &plan.worsened {

@@ -39,18 +39,21 @@ struct Fixture {
     api_server: Script,
 }
 
-/// Calls an RPC as an app in the namespace `shop` and returns the resources in the response.
+/// Calls an RPC as a starting sidecar in the namespace `shop` and returns the resources in the
+/// response.
 macro_rules! call {
     ($fixture:expr, $rpc:ident($request:ident $(, $name:ident)?)) => {{
         let message = v1::$request { namespace: "shop".into(), $($name: $name.into())? };
-        let response = $fixture.api.$rpc(request(Some(APP), 1, message)).await;
+        let mut request = request(Some(APP), 1, message);
+        request.set_timeout(Duration::from_secs(5));
+        let response = $fixture.api.$rpc(request).await;
         response.map(|response| resources(response.get_ref()))
     }};
 }
 
 impl Fixture {
     /// Creates an API with empty stores in a cluster with the given pods. The Secrets `redis` and
-    /// `large` exist, and reading the Secret `broken` fails.
+    /// `large` exist, reading the Secret `broken` fails, and the Secret `private` is forbidden.
     fn new(pods: Value) -> Self {
         let pods = Arc::new(Mutex::new(pods));
         let known = Arc::clone(&pods);
@@ -68,6 +71,9 @@ impl Fixture {
                 (200, json!({"metadata": {}, "data": data}))
             }
             "/api/v1/namespaces/shop/secrets/broken" => (500, json!({"code": 500})),
+            "/api/v1/namespaces/shop/secrets/private" => {
+                (403, json!({"code": 403, "reason": "Forbidden"}))
+            }
             path if path.contains("/secrets/") => (404, json!({"code": 404, "reason": "NotFound"})),
             _ => (200, json!({"items": []})),
         });
@@ -108,6 +114,27 @@ impl Fixture {
         call!(self, list_components(ListComponentsRequest))
     }
 
+    /// Lists Components or `MCPServer`s as the running replica 1. Returns the names of the entries
+    /// that daprd cannot parse.
+    async fn withheld(&self, kind: Kind) -> Vec<Value> {
+        let namespace = "shop".into();
+        let mut list = if kind == Kind::Component {
+            let request = request(Some(APP), 1, v1::ListComponentsRequest { namespace });
+            resources(self.api.list_components(request).await.unwrap().get_ref())
+        } else {
+            let request = request(Some(APP), 1, v1::ListMcpServersRequest { namespace });
+            resources(self.api.list_mcp_servers(request).await.unwrap().get_ref())
+        };
+        list.retain(|entry| {
+            let time = entry["metadata"]["creationTimestamp"].as_str();
+            time.is_some_and(|time| time.parse::<jiff::Timestamp>().is_err())
+        });
+        let names = list.into_iter();
+        names
+            .map(|mut entry| entry["metadata"]["name"].take())
+            .collect()
+    }
+
     async fn configuration(&self, name: &str) -> Result<Value, Status> {
         let response = call!(self, get_configuration(GetConfigurationRequest, name));
         response.map(|mut resources| resources.remove(0))
@@ -125,6 +152,7 @@ impl Fixture {
         match kind {
             Kind::Component => watch!(component_update(ComponentUpdateRequest)),
             Kind::Configuration => watch!(configuration_update(ConfigurationUpdateRequest)),
+            Kind::McpServer => watch!(mcp_server_update(McpServerUpdateRequest)),
             Kind::Resiliency => watch!(resiliency_update(ResiliencyUpdateRequest)),
             _ => unreachable!("no test watches {kind:?}"),
         }
@@ -407,31 +435,77 @@ async fn missing_secret_omits_component_and_unreadable_secret_fails_list() {
     );
 }
 
-/// Checks that running sidecars keep a Component whose Secret was deleted. The Component was
-/// created at midnight. `since` is the transition time of its `SecretsResolved` condition.
+/// Returns the fields of a resource that references a key of a Secret. `status` is the status of
+/// its `SecretsResolved` condition.
+fn with_key(secret: &str, key: &str, status: &str) -> Value {
+    let entries = json!([{"name": "a", "secretKeyRef": {"name": secret, "key": key}}]);
+    json!({
+        "spec": {"metadata": entries, "endpoint": {"sse": {"headers": entries}}},
+        "status": {"conditions": [{"type": "SecretsResolved", "status": status}]},
+    })
+}
+
+/// Checks that a running sidecar keeps a broken resource, and receives the current Secrets of the
+/// other resources on its stream.
 #[rstest]
-#[case::deleted_just_now("True", "00:00:02", true)]
-#[case::deleted_a_while_ago("False", "09:00:00", true)]
-#[case::never_existed("False", "00:00:02", false)]
-#[tokio::test]
-async fn running_sidecars_keep_component_whose_secret_was_deleted(
-    #[case] status: &str,
-    #[case] since: &str,
-    #[case] is_kept: bool,
+#[case::deleted_secret("missing", "key")]
+#[case::removed_key("redis", "absent")]
+#[case::forbidden_secret("private", "key")]
+#[tokio::test(start_paused = true)]
+async fn broken_resource_does_not_block_the_others(
+    #[case] secret: &str,
+    #[case] key: &str,
+    #[values(Kind::Component, Kind::McpServer)] kind: Kind,
 ) {
     let fixture = Fixture::new(json!([]));
-    let condition = json!({"type": "SecretsResolved", "status": status, "lastTransitionTime": format!("2026-01-01T{since}Z")});
-    let fields = json!({"metadata": {"creationTimestamp": "2026-01-01T00:00:00Z"},
-        "spec": {"metadata": secret_reference("missing")}, "status": {"conditions": [condition]}});
-    fixture.add(Kind::Component, "a", fields);
-    let stream = fixture.watch(Kind::Component, 1).await.unwrap();
-    assert_eq!(fixture.components().await.is_err(), is_kept);
-    drop(stream);
-    assert_eq!(
-        fixture.components().await.unwrap().len(),
-        0,
-        "a starting sidecar must get the list without the Component"
+    fixture.add(kind, "broken", with_key(secret, key, "True"));
+    fixture.add(kind, "working", with_key("redis", "key", "True"));
+    assert_eq!(fixture.withheld(kind).await, ["broken"], "without a stream");
+    let mut own = fixture.watch(kind, 1).await.unwrap();
+    let mut other = fixture.watch(kind, 2).await.unwrap();
+    assert_eq!(fixture.withheld(kind).await, ["broken"]);
+    let (_, resource) = next(&mut own).await;
+    assert_eq!(resource["metadata"]["name"], "working");
+    assert!(resource.to_string().contains("c3VwZXI="), "{resource}");
+    for stream in [&mut own, &mut other] {
+        assert!(is_quiet_for(stream, Duration::from_mins(5)).await);
+    }
+}
+
+#[tokio::test]
+async fn missing_key_is_empty_unless_a_running_sidecar_would_lose_its_value() {
+    let fixture = Fixture::new(json!([]));
+    fixture.add(
+        Kind::Component,
+        "optional",
+        with_key("redis", "absent", "False"),
     );
+    let mut removed = with_key("redis", "absent", "False");
+    removed["status"]["conditions"][0]["reason"] = "SecretKeyRemoved".into();
+    fixture.add(Kind::Component, "removed", removed);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["removed"]);
+    assert_eq!(fixture.components().await.unwrap().len(), 2);
+}
+
+/// Checks which Components a sidecar may start without. The Configuration `secure` has the
+/// middleware `c`.
+#[rstest]
+#[case::middleware_in_use("middleware.http.bearer", "secure", false)]
+#[case::middleware_of_other_apps("middleware.http.bearer", "other", true)]
+#[case::actor_state_store("state.redis", "other", false)]
+#[tokio::test]
+async fn sidecar_does_not_start_without_its_middleware_or_actor_state_store(
+    #[case] type_: &str,
+    #[case] configuration: &str,
+    #[case] starts: bool,
+) {
+    let fixture = Fixture::new(json!([pod("shop", "p", configuration)]));
+    let spec = json!({"appHttpPipeline": {"handlers": [{"name": "c"}]}});
+    fixture.add(Kind::Configuration, "secure", json!({"spec": spec}));
+    let mark = json!({"name": "actorStateStore", "value": "true"});
+    let spec = json!({"type": type_, "metadata": [secret_reference("missing")[0], mark]});
+    fixture.add(Kind::Component, "c", json!({"spec": spec}));
+    assert_eq!(fixture.components().await.is_ok(), starts);
 }
 
 #[tokio::test]
@@ -598,10 +672,22 @@ async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_firs
     fixture.add(Kind::Component, "c", json!({"metadata": metadata}));
     next(&mut canary).await;
     assert!(is_quiet_for(&mut other, Duration::from_secs(5)).await);
-    let status = fixture.components().await.unwrap_err();
-    assert_eq!(status.code(), Code::Unavailable);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["c"]);
     drop(other);
     assert_eq!(fixture.components().await.unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_component_that_awaits_its_canary_does_not_block_the_others() {
+    let fixture = Fixture::new(ready_replicas()).with_canaries();
+    let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
+    fixture.add(Kind::Component, "loaded", written_now());
+    next(&mut events).await;
+    fixture.add(Kind::Component, "held", written_now());
+    assert_eq!(fixture.withheld(Kind::Component).await, ["held"]);
+    for name in ["loaded", "held"] {
+        assert_eq!(next(&mut events).await.1["metadata"]["name"], name);
+    }
 }
 
 #[rstest]
@@ -620,16 +706,17 @@ async fn no_replica_restarts_while_it_may_be_loading_a_component(
 }
 
 #[rstest]
+#[case::deleted_secret("missing", "key")]
+#[case::removed_key("redis", "absent")]
 #[tokio::test(start_paused = true)]
-async fn no_replica_restarts_while_it_would_lose_a_component(#[values(false, true)] stops: bool) {
+async fn no_replica_restarts_while_it_would_lose_a_component(
+    #[case] secret: &str,
+    #[case] key: &str,
+    #[values(false, true)] stops: bool,
+) {
     let fixture = Fixture::new(json!([]));
-    let add = |secret| {
-        let condition = json!({"type": "SecretsResolved", "status": "True"});
-        let spec = json!({"metadata": secret_reference(secret)});
-        let fields = json!({"spec": spec, "status": {"conditions": [condition]}});
-        fixture.add(Kind::Component, "c", fields);
-    };
-    add("missing");
+    let add = |secret, key| fixture.add(Kind::Component, "c", with_key(secret, key, "True"));
+    add(secret, key);
     fixture.add(Kind::Resiliency, "r", json!({}));
     let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
     let deleted = resource(Kind::Resiliency, "r", json!({}));
@@ -638,7 +725,7 @@ async fn no_replica_restarts_while_it_would_lose_a_component(#[values(false, tru
     if stops {
         fixture.stopping.cancel();
     } else {
-        add("redis");
+        add("redis", "key");
     }
     assert_eq!(events.next().await.is_none(), stops);
 }

@@ -148,7 +148,7 @@ rules! {
     resources::conditions
         finds [
             SidecarStartFails, SidecarStartMayFail, InvalidFieldsIgnored, SecretNotFound,
-            SecretKeyNotFound, SecretForbidden, SecretStoreNotFound, AppNotFound
+            SecretKeyNotFound, SecretKeyRemoved, SecretForbidden, SecretStoreNotFound, AppNotFound
         ]
         checks [
             Resources(Component), Resources(Configuration), Resources(HttpEndpoint),
@@ -177,7 +177,10 @@ rules! {
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
 
     shared::conditions
-        finds [InstancesNotReady, InvalidSpec, NameTaken, AppIdTaken, SettingsConflict, SidecarWithSameAppId]
+        finds [
+            InstancesNotReady, PodsRejected, SomePodsRejected, ObjectRejected, InvalidSpec, NameTaken,
+            AppIdTaken, SettingsConflict, SidecarWithSameAppId
+        ]
         checks [SharedInstances] needs [];
     keys::keys
         finds [

@@ -1,10 +1,9 @@
 //! Computes the status conditions of a resource.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use jiff::{SignedDuration, Timestamp};
-use serde_json::Value;
+use jiff::Timestamp;
 use trilby_crds::status::Condition;
 use trilby_diagnostics::{
     Reason,
@@ -14,20 +13,18 @@ use trilby_model::{Kind, NamespacedName};
 
 use super::actor_store::second_store;
 use super::apps::Apps;
+use super::ready::{READY, Readiness, ready};
 use super::references::missing_components;
+use super::secrets::{Presence, secret_store, secrets};
 use crate::resource::Resource;
-use crate::secrets::{first_missing_key, foreign_store};
+use crate::secrets::foreign_store;
 
 const VALID: &str = "Valid";
-const SECRETS: &str = "SecretsResolved";
+pub(super) const SECRETS: &str = "SecretsResolved";
 /// Type of the condition that reports whether all Components referenced by a resource exist.
 pub const REFERENCES: &str = "ReferencesResolved";
 const SCOPES: &str = "ScopesMatched";
-const MANAGED_TYPES: [&str; 4] = [VALID, SECRETS, REFERENCES, SCOPES];
-
-/// How long the operator may take to write the first status of a new resource. A condition with a
-/// later transition time is assumed to have changed since the first status.
-const FIRST_STATUS_TIME: SignedDuration = SignedDuration::from_secs(15);
+const MANAGED_TYPES: [&str; 5] = [VALID, SECRETS, REFERENCES, SCOPES, READY];
 
 /// Interval at which referenced Secrets are checked again. The operator does not watch Secrets.
 const SECRET_CHECK_INTERVAL: Duration = Duration::from_mins(2);
@@ -41,17 +38,6 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(2), Duration::from_m
 
 /// Maximum length of a condition message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 1000;
-
-/// The result of looking up a Secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Presence {
-    /// The Secret exists and has these keys.
-    Found(BTreeSet<Box<str>>),
-    /// The Secret does not exist.
-    Missing,
-    /// The operator is not allowed to read the Secret.
-    Forbidden,
-}
 
 /// The cluster state that the status of a resource depends on.
 #[derive(Clone, Copy, Debug)]
@@ -76,6 +62,8 @@ pub struct Assessment {
 /// The status update and Events to write for a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusPlan {
+    /// The value of `status.observedGeneration`. If it is `None`, the field is removed.
+    pub observed_generation: Option<i64>,
     /// All conditions of the status.
     pub conditions: Vec<Condition>,
     /// The conditions that started failing or now fail with a different message. An Event is
@@ -96,6 +84,7 @@ pub fn next_check(
     // Problems within the resource itself change only when the resource changes.
     let is_own = |condition: &Condition| {
         condition.type_ == VALID && condition.reason != Reason::SidecarStartFails.name()
+            || condition.type_ == READY
             || !MANAGED_TYPES.contains(&&*condition.type_)
     };
     let faults = conditions
@@ -114,33 +103,6 @@ pub fn next_check(
     awaits_app.then_some(APP_TIMEOUT)
 }
 
-/// Returns true if the status reports that all Secrets of the resource exist.
-pub fn has_secrets(resource: &Resource) -> bool {
-    let mut conditions = resource.conditions().iter();
-    conditions.any(|condition| condition.type_ == SECRETS && !is_fault(condition))
-}
-
-/// Returns true if all Secrets of the resource existed at some point. In that case, sidecars may
-/// have loaded the resource.
-pub fn had_secrets(resource: &Resource) -> bool {
-    has_secrets(resource) || has_lost_secrets(resource)
-}
-
-/// Returns true if the `SecretsResolved` condition changed after it was first written.
-fn has_lost_secrets(resource: &Resource) -> bool {
-    let created = resource.to_value()["metadata"]["creationTimestamp"].take();
-    let created = created.as_str().and_then(|time| time.parse().ok());
-    let is_later = |condition: &Condition| {
-        let since = condition
-            .last_transition_time
-            .parse()
-            .unwrap_or(Timestamp::MAX);
-        since.duration_since(created.unwrap_or_default()) > FIRST_STATUS_TIME
-    };
-    let mut conditions = resource.conditions().iter();
-    conditions.any(|condition| condition.type_ == SECRETS && is_later(condition))
-}
-
 /// Returns the time since the last transition of a condition.
 fn age(condition: &Condition, now: Timestamp) -> Duration {
     let since: Timestamp = condition.last_transition_time.parse().unwrap_or_default();
@@ -148,11 +110,18 @@ fn age(condition: &Condition, now: Timestamp) -> Duration {
 }
 
 /// Returns the status update for a resource, or `None` if its status is up to date.
-pub fn plan(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Option<StatusPlan> {
+pub fn plan(
+    resource: &Resource,
+    inputs: StatusInputs<'_>,
+    readiness: Readiness,
+    now: Timestamp,
+) -> Option<StatusPlan> {
     let before = resource.conditions();
     let mut conditions = Vec::new();
     let mut worsened = Vec::new();
-    for mut assessment in assessments(resource, inputs, now) {
+    let mut assessments = assessments(resource, inputs, now);
+    assessments.push(ready(resource, &assessments, readiness));
+    for mut assessment in assessments {
         let new = &mut assessment.condition;
         let old = before.iter().find(|old| old.type_ == new.type_);
         let since = old.filter(|old| old.status == new.status);
@@ -167,11 +136,14 @@ pub fn plan(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Op
         is_undecided || !MANAGED_TYPES.contains(&old.type_.as_str())
     });
     conditions.extend(kept.cloned());
-    let same = conditions.len() == before.len()
+    let observed_generation = readiness.observed_generation(resource);
+    let same = observed_generation == resource.observed_generation()
+        && conditions.len() == before.len()
         && conditions
             .iter()
             .all(|condition| before.contains(condition));
     (!same).then_some(StatusPlan {
+        observed_generation,
         conditions,
         worsened,
     })
@@ -182,8 +154,11 @@ pub fn is_fault(condition: &Condition) -> bool {
     condition.status != "True" && condition.reason != Reason::WaitingForApp.name()
 }
 
+/// Returns true if a condition needs an Event. `Ready` only repeats another condition.
 fn is_worse(old: Option<&Condition>, new: &Condition) -> bool {
-    is_fault(new) && old.is_none_or(|old| old.status != new.status || old.message != new.message)
+    new.type_ != READY
+        && is_fault(new)
+        && old.is_none_or(|old| old.status != new.status || old.message != new.message)
 }
 
 /// Formats a timestamp with a precision of one second, as Kubernetes does.
@@ -192,7 +167,7 @@ fn to_second(time: Timestamp) -> String {
 }
 
 /// Computes the current conditions of a resource. Returns only the conditions that apply to its
-/// kind and that can be determined from `inputs`.
+/// kind and that can be determined from `inputs`, without their summary `Ready`.
 pub fn conditions(resource: &Resource, inputs: StatusInputs<'_>, now: Timestamp) -> Vec<Condition> {
     let assessments = assessments(resource, inputs, now).into_iter();
     assessments.map(|assessment| assessment.condition).collect()
@@ -229,92 +204,6 @@ fn valid(problems: &[Problem]) -> Assessment {
         Some(Effect::Fails) => ("False", Reason::SidecarStartFails),
     };
     assess(VALID, status, reason, texts)
-}
-
-fn secrets(
-    resource: &Resource,
-    object: &Value,
-    known: &BTreeMap<Box<str>, Presence>,
-) -> Assessment {
-    let kind = resource.kind().name();
-    let namespace = resource.namespace();
-    let which = |presence: &Presence| {
-        let found = known.iter().filter(|(_, actual)| *actual == presence);
-        quoted(found.map(|(name, _)| &**name))
-    };
-    if let Some(missing) = which(&Presence::Missing) {
-        let running = match resource.kind() {
-            Kind::Component => {
-                ", and sidecars that already loaded it receive no changes to Configurations, \
-                 Resiliencies and HTTPEndpoints"
-            }
-            _ => "",
-        };
-        let text = format!(
-            "Secret {missing} not found in namespace {namespace}; until it exists, sidecars do \
-             not load this {kind}{running}; create the Secret, or correct secretKeyRef"
-        );
-        return assess(SECRETS, "False", Reason::SecretNotFound, text);
-    }
-    if let Some(forbidden) = which(&Presence::Forbidden) {
-        let text = format!(
-            "the operator is not allowed to get Secret {forbidden} in namespace {namespace}; \
-             grant this permission to the operator's service account"
-        );
-        return assess(SECRETS, "False", Reason::SecretForbidden, text);
-    }
-    if let Some((secret, key)) = missing_key(resource, object, known) {
-        let effect = match resource.kind() {
-            Kind::Configuration => "sidecars that use this Configuration fail to start",
-            _ => "sidecars treat the field as empty",
-        };
-        let text = format!(
-            "Secret {secret:?} in namespace {namespace} has no key {key:?}, so {effect}; add the \
-             key, or correct secretKeyRef"
-        );
-        return assess(SECRETS, "False", Reason::SecretKeyNotFound, text);
-    }
-    let text = if known.is_empty() {
-        "the resource references no Secrets"
-    } else {
-        "all referenced Secrets exist"
-    };
-    assess(SECRETS, "True", Reason::AllFound, text)
-}
-
-/// Finds the first reference to a key that is missing from an existing Secret. Returns the Secret
-/// name and the key.
-fn missing_key(
-    resource: &Resource,
-    object: &Value,
-    known: &BTreeMap<Box<str>, Presence>,
-) -> Option<(String, String)> {
-    let has = |secret: &str, key: &str| match known.get(secret) {
-        Some(Presence::Found(keys)) => keys.contains(key),
-        _ => true,
-    };
-    first_missing_key(resource.kind(), object, has)
-}
-
-fn secret_store(store: &str, namespace: &str, components: &[&Resource]) -> Assessment {
-    let mut named = components
-        .iter()
-        .filter(|component| component.name() == store);
-    if named.any(|component| is_secret_store(&component.to_value()["spec"])) {
-        let text = format!("sidecars read the secrets from secret store {store:?}");
-        return assess(SECRETS, "True", Reason::SecretStoreFound, text);
-    }
-    let text = format!(
-        "auth.secretStore: there is no Component {store:?} of type secretstores.* in namespace \
-         {namespace}, so sidecars wait for it; create it, or correct the name"
-    );
-    assess(SECRETS, "False", Reason::SecretStoreNotFound, text)
-}
-
-/// Returns true if a Component's `spec` describes a secret store.
-pub fn is_secret_store(spec: &Value) -> bool {
-    let type_ = spec["type"].as_str();
-    type_.is_some_and(|type_| type_.starts_with("secretstores."))
 }
 
 fn references(missing: &[(Reason, String)]) -> Assessment {
@@ -366,12 +255,17 @@ fn is_overdue(resource: &Resource, now: Timestamp) -> bool {
 }
 
 /// Formats names as a quoted, comma-separated list. Returns `None` if there are no names.
-fn quoted<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
+pub(super) fn quoted<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
     let names: Vec<String> = names.map(|name| format!("{name:?}")).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-fn assess(type_: &str, status: &str, reason: Reason, message: impl Into<String>) -> Assessment {
+pub(super) fn assess(
+    type_: &str,
+    status: &str,
+    reason: Reason,
+    message: impl Into<String>,
+) -> Assessment {
     let mut message = message.into();
     message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
     let condition = Condition {

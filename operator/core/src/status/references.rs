@@ -6,6 +6,19 @@ use trilby_model::Kind;
 
 use crate::resource::Resource;
 
+/// The fields of a Configuration that list middleware.
+const PIPELINES: [&str; 2] = ["httpPipeline", "appHttpPipeline"];
+
+/// Returns true if a pipeline of `configuration` has a handler with the name of `component`.
+pub fn uses_middleware(configuration: &Resource, component: &Resource) -> bool {
+    let spec = &configuration.to_value()["spec"];
+    let pipelines = PIPELINES.iter();
+    let mut handlers = pipelines
+        .filter_map(|pipeline| spec[pipeline]["handlers"].as_array())
+        .flatten();
+    handlers.any(|handler| handler["name"] == component.name())
+}
+
 /// Returns a reason and a message for each Component reference in `resource` that has no match in
 /// `components`. The message names the field that holds the reference.
 pub fn missing_components(resource: &Resource, components: &[&Resource]) -> Vec<(Reason, String)> {
@@ -65,7 +78,7 @@ fn missing_middleware(spec: &Value, components: &[&Resource]) -> Vec<(Reason, St
         })
     };
     let mut missing = Vec::new();
-    for pipeline in ["httpPipeline", "appHttpPipeline"] {
+    for pipeline in PIPELINES {
         let handlers = spec[pipeline]["handlers"].as_array().into_iter().flatten();
         for (index, handler) in handlers
             .enumerate()

@@ -46,7 +46,10 @@ fn expiry(facts: &Facts, object: &ObjectKey, key: &ApiKey, findings: &mut Findin
 
 fn conditions(facts: &Facts, object: &ObjectKey, key: &ApiKey, findings: &mut Findings) {
     let is_old = |since| facts.time.duration_since(since) >= STARTUP_GRACE_PERIOD;
-    if key.status.is_none() && key.metadata.creation_timestamp.is_some() && is_old(key.created()) {
+    // Until the controller writes a status, the CRD supplies one with the generation -1.
+    let status = key.status.as_ref();
+    let is_unprocessed = status.is_none_or(|status| status.observed_generation == Some(-1));
+    if is_unprocessed && key.metadata.creation_timestamp.is_some() && is_old(key.created()) {
         let message = "no controller has processed the key; set the Helm value \
              global.sharedInstances.enabled=true";
         findings.add(ApiKeyNotReady, object, message);

@@ -11,7 +11,7 @@ use trilby_diagnostics::Reason::{
 use trilby_model::Kind;
 use trilby_operator_core::{
     resource::Resource,
-    status::{self, REFERENCES, StatusInputs, is_fault, missing_components},
+    status::{self, READY, REFERENCES, StatusInputs, is_fault, missing_components},
 };
 
 use crate::finding::Findings;
@@ -20,9 +20,10 @@ use crate::{FactSource, Facts, ObjectKey};
 /// The finding reasons that the checks copy from the operator's status conditions. The checks
 /// cannot determine these reasons themselves. They never read Secrets and cannot tell whether a
 /// missing app will be deployed later.
-const OPERATOR_ONLY_REASONS: [Reason; 4] = [
+const OPERATOR_ONLY_REASONS: [Reason; 5] = [
     Reason::SecretNotFound,
     Reason::SecretKeyNotFound,
+    Reason::SecretKeyRemoved,
     Reason::SecretForbidden,
     Reason::AppNotFound,
 ];
@@ -42,6 +43,7 @@ pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
             ))
         };
         let written = written
+            .filter(|condition| condition.type_ != READY)
             .filter_map(named)
             .filter(|(reason, _)| OPERATOR_ONLY_REASONS.contains(reason));
         for (reason, message) in faults.iter().filter_map(named).chain(written) {

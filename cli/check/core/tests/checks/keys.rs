@@ -38,6 +38,7 @@ const JUST_NOW: &str = "2999-01-01T00:00:00Z";
 #[case(json!({"spec": {"expiresAfter": "never"}}), &["ApiKeyNeverExpires"])]
 #[case(json!({"spec": {"allow": ["Urls"]}}), &["ApiKeyUnrestricted"])]
 #[case(json!({"status": null}), &["ApiKeyNotReady"])]
+#[case(json!({"status": {"observedGeneration": -1}}), &["ApiKeyNotReady"])]
 #[case(failed("Ready", "Starting", JUST_NOW), &[])]
 #[case(failed("Ready", "Starting", LONG_AGO), &["ApiKeyNotReady"])]
 #[case(failed("Exposed", "HostnameTaken", JUST_NOW), &["ApiKeyNotExposed"])]

@@ -198,6 +198,17 @@ fn policy_with_condition(scope: &str) -> Value {
     SHARED,
     condition("Ready", "False", "InstancesNotReady")
 )]
+#[case("PodsRejected", SHARED, condition("Ready", "False", "PodsRejected"))]
+#[case(
+    "SomePodsRejected",
+    SHARED,
+    condition("Ready", "True", "SomePodsRejected")
+)]
+#[case(
+    "ObjectRejected",
+    SHARED,
+    condition("Ready", "False", "ObjectRejected")
+)]
 #[case("InvalidSpec", SHARED, condition("Ready", "False", "InvalidSpec"))]
 #[case("NameTaken", SHARED, condition("Conflict", "True", "NameTaken"))]
 #[case("AppIdTaken", SHARED, condition("Conflict", "True", "AppIdTaken"))]
@@ -288,11 +299,33 @@ fn apps_need_no_service_if_the_operator_creates_none() {
     assert_eq!(cluster.report().findings, []);
 }
 
+/// Checks that a pod may use its name as its app ID. Such an app has no Service, as with Dapr.
+#[test]
+fn stateful_set_and_bare_pod_need_no_app_id() {
+    let mut cluster = Cluster::healthy();
+    let mut template = cluster.get(APP)["spec"]["template"].take();
+    template["metadata"]["annotations"]["dapr.io/app-id"] = Value::Null;
+    cluster.patch(
+        "StatefulSet shop/db",
+        &json!({"spec": {"template": template}}),
+    );
+    cluster.patch("Pod shop/bare", &template);
+    let mut pod = cluster.get(POD);
+    pod["metadata"]["name"] = "db-0".into();
+    pod["metadata"]["labels"] = json!({"dapr.io/app-id": "db-0"});
+    pod["metadata"]["annotations"]["dapr.io/app-id"] = Value::Null;
+    pod["metadata"]["ownerReferences"][0]["kind"] = "StatefulSet".into();
+    pod["metadata"]["ownerReferences"][0]["name"] = "db".into();
+    cluster.patch("Pod shop/db-0", &pod);
+    assert_eq!(cluster.report().findings, []);
+}
+
 /// Checks that problems are copied from the operator's status conditions. The checks cannot compute
 /// these problems: they never read Secrets, and a missing app may be deployed later.
 #[rstest]
 #[case("SecretsResolved", "SecretNotFound")]
 #[case("SecretsResolved", "SecretKeyNotFound")]
+#[case("SecretsResolved", "SecretKeyRemoved")]
 #[case("SecretsResolved", "SecretForbidden")]
 #[case("ScopesMatched", "AppNotFound")]
 fn reports_conditions_written_by_the_operator(#[case] type_: &str, #[case] reason: &str) {

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::fixtures::component_with;
+use crate::status::had_keys;
 
 const NOW: &str = "2026-01-01T00:00:00Z";
 /// The time at which an app is reported as missing, if it has been missing since [`NOW`].
@@ -51,6 +52,7 @@ struct Known {
     secrets: BTreeMap<Box<str>, Presence>,
     components: Vec<Resource>,
     apps: Option<Apps>,
+    readiness: Readiness,
 }
 
 impl Known {
@@ -59,6 +61,14 @@ impl Known {
             secrets: BTreeMap::new(),
             components: Vec::new(),
             apps: Some(apps(&["a", "b"])),
+            readiness: Readiness::Lenient,
+        }
+    }
+
+    fn strict(self) -> Self {
+        Self {
+            readiness: Readiness::Strict,
+            ..self
         }
     }
 
@@ -87,7 +97,7 @@ impl Known {
             components: &components,
             apps: self.apps.as_ref(),
         };
-        plan(resource, inputs, now.parse().unwrap())
+        plan(resource, inputs, self.readiness, now.parse().unwrap())
     }
 }
 
@@ -107,7 +117,8 @@ fn reasons(plan: &StatusPlan) -> Vec<(&str, &str, &str)> {
 /// Returns the Component with the planned status applied.
 fn written(fields: &Value, plan: &StatusPlan) -> Resource {
     let mut fields = fields.clone();
-    fields["status"] = json!({"conditions": plan.conditions});
+    fields["status"] =
+        json!({"observedGeneration": plan.observed_generation, "conditions": plan.conditions});
     component(&fields)
 }
 
@@ -121,6 +132,7 @@ fn healthy_component_status_is_written_once() {
         ("Valid", "True", "NoProblem"),
         ("SecretsResolved", "True", "AllFound"),
         ("ScopesMatched", "True", "AllFound"),
+        ("Ready", "True", "Accepted"),
     ];
     assert_eq!(
         (reasons(&plan), plan.worsened.len()),
@@ -178,6 +190,68 @@ fn assert_condition(known: &Known, fields: &Value, index: usize, status: &str, r
     assert_eq!((found_status, found_reason), (status, reason));
     let is_event = status != "True" && reason != "WaitingForApp";
     assert_eq!(plan.worsened.len(), usize::from(is_event));
+}
+
+/// Checks the reason of `Ready`, first with lenient and then with strict readiness.
+#[rstest]
+#[case::invalid(Known::all(), json!({"spec": {"type": "stat.redis"}}), ["SidecarStartFails"; 2])]
+#[case::ignored_field(Known::all(), json!({"spec": {"initTimeout": "soon"}}), ["Accepted"; 2])]
+#[case::pluggable(Known::all(), json!({"spec": {"type": "state.custom"}}), ["Accepted"; 2])]
+#[case::no_app(Known::all(), json!({"scopes": ["x"]}), ["Accepted"; 2])]
+#[case::no_secret(Known::secret(Presence::Missing), secret_reference(), ["Accepted", "SecretNotFound"])]
+#[case::no_store(Known::all(), vault(), ["Accepted", "SecretStoreNotFound"])]
+#[case::second_store(Known::component("b", &actor_store()), actor_store(), ["Accepted", "SidecarStartFails"])]
+fn only_strict_readiness_depends_on_other_objects(
+    #[case] mut known: Known,
+    #[case] fields: Value,
+    #[case] expected: [&str; 2],
+) {
+    for (readiness, reason) in [Readiness::Lenient, Readiness::Strict]
+        .into_iter()
+        .zip(expected)
+    {
+        known.readiness = readiness;
+        let plan = known.plan(&component(&fields)).unwrap();
+        let status = if reason == "Accepted" {
+            "True"
+        } else {
+            "False"
+        };
+        assert_eq!(reasons(&plan)[3], (READY, status, reason));
+    }
+}
+
+#[test]
+fn observed_generation_exists_only_while_readiness_is_strict() {
+    let fields = json!({});
+    let strict = Known::all().strict();
+    let plan = strict.plan(&component(&fields)).unwrap();
+    assert_eq!(plan.observed_generation, Some(3));
+    let observed = written(&fields, &plan);
+    assert_eq!(strict.plan(&observed), None);
+    assert_eq!(
+        Known::all().plan(&observed).unwrap().observed_generation,
+        None
+    );
+}
+
+#[rstest]
+#[case::removed(&[with_key("s"), with_key("other")], true)]
+#[case::recreated_without_key(&[with_key("s"), Presence::Missing, with_key("other")], true)]
+#[case::never_existed(&[with_key("other"), with_key("other")], false)]
+fn a_key_counts_as_removed_until_the_resource_is_edited(
+    #[case] history: &[Presence],
+    #[case] is_removed: bool,
+) {
+    let mut fields = secret_reference();
+    for presence in history {
+        if let Some(plan) = Known::secret(presence.clone()).plan(&component(&fields)) {
+            fields["status"] = json!({"conditions": plan.conditions});
+        }
+    }
+    assert_eq!(had_keys(&component(&fields)), is_removed);
+    fields["metadata"] = json!({"generation": 4});
+    assert!(!had_keys(&component(&fields)));
 }
 
 #[test]
@@ -252,7 +326,7 @@ fn recovered_condition_gets_new_transition_time_and_no_event() {
         .conditions
         .iter()
         .map(|condition| &*condition.last_transition_time);
-    assert!(times.eq([before, NOW, before]));
+    assert!(times.eq([before, NOW, before, before]));
 }
 
 #[test]
@@ -265,7 +339,7 @@ fn keeps_scopes_condition_until_pods_are_listed() {
     };
     assert_eq!(unknown.plan(&written(&fields, &first)), None);
     let plan = unknown.plan(&component(&fields)).unwrap();
-    assert_eq!(plan.conditions.len(), 2);
+    assert_eq!(plan.conditions.len(), 3);
 }
 
 #[test]
@@ -273,7 +347,7 @@ fn keeps_conditions_of_other_controllers() {
     let other = json!({"type": "Audited", "status": "False", "reason": "r", "message": "m"});
     let fields = json!({"status": {"conditions": [other]}});
     let plan = Known::all().plan(&component(&fields)).unwrap();
-    assert_eq!(reasons(&plan)[3], ("Audited", "False", "r"));
+    assert_eq!(reasons(&plan)[4], ("Audited", "False", "r"));
     assert_eq!(plan.worsened, []);
 }
 
@@ -291,7 +365,7 @@ fn each_kind_has_its_condition_types(#[case] kind: Kind, #[case] expected: &[&st
     assert!(
         conditions
             .map(|condition| condition.type_)
-            .eq(expected.iter().copied())
+            .eq(expected.iter().copied().chain([READY]))
     );
 }
 

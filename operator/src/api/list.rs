@@ -1,0 +1,188 @@
+//! Lists resources, so that one that cannot be sent does not block the others.
+
+use std::slice;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Response, Status};
+use trilby_identity_core::Workload;
+use trilby_model::Kind;
+use trilby_net::{Share, holding};
+use trilby_operator_core::{
+    canary::ROLLOUT_TIME,
+    resource::Resource,
+    status::{has_secrets, is_actor_store, uses_middleware},
+};
+use trilby_runtime::chain;
+
+use super::caller::{Caller, Stage};
+use super::render::{RenderError, response};
+use super::{Api, unread};
+
+/// Maximum time that a list request waits while its namespace has too much unsent response data.
+/// Requests wait only if some sidecars do not read their responses promptly.
+const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often a waiting list request checks whether the canary sidecar has loaded a changed
+/// Component.
+const CANARY_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+const NOT_ROLLED_OUT: &str = "it is not yet rolled out to all sidecars of the app";
+
+/// What a list contains for one resource.
+enum Entry {
+    /// The resource, with its secrets.
+    Complete(Vec<u8>),
+    /// A [placeholder](Resource::placeholder) with this cause, so that a running sidecar keeps the
+    /// version that it has.
+    Withheld(String),
+    /// Nothing, so that a sidecar starts without the resource.
+    Omitted,
+}
+
+impl Api {
+    /// Lists the resources that are visible to the caller, and builds the response with `message`.
+    ///
+    /// A running sidecar lists every minute, which is how it receives rotated Secrets. It discards
+    /// a list with a withheld resource, so the other resources are then sent on its update stream.
+    pub(super) async fn list<T>(
+        &self,
+        caller: &Caller,
+        kind: Kind,
+        message: fn(Vec<Vec<u8>>) -> T,
+    ) -> Result<Response<T>, Status> {
+        let store = self.available(kind).await?;
+        let app = &caller.app;
+        let mut resources = store.map_or_else(Vec::new, |store| store.list(&app.namespace));
+        // Filter first, so that only the Secrets of visible resources are read.
+        resources.retain(|resource| resource.is_visible_to(&app.app_id));
+        if kind == Kind::Component && caller.stage == Stage::Starting {
+            self.await_canaries(caller, &resources).await?;
+        }
+        let mut shares = vec![self.share(&app.namespace, &resources).await?];
+        let mut documents = Vec::with_capacity(resources.len());
+        let mut is_discarded = false;
+        for resource in resources {
+            match self.entry(caller, &resource).await? {
+                Entry::Complete(json) => {
+                    if !resource.secrets().is_empty() {
+                        let secrets = json.len().saturating_sub(resource.json().len());
+                        shares.push(self.count(&app.namespace, secrets)?);
+                    }
+                    documents.push(json);
+                }
+                Entry::Withheld(cause) => {
+                    is_discarded = true;
+                    documents.push(resource.placeholder(&cause));
+                }
+                Entry::Omitted => {}
+            }
+        }
+        if is_discarded {
+            self.stores.of(kind).resend(&app.namespace, caller.address);
+        }
+        Ok(holding(message(documents), shares))
+    }
+
+    async fn entry(&self, caller: &Caller, resource: &Resource) -> Result<Entry, Status> {
+        let is_running = caller.stage == Stage::Running && !resource.kind().restarts_sidecars();
+        if is_running && self.awaits_canary(caller, resource).await {
+            return Ok(Entry::Withheld(NOT_ROLLED_OUT.to_owned()));
+        }
+        if resource.secrets().is_empty() {
+            return Ok(Entry::Complete(resource.typed_json()));
+        }
+        let reading = response(resource, &self.secrets, caller.stage);
+        let error = match self.disconnect_if_slow(caller, reading).await {
+            Ok(json) => return Ok(Entry::Complete(json)),
+            Err(error) => error,
+        };
+        let cause = chain(&error);
+        if error.is_permanent() && has_secrets(resource) {
+            self.stores.of(resource.kind()).notify_of(resource);
+        }
+        match error {
+            error if is_running && error.is_permanent() => Ok(Entry::Withheld(cause)),
+            RenderError::Secret(_) => Err(Status::unknown(cause)),
+            RenderError::Unresolved(_) if self.is_essential(&caller.app, resource).await => Err(
+                Status::unavailable(format!("the app needs {resource:?} to start: {cause}")),
+            ),
+            RenderError::Unresolved(_) => {
+                tracing::warn!("not sending {resource:?} to sidecars: {cause}");
+                Ok(Entry::Omitted)
+            }
+        }
+    }
+
+    /// Returns true if it is unsafe for the app's sidecars to start without the resource.
+    ///
+    /// daprd silently skips missing middleware, and so admits requests that it should reject. daprd
+    /// 1.18 loads an actor state store only while it starts, so it would never recover.
+    async fn is_essential(&self, app: &Workload, resource: &Resource) -> bool {
+        if resource.kind() != Kind::Component {
+            return false;
+        }
+        let mut configurations = self.stores.of(Kind::Configuration).list(&app.namespace);
+        configurations.retain(|configuration| uses_middleware(configuration, resource));
+        for configuration in configurations {
+            // If the pods are unknown, assume that the app uses the Configuration.
+            if self
+                .pods
+                .refer_to(app, configuration.name())
+                .await
+                .unwrap_or(true)
+            {
+                return true;
+            }
+        }
+        is_actor_store(resource)
+    }
+
+    /// Returns true if the resource is a Component that another sidecar of the app must load first.
+    async fn awaits_canary(&self, caller: &Caller, resource: &Resource) -> bool {
+        let (Some(canaries), Kind::Component) = (&self.canaries, resource.kind()) else {
+            return false;
+        };
+        let components = slice::from_ref(resource);
+        let withheld = canaries.first_withheld(&caller.app, caller.address.ip(), components);
+        withheld.await.is_some()
+    }
+
+    /// Delays a sidecar that restarts its runtime until the canary sidecar has loaded all changed
+    /// Components. Failing the request at once would make the sidecar exit.
+    async fn await_canaries(
+        &self,
+        caller: &Caller,
+        components: &[Arc<Resource>],
+    ) -> Result<(), Status> {
+        let Some(canaries) = &self.canaries else {
+            return Ok(());
+        };
+        let app = &caller.app;
+        let address = caller.address.ip();
+        let deadline = Instant::now() + ROLLOUT_TIME.unsigned_abs();
+        while let Some(component) = canaries.first_withheld(app, address, components).await {
+            if self.stopping.is_cancelled() || Instant::now() >= deadline {
+                return Err(Status::unavailable(format!(
+                    "{component:?}: {NOT_ROLLED_OUT}"
+                )));
+            }
+            sleep(CANARY_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Reserves space for this list in the namespace's quota of unsent response data, waiting if
+    /// necessary. The returned reservation counts against the quota until the response is sent.
+    async fn share(
+        &self,
+        namespace: &str,
+        resources: &[Arc<Resource>],
+    ) -> Result<Share<Box<str>>, Status> {
+        let bytes: usize = resources.iter().map(|resource| resource.json().len()).sum();
+        let share = self.unsent.take_many(namespace.into(), bytes / 1024);
+        let share = timeout(SEND_TIMEOUT, share).await;
+        share.map_err(|_| unread(namespace))
+    }
+}
