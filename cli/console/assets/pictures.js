@@ -84,14 +84,15 @@ function timeLabel(seconds) {
 
 const NODE = { width: 156, height: 46 };
 const EDGE_LABEL = { width: 72, height: 44, labelpos: "c" };
-const CORNER_RADIUS = { app: 6, topic: 23, actor: 14, component: 0 };
+const CORNER_RADIUS = { app: 6, topic: 23, actor: 14, reminders: 14, workflow: 14, component: 0 };
 /** The smallest scale at which the text of the graph is readable. A wider graph scrolls. */
 const MIN_SCALE = 0.8;
 
 /** The call graph, laid out from callers on the left to their targets on the right. */
 class Graph extends Picture {
   draw({ nodes, edges }) {
-    const layout = new dagre.graphlib.Graph().setGraph({ rankdir: "LR", nodesep: 18, edgesep: 8, ranksep: 84, marginx: 4, marginy: 4 });
+    // Replies by message form cycles. The greedy method breaks them so that the main caller comes first.
+    const layout = new dagre.graphlib.Graph().setGraph({ rankdir: "LR", acyclicer: "greedy", nodesep: 18, edgesep: 8, ranksep: 84, marginx: 4, marginy: 4 });
     for (const [id, node] of Object.entries(nodes)) layout.setNode(id, { ...node, ...NODE });
     for (const edge of edges) layout.setEdge(edge.from, edge.to, { ...edge, ...EDGE_LABEL });
     dagre.layout(layout);

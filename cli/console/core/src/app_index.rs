@@ -40,6 +40,8 @@ pub(crate) struct AppSummary {
     /// A sentence that explains why the app is not healthy. Empty for a healthy app.
     pub(crate) problem: String,
     pub(crate) releases: Vec<Release>,
+    /// The earliest time at which one of the app's sidecars will trust only expired roots.
+    pub(crate) roots_expire: Option<Timestamp>,
     configurations: Vec<String>,
     /// The app's row in the table on the Apps page.
     pub(crate) row: Vec<Cell>,
@@ -69,6 +71,7 @@ impl AppSummary {
             health,
             problem,
             releases: app.releases().into_iter().collect(),
+            roots_expire: app.roots_expire(),
             configurations: app.configurations.iter().map(ToString::to_string).collect(),
             row: row(name, app, health, now),
         }

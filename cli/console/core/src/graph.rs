@@ -104,6 +104,8 @@ impl<'a> Arrow<'a> {
             CallKind::Deliver => (peer("topic"), app),
             CallKind::CallActor => (app, peer("actor")),
             CallKind::HostActor => (peer("actor"), app),
+            CallKind::RemindActor => (peer("reminders"), app),
+            CallKind::RunWorkflow => (app, peer("workflow")),
             CallKind::UseComponent => (app, peer("component")),
             CallKind::ReceiveBinding => (peer("component"), app),
         };
@@ -143,6 +145,8 @@ impl<'a> Arrow<'a> {
             CallKind::Publish => "Publish",
             CallKind::Deliver => "Delivery",
             CallKind::CallActor | CallKind::HostActor => "Actor call",
+            CallKind::RemindActor => "Reminder or timer",
+            CallKind::RunWorkflow => "Workflow",
             CallKind::UseComponent => "Component",
             CallKind::ReceiveBinding => "Input binding",
         };
@@ -214,10 +218,9 @@ impl<'a> Node<'a> {
 
     fn cell(self) -> Cell {
         // An actor type often has the name of its app.
-        let suffix = if self.kind == "actor" {
-            " (actor type)"
-        } else {
-            ""
+        let suffix = match self.kind {
+            "actor" | "reminders" => " (actor type)",
+            _ => "",
         };
         Cell::of(format!("{}{suffix}", self.name)).link(self.link())
     }

@@ -142,6 +142,8 @@ fn numbers(view: View<'_>) -> Part {
         .roots()
         .filter_map(|(_, roots)| roots.not_after())
         .max();
+    // A user who cannot see the control plane can still see the roots in the apps' pods.
+    let trust = trust.or_else(|| view.apps().filter_map(|app| app.roots_expire).min());
     let [kubernetes, control_plane] = view
         .versions()
         .map(|version| Cell::of(version.unwrap_or("unknown")));

@@ -106,15 +106,21 @@ fn loaded(view: View<'_>, (namespace, id): Name<'_>, sidecars: &[SidecarMetadata
             Tone::Good
         };
         let is_known = expected.contains(&(kind, name.clone()));
-        let remark = (!is_known && view.allows(crate::Permission::Resources(kind), namespace))
-            .then_some("no matching resource in this namespace");
+        let remark = match (kind, &*name) {
+            _ if is_known => "",
+            (Kind::Component, "kubernetes") => "built-in secret store",
+            _ if view.allows(crate::Permission::Resources(kind), namespace) => {
+                "no matching resource in this namespace"
+            }
+            _ => "",
+        };
         let plural = kind.resource_type().plural;
         let link = is_known.then(|| format!("resources/{plural}/{namespace}/{name}"));
         vec![
             Cell::of(name).link(link),
             Cell::of(kind.name()),
             Cell::of(format!("{count} of {} pods", sidecars.len())).tone(tone),
-            Cell::of(remark.unwrap_or_default()),
+            Cell::of(remark),
         ]
     });
     Table::new(

@@ -197,6 +197,15 @@ fn pages_show_only_the_namespaces_of_the_user() {
     assert_eq!(all.get_with_pods_down("/").unwrap().1["summary"]["apps"], 2);
 }
 
+#[test]
+fn overview_of_a_tenant_shows_when_the_roots_of_its_apps_expire() {
+    let tenant = Console::new(&two_teams(), shop_rights());
+    let expiry =
+        |page| tenant.get_with_pods_down(page).unwrap().1["summary"]["rootCaExpires"].take();
+    assert_ne!(expiry("/"), "");
+    assert_eq!(expiry("/"), expiry("/apps/shop/checkout"));
+}
+
 #[rstest]
 #[case::reported(json!({}))]
 #[case::ignored(json!({"trilby.dev/ignore": "PolicyWithoutTarget: later"}))]
@@ -362,6 +371,8 @@ fn runtime_tab_lists_resources_that_sidecar_did_not_load() {
         .get("/apps/shop/checkout/runtime", |_| Ok(metadata.to_string()))
         .unwrap();
     let loaded = json["loadedResources"].as_array().unwrap();
+    let built_in = loaded.iter().find(|row| row["name"] == "kubernetes");
+    assert_eq!(built_in.unwrap()["note"], "built-in secret store");
     let loaded: BTreeMap<&str, &str> = loaded
         .iter()
         .map(|row| {
