@@ -16,36 +16,43 @@ const DELAY_SECONDS: u64 = 25;
 /// First Kubernetes version with the `sleep` hooks that the shutdown delay needs.
 const SLEEP_HOOKS: (u32, u32) = (1, 30);
 
-/// Recommends the shutdown delay for Deployments that receive calls and would get the delay. A user
-/// who has set any delay, including 0, gets no recommendation.
+/// Reports the Deployments that receive calls and have no shutdown delay, although they could have
+/// one. A user who has set a delay of 0 gets no recommendation.
 pub(super) fn shutdown_delay(facts: &Facts, findings: &mut Findings) {
     let injectors = facts.services().filter(|service| service.name == INJECTOR);
     let injectors: Vec<_> = injectors.collect();
-    let has_no_delay = injectors.iter().all(|injector| {
+    let can_delay = injectors.iter().all(|injector| {
         injector.is_trilby()
-            && injector.variable("SHUTDOWN_DELAY_SECONDS").is_none()
             && !injector
                 .variable("NATIVE_SIDECAR_ENABLED")
                 .is_some_and(truthy)
     });
-    if injectors.is_empty() || !has_no_delay || facts.kubernetes < Some(SLEEP_HOOKS) {
+    if injectors.is_empty() || !can_delay || facts.kubernetes < Some(SLEEP_HOOKS) {
         return;
     }
+    let cluster_delay = injectors
+        .iter()
+        .find_map(|injector| injector.variable("SHUTDOWN_DELAY_SECONDS"));
     for (key, workload, defaults) in facts.with_defaults() {
         let setting = |name| workload.setting(name, &defaults);
-        let has_own_shutdown = workload.has_pre_stop_hook
-            || workload.grace_period_secs <= DELAY_SECONDS
-            || setting("trilby.dev/shutdown-delay-seconds").is_some()
+        let has_own_shutdown = workload.grace_period_secs <= DELAY_SECONDS
             || setting("dapr.io/block-shutdown-duration").is_some()
             || setting("dapr.io/enable-native-sidecar").is_some_and(truthy)
             || setting(MODE).is_some_and(|mode| mode != "sidecar");
-        if workload.starts_new_pods_first
-            && setting("dapr.io/app-port").is_some()
-            && !has_own_shutdown
-        {
-            let message = "the pods stop while other sidecars can still call them";
-            findings.add(NoShutdownDelay, key, message);
+        let receives_calls = setting("dapr.io/app-port").is_some();
+        if !workload.starts_new_pods_first || !receives_calls || has_own_shutdown {
+            continue;
         }
+        let message = match setting("trilby.dev/shutdown-delay-seconds").or(cluster_delay) {
+            Some("0") => continue,
+            _ if workload.has_pre_stop_hook => {
+                "daprd exits while the preStop hook keeps the app running, so the app's calls \
+                 fail. Remove the hook, because a pod with its own hook gets no shutdown delay"
+            }
+            Some(_) => continue,
+            None => "the pods stop while other sidecars can still call them",
+        };
+        findings.add(NoShutdownDelay, key, message);
     }
 }
 

@@ -35,7 +35,6 @@ fn assert_removed_by(mut cluster: Cluster, reason: &str, at: &str, patch: &Value
 #[case::receives_no_calls(APP, annotation("app-port", ""))]
 #[case::native_sidecar(APP, annotation("enable-native-sidecar", "true"))]
 #[case::daprd_blocks(APP, annotation("block-shutdown-duration", "5s"))]
-#[case::own_hook(APP, container(&json!({"name": "checkout", "lifecycle": {"preStop": {}}})))]
 #[case::short_grace_period(APP, pod_spec(&json!({"terminationGracePeriodSeconds": 10})))]
 #[case::recreate(APP, json!({"spec": {"strategy": {"type": "Recreate"}}}))]
 #[case::no_surge(APP, json!({"spec": {"strategy": {"rollingUpdate": {"maxSurge": 0}}}}))]
@@ -43,6 +42,23 @@ fn shutdown_delay_is_recommended_unless(#[case] at: &str, #[case] patch: Value) 
     let mut cluster = Cluster::healthy();
     cluster.patch(INJECTOR, &version("1.18.2-trilby.2"));
     assert_removed_by(cluster, "NoShutdownDelay", at, &patch);
+}
+
+#[rstest]
+#[case::declined(INJECTOR, container(&json!({"env": [{"name": "SHUTDOWN_DELAY_SECONDS", "value": "0"}]})))]
+#[case::native_sidecar(APP, annotation("enable-native-sidecar", "true"))]
+#[case::daprd_blocks(APP, annotation("block-shutdown-duration", "5s"))]
+fn hook_that_disables_the_delay_is_reported_unless(#[case] at: &str, #[case] patch: Value) {
+    let mut cluster = Cluster::healthy();
+    cluster.patch(INJECTOR, &version("1.18.2-trilby.2"));
+    let delay = json!({"env": [{"name": "SHUTDOWN_DELAY_SECONDS", "value": "25"}]});
+    cluster.patch(INJECTOR, &container(&delay));
+    assert!(!cluster.names().contains("NoShutdownDelay"));
+    let hook = json!({"name": "checkout", "lifecycle": {"preStop": {"sleep": {"seconds": 5}}}});
+    cluster.patch(APP, &container(&hook));
+    assert!(cluster.names().contains("NoShutdownDelay"));
+    cluster.patch(at, &patch);
+    assert!(!cluster.names().contains("NoShutdownDelay"));
 }
 
 #[rstest]
