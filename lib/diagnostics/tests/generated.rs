@@ -93,11 +93,11 @@ const CONDITIONS: [&str; 12] = [
     "Conflict",
     "Exposed",
     "Halted",
-    "Progressing",
     "Ready",
     "ReferencesResolved",
     "ScopesMatched",
     "SecretsResolved",
+    "Stalled",
     "Valid",
 ];
 

@@ -51,6 +51,11 @@ pub(crate) fn next(
         return Images::default();
     };
     let mut kept = still_kept(round, census, is_complete);
+    // A namespace keeps its image until a retry of it is complete. Without a verified workload there
+    // was no retry, as after a restore in which the apps are not back yet.
+    if is_complete && attempt.verified > 0 {
+        kept.retain(|key, _| *key != Scope::namespace(namespace_of(key)).key());
+    }
     let failures = attempt.excluded.iter().filter(|note| is_gate_failure(note));
     for (key, earlier) in failures.filter_map(|failure| to_keep(round, attempt, failure)) {
         kept.entry(key).or_insert_with(|| earlier.to_owned());
@@ -95,7 +100,7 @@ fn to_keep<'a>(
 /// Returns the kept images of the apps that have not moved to the new image since they failed.
 ///
 /// A deleted app keeps its image until the next image becomes the default, because it may be
-/// restored from a backup. A namespace keeps its image only until a retry of it is complete.
+/// restored from a backup.
 fn still_kept(
     round: Round<'_>,
     census: &Census<'_>,
@@ -105,11 +110,8 @@ fn still_kept(
     let mut kept: BTreeMap<_, _> = kept
         .map(|(key, image)| (key.clone(), image.clone()))
         .collect();
-    let keys = round
-        .images
-        .kept()
-        .filter_map(|(key, _)| key.split_once('.'));
-    let namespaces: BTreeSet<&str> = keys.map(|(namespace, _)| namespace).collect();
+    let keys = round.images.kept().map(|(key, _)| key);
+    let namespaces: BTreeSet<&str> = keys.map(|key| namespace_of(key)).collect();
     let key_of = |owner: &WorkloadRef| {
         namespaces.get(owner.namespace.as_str())?;
         Some(round.app_of(owner)?.key())
@@ -128,12 +130,11 @@ fn still_kept(
             .collect();
         kept.retain(|key, _| existing.contains(key));
     }
-    if is_complete {
-        for namespace in &namespaces {
-            kept.remove(&Scope::namespace(namespace).key());
-        }
-    }
     kept
+}
+
+fn namespace_of(key: &str) -> &str {
+    key.split_once('.').map_or(key, |(namespace, _)| namespace)
 }
 
 /// Returns the keys of a namespace and of all apps in it.

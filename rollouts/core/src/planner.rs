@@ -64,13 +64,14 @@ impl Planner {
 
         let census = Census::take(round, &attempt);
         let obstacle = Obstacle::find(round);
-        let mut attempt = match obstacle {
+        let attempt = match obstacle {
             None => slots::fill(round, attempt, &census),
             Some(_) => attempt,
-        }
-        .halted_without_canary(round, &census);
-        let excluded = &mut attempt.excluded;
-        excluded.retain(|exclusion| census.needs_exclusion(cluster, exclusion));
+        };
+        let mut attempt = attempt.halted_without_canary(round, &census);
+        attempt
+            .excluded
+            .retain(|exclusion| census.needs_exclusion(cluster, exclusion));
 
         let is_complete = obstacle.is_none() && census.is_complete(round, &attempt);
         if is_complete {

@@ -83,6 +83,15 @@ impl Simulation {
         self.feedback = Feedback::default();
     }
 
+    /// Runs a restored control plane for five minutes. Returns the apps, which are not back yet.
+    pub(super) fn lose_status_and_apps(&mut self) -> BTreeMap<String, App> {
+        let apps = std::mem::take(&mut self.apps);
+        self.rollout.status = None;
+        self.restart_controller();
+        self.run_for(5);
+        apps
+    }
+
     pub(super) fn status(&self) -> SidecarRolloutStatus {
         self.rollout.status.clone().unwrap_or_default()
     }

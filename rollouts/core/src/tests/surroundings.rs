@@ -23,11 +23,7 @@ fn rewritten_image_causes_no_restart_even_if_the_object_is_replaced() {
 
 /// Restores the control plane without the status, and the apps five minutes later.
 fn restore(simulation: &mut Simulation) {
-    let apps = std::mem::take(&mut simulation.apps);
-    simulation.rollout.status = None;
-    simulation.restart_controller();
-    simulation.run_for(5);
-    simulation.apps = apps;
+    simulation.apps = simulation.lose_status_and_apps();
     for app in simulation.apps.values_mut() {
         app.pods.clear();
     }

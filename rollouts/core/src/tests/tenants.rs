@@ -60,6 +60,12 @@ fn namespace_with_many_broken_workloads_is_left_at_its_image() {
     assert_eq!(simulation.held(), ["SidecarUpgradeFailed"; 20]);
     assert_eq!(simulation.image_of("a.broken019"), OLD);
     assert_eq!(simulation.image_of("n000.x"), NEW);
+    let apps = simulation.lose_status_and_apps();
+    assert_eq!(simulation.image_of("a.broken019"), OLD);
+    simulation.apps = apps;
+    simulation.upgrade("daprd:fixed");
+    simulation.run_until(Phase::Complete);
+    assert_eq!(simulation.images, Images::only("daprd:fixed"));
 }
 
 #[test]
