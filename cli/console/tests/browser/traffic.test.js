@@ -39,6 +39,6 @@ test.describe("traffic", { concurrency: true }, () => {
       await page.getByRole("searchbox", { name: "App" }).fill("search");
       await follow(page, "button", "Filter");
       await page.locator(".node").first().waitFor();
-      assert.deepEqual(await page.locator(".node .name").allTextContents(), ["front", "search"]);
+      assert.deepEqual(await page.locator(".node .name").allTextContents(), ["front", "search", "Refund"]);
     }));
 });
