@@ -25,18 +25,22 @@ enum Program {
     Knative,
     /// Traefik as a Gateway for API keys, with the Python, JavaScript and Java SDKs behind NAT
     Gateway,
-    /// KEDA, which scales an app on a shared instance
+    /// KEDA, which scales apps on their workflow backlog and on the calls of a shared instance
     Keda,
     /// cert-manager, which issues and renews sentry's CA
     CertManager,
     /// Consul, through which apps on three self-hosted servers find each other
     Consul,
+    /// The health checks of Flux and Argo CD
+    Gitops,
     /// Helm 3 and Helm 4, with Trilby as a subchart
     Helm,
     /// Prometheus, with the chart's scrape settings, dashboards and alerts
     Prometheus,
     /// oauth2-proxy, for single sign-on to the console
     Oauth2Proxy,
+    /// A shop that uses the Python, JavaScript and Java SDKs, Redis and Postgres
+    Shop,
 }
 
 impl Program {
@@ -48,9 +52,11 @@ impl Program {
             Self::Keda => ("ecosystem::keda::", &[Group::Keda]),
             Self::CertManager => ("ecosystem::cert_manager::", &[Group::CertManager]),
             Self::Consul => ("ecosystem::consul::", &[Group::Cli]),
+            Self::Gitops => ("ecosystem::gitops::", &[Group::GitOps]),
             Self::Helm => ("ecosystem::helm::", &[]),
             Self::Prometheus => ("ecosystem::prometheus::", &[]),
             Self::Oauth2Proxy => ("single_sign_on::", &[]),
+            Self::Shop => ("ecosystem::shop::", &[]),
         }
     }
 }
@@ -64,7 +70,7 @@ pub(crate) fn run(workspace: &Path, args: &Ecosystem) -> Result<()> {
     let (modules, groups): (Vec<_>, Vec<_>) =
         selected.iter().map(|program| program.tests()).unzip();
     Tools::ensure(workspace, &groups.concat(), Progress)?;
-    if selected.contains(&Program::Prometheus) {
+    if selected.contains(&Program::Prometheus) || selected.contains(&Program::Shop) {
         prometheus::ensure(Progress)?;
     }
     if selected.contains(&Program::Oauth2Proxy) {

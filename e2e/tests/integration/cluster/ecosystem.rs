@@ -2,10 +2,12 @@
 
 mod cert_manager;
 mod gateway;
+mod gitops;
 mod helm;
 mod keda;
 mod knative;
 mod prometheus;
+mod shop;
 
 use std::{
     path::{Path, PathBuf},
@@ -13,7 +15,7 @@ use std::{
 };
 
 use serde_json::Value;
-use trilby_cluster::{Group, Progress, Tools, images, module_source, output, until};
+use trilby_cluster::{Group, Progress, Tools, debian, images, module_source, output, until};
 use trilby_e2e::{Apps, Kube, modes::describe_namespace};
 
 use crate::cluster::{
@@ -29,6 +31,17 @@ fn tools(groups: &[Group]) -> Tools {
 
 fn source(pinned_by: &str, module: &str) -> PathBuf {
     module_source(&workspace(), pinned_by, module).unwrap()
+}
+
+/// Installs the tools that build apps with the Python, JavaScript and Java SDKs.
+fn install_sdk_toolchains() {
+    let packages = [
+        ("/usr/bin/npm", "npm"),
+        ("/usr/bin/mvn", "maven"),
+        ("/usr/bin/javac", "default-jdk-headless"),
+        ("/usr/share/doc/python3-venv", "python3-venv"),
+    ];
+    debian::ensure(&packages, Progress).unwrap();
 }
 
 /// Loads an image of `program` into the cluster, and returns the image's name.

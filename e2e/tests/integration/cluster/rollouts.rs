@@ -61,7 +61,7 @@ fn tools() -> Tools {
 }
 
 /// Loads a second working sidecar image, and returns its name.
-fn next_image() -> String {
+pub(crate) fn next_image() -> String {
     let image = images::next_daprd(&tools()).unwrap();
     let name = image.name.clone();
     local_cluster().load(&[image], Progress).unwrap();

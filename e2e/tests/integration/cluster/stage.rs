@@ -67,13 +67,24 @@ pub(crate) fn without_apps(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
 /// Runs a test with the demo apps and a dedicated control plane. `values` are the chart values for
 /// that control plane. Use this fixture for tests that change or disrupt the control plane.
 pub(crate) fn with_own_control_plane(values: &[&str], test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
+    with_own_control_plane_only(values, |install, apps| {
+        start(apps);
+        test(install, apps);
+    });
+}
+
+/// Like [`with_own_control_plane`], but with an empty namespace instead of the demo apps.
+pub(crate) fn with_own_control_plane_only(
+    values: &[&str],
+    test: impl FnOnce(&Install<'_>, &Apps<'_>),
+) {
     with_own_namespace(Kube::with_revision, |install, apps| {
         // The default control plane is still needed, because it manages the CRDs and the apps'
         // Services.
         let kube = &Kube::local(&local_cluster());
         let _lock = lock_control_plane(&Install { kube, ..*install });
         install.up_with(values).unwrap();
-        start(apps);
+        apps.namespace().unwrap();
         test(install, apps);
         uninstall(&install.kube.control_plane());
     });

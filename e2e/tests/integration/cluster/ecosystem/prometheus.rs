@@ -1,6 +1,6 @@
 //! Tests the chart's scrape settings, dashboards and alerts with a real Prometheus.
 
-mod server;
+pub(super) mod server;
 
 use std::{fs, time::Duration};
 
@@ -23,10 +23,10 @@ use crate::cluster::{
 };
 
 const FAILING_COMPONENT: &str = include_str!("../../../../manifests/failing-component.yaml");
-const VALUES: [&str; 8] = [
+/// The chart values that enable all scrape settings and alerts.
+const VALUES: [&str; 7] = [
     "global.prometheus.podMonitor.enabled=true",
     "global.prometheus.appAlerts.enabled=true",
-    "global.sharedInstances.enabled=true",
     "dapr_operator.alerts.enabled=true",
     "dapr_placement.alerts.enabled=true",
     "dapr_scheduler.alerts.enabled=true",
@@ -47,7 +47,7 @@ const EXPECTED_ALERTS: [&str; 4] = [
 fn dashboards_have_data_and_faults_fire_alerts() {
     with_apps(|install, apps| {
         start_apps(apps);
-        let prometheus = Prometheus::start(&rendered(install));
+        let prometheus = Prometheus::start(&rendered(install, true));
         // All phases run before the assertion, so that one run reports all problems.
         let problems = [
             check_dashboards(apps, &prometheus),
@@ -59,10 +59,14 @@ fn dashboards_have_data_and_faults_fire_alerts() {
     });
 }
 
-fn rendered(install: &Install<'_>) -> Vec<Value> {
+/// Returns the objects of the chart with monitoring enabled.
+pub(super) fn rendered(install: &Install<'_>, has_shared_instances: bool) -> Vec<Value> {
     let mut helm = install.kube.control_plane().helm(&["template", "dapr"]);
     helm.arg(install.workspace.join("charts/dapr"));
     helm.args(["--kube-version", "1.36.0", "--set", &VALUES.join(",")]);
+    helm.arg(format!(
+        "--set=global.sharedInstances.enabled={has_shared_instances}"
+    ));
     yaml::documents(&output(&mut helm).unwrap()).unwrap()
 }
 
@@ -112,7 +116,7 @@ fn use_building_blocks(apps: &Apps<'_>) -> Vec<String> {
 }
 
 /// Returns the queries of all dashboards, with values for their variables.
-fn dashboard_queries(namespace: &str) -> Vec<String> {
+pub(super) fn dashboard_queries(namespace: &str) -> Vec<String> {
     let mut queries = Vec::new();
     for entry in fs::read_dir(workspace().join("charts/dapr/dashboards")).unwrap() {
         let text = fs::read_to_string(entry.unwrap().path()).unwrap();
@@ -151,7 +155,7 @@ fn label_queries(apps: &Apps<'_>) -> Vec<String> {
 }
 
 /// Returns a problem for each query that fails or has no data.
-fn without_data(prometheus: &Prometheus, queries: &[String]) -> Vec<String> {
+pub(super) fn without_data(prometheus: &Prometheus, queries: &[String]) -> Vec<String> {
     let problem = |query: &String| match prometheus.query(query) {
         Ok(samples) => samples.is_empty().then(|| format!("no data: {query}")),
         Err(error) => Some(format!("{error:#}")),
@@ -160,7 +164,7 @@ fn without_data(prometheus: &Prometheus, queries: &[String]) -> Vec<String> {
 }
 
 /// Repeats `check` until it finds no problems. After a timeout, returns its last problems.
-fn remaining_problems(mut check: impl FnMut() -> Vec<String>) -> Vec<String> {
+pub(super) fn remaining_problems(mut check: impl FnMut() -> Vec<String>) -> Vec<String> {
     let mut problems = Vec::new();
     // The problems describe a timeout better than its error does.
     let _ = until("no problems remain", TIMEOUT, || {

@@ -11,12 +11,15 @@ use std::{
 };
 
 use serde_json::json;
-use trilby_cluster::{Progress, debian, output};
+use trilby_cluster::output;
 use trilby_e2e::{Apps, hosted::Background, modes::rolled_out};
 
 use super::{Laptop, install::NAMESPACE, with_gateway};
 use crate::cluster::{
-    ecosystem::wait_for_deployments, keys::create_key, shared::instance, stage::workspace,
+    ecosystem::{install_sdk_toolchains, wait_for_deployments},
+    keys::create_key,
+    shared::instance,
+    stage::workspace,
 };
 
 /// The features that each SDK must be able to use. The JavaScript SDK has no streaming subscriptions.
@@ -135,13 +138,7 @@ fn java_trust_store(laptop: &Laptop) -> String {
 
 /// Copies the programs to the cache, installs their dependencies, and returns their directory.
 fn install() -> PathBuf {
-    let packages = [
-        ("/usr/bin/npm", "npm"),
-        ("/usr/bin/mvn", "maven"),
-        ("/usr/bin/javac", "default-jdk-headless"),
-        ("/usr/share/doc/python3-venv", "python3-venv"),
-    ];
-    debian::ensure(&packages, Progress).unwrap();
+    install_sdk_toolchains();
     let script = "set -e
         mkdir -p .cache/sdks && cp -r e2e/sdks/. .cache/sdks && cd .cache/sdks
         python3 -m venv python/venv && python/venv/bin/pip install -q -r python/requirements.txt

@@ -16,9 +16,9 @@ use trilby_cluster::{free_ports, output, prometheus::SERVER, until};
 use trilby_e2e::Kube;
 
 /// A Prometheus process, which is killed when this value is dropped.
-pub(super) struct Prometheus {
+pub(crate) struct Prometheus {
     process: Child,
-    pub(super) address: String,
+    pub(crate) address: String,
     folder: TempDir,
     monitors: Vec<Value>,
 }
@@ -28,7 +28,7 @@ pub(super) struct Prometheus {
 impl Prometheus {
     /// Starts Prometheus for the rendered objects of the chart. It has no targets until
     /// [`Prometheus::discover`] is called.
-    pub(super) fn start(objects: &[Value]) -> Self {
+    pub(crate) fn start(objects: &[Value]) -> Self {
         let of_kind =
             |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
         let monitors: Vec<Value> = of_kind("PodMonitor").cloned().collect();
@@ -69,7 +69,7 @@ impl Prometheus {
     }
 
     /// Updates the targets from the pods of the control plane and of the namespace of `kube`.
-    pub(super) fn discover(&self, kube: &Kube) {
+    pub(crate) fn discover(&self, kube: &Kube) {
         let pods = [
             kube.control_plane().pods("").unwrap(),
             kube.pods("").unwrap(),
@@ -86,14 +86,14 @@ impl Prometheus {
     }
 
     /// Runs an instant query, and returns the samples whose value is a number.
-    pub(super) fn query(&self, expression: &str) -> Result<Vec<Value>> {
+    pub(crate) fn query(&self, expression: &str) -> Result<Vec<Value>> {
         let response = self.get("query", &format!("query={expression}"))?;
         let samples = items(&response["result"]).filter(|sample| sample["value"][1] != "NaN");
         Ok(samples.cloned().collect())
     }
 
     /// Returns the pod and the last scrape error of each target that is not healthy.
-    pub(super) fn failing_targets(&self) -> Vec<String> {
+    pub(crate) fn failing_targets(&self) -> Vec<String> {
         let response = self.get("targets", "state=active").unwrap();
         items(&response["activeTargets"])
             .filter(|target| target["health"] != "up")
@@ -127,7 +127,7 @@ impl Drop for Prometheus {
 }
 
 /// Returns the items of a JSON array, or no items for any other value.
-pub(super) fn items(array: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn items(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().into_iter().flatten()
 }
 

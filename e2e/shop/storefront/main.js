@@ -1,0 +1,56 @@
+// The public API of the shop.
+import { ActorId, ActorProxyBuilder, DaprClient, HttpMethod } from "@dapr/dapr";
+import express from "express";
+
+// The SDK takes the actor type from the name of a class. The app `orders` hosts the actors.
+class Cart {}
+
+const dapr = new DaprClient();
+const carts = new ActorProxyBuilder(Cart, dapr);
+const app = express();
+app.use(express.json({ type: ["application/json", "application/cloudevents+json"] }));
+
+app.get("/healthz", (_request, response) => response.sendStatus(204));
+
+app.get("/products/:id", async (request, response) => {
+  response.json(await dapr.invoker.invoke("catalog", `products/${request.params.id}`, HttpMethod.GET));
+});
+
+app.put("/products/:id", async (request, response) => {
+  await dapr.invoker.invoke("catalog", `products/${request.params.id}`, HttpMethod.PUT, request.body);
+  response.sendStatus(204);
+});
+
+app.post("/carts/:id/items", async (request, response) => {
+  await carts.build(new ActorId(request.params.id)).add(request.body);
+  response.sendStatus(204);
+});
+
+app.post("/carts/:id/checkout", async (request, response) => {
+  const { id } = request.params;
+  const items = await carts.build(new ActorId(id)).items();
+  const { error } = await dapr.pubsub.publish("events", "orders", { id, items, card: request.body.card });
+  if (error) throw error;
+  response.status(202).location(`/receipts/${id}`).end();
+});
+
+app.post("/events/receipts", async (request, response) => {
+  const receipt = request.body.data;
+  await dapr.state.save("receipts", [{ key: receipt.id, value: receipt }]);
+  response.json({ status: "SUCCESS" });
+});
+
+app.get("/receipts/:id", async (request, response) => {
+  const receipt = await dapr.state.get("receipts", request.params.id);
+  if (receipt) response.json(receipt);
+  else response.sendStatus(404);
+});
+
+// The SDK reports the status of a failed call as JSON in the message of its error.
+app.use((error, _request, response, _next) => {
+  const status = /"status":(\d+)}$/.exec(error.message)?.[1];
+  response.status(Number(status ?? 502)).json({ error: error.message });
+});
+
+const server = app.listen(3000);
+process.on("SIGTERM", () => server.close(() => process.exit()));
