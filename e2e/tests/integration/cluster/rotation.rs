@@ -123,7 +123,7 @@ fn renew_control_plane(install: &Install<'_>) {
 }
 
 /// Returns the total restart count of the apps' containers.
-fn restarts(apps: &Apps<'_>) -> u64 {
+pub(crate) fn restarts(apps: &Apps<'_>) -> u64 {
     let pods = apps.kube.json(&["get", "pods"]).unwrap();
     let statuses = |pod: &Value| pod["status"]["containerStatuses"].as_array().cloned();
     let pods = pods["items"].as_array().cloned().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Scales the scheduler with Helm upgrades while a real sidecar receives jobs.
+//! Scales the scheduler with Helm and with kubectl while a real sidecar receives jobs.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use serde_json::json;
 use trilby_cluster::until;
 use trilby_e2e::{Apps, Install, steps};
 
-use crate::cluster::stage::with_own_control_plane;
+use crate::cluster::{load::wait_for_response, stage::with_own_control_plane};
 
 /// The number of recurring jobs. With this many jobs, each of five replicas is likely to own at
 /// least one.
@@ -43,6 +43,39 @@ fn the_chart_scales_the_scheduler_from_one_to_five_replicas_and_back() {
                 assert!(messages.contains(&pod), "no {reason} for {pod}: {messages}");
             }
         }
+    });
+}
+
+/// Checks what an autoscaler would do. Pods beyond the chart's replica count must not serve.
+#[test]
+fn scaling_without_helm_loses_no_job_and_adds_no_placement_leader() {
+    with_own_control_plane(&[], |install, apps| {
+        let kube = install.kube.control_plane();
+        let job = json!({"dueTime": "1h", "data": "x"});
+        steps::post(apps, "front", &path("stored"), &job).unwrap();
+        let placement = ["scale", "statefulset/dapr-placement-server", "--replicas=2"];
+        kube.run(&placement).unwrap();
+        for (count, ready) in [(1, 1), (4, 3)] {
+            let replicas = format!("--replicas={count}");
+            let scheduler = ["scale", "statefulset/dapr-scheduler-server", &replicas];
+            kube.run(&scheduler).unwrap();
+            until(&format!("{ready} of {count} are ready"), DEADLINE, || {
+                let set = kube.json(&["get", "statefulset/dapr-scheduler-server"])?;
+                let status = &set["status"];
+                Ok((status["replicas"] == count && status["readyReplicas"] == ready).then_some(()))
+            })
+            .unwrap();
+            wait_until_readable(apps, &[path("stored")]);
+        }
+        until("the added placement pod is rejected", DEADLINE, || {
+            let pod = kube.json(&["get", "pod/dapr-placement-server-1"])?;
+            let status = pod["status"]["containerStatuses"].to_string();
+            Ok(status
+                .contains("does not include this replica")
+                .then_some(()))
+        })
+        .unwrap();
+        wait_for_response(apps, "front", "count/scaled", DEADLINE);
     });
 }
 
@@ -84,7 +117,7 @@ fn wait_for_next_deliveries(apps: &Apps<'_>, jobs: &[String]) {
 }
 
 /// Waits until each job can be read through the sidecar. `paths` holds the jobs' API paths.
-fn wait_until_readable(apps: &Apps<'_>, paths: &[String]) {
+pub(crate) fn wait_until_readable(apps: &Apps<'_>, paths: &[String]) {
     let load = json!({"urls": paths, "rate": paths.len(), "seconds": 1});
     until("every stored job is readable", DEADLINE, || {
         let outcome = trilby_e2e::load::run(apps, "front", &load)?;
