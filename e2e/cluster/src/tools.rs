@@ -70,6 +70,8 @@ pub enum Group {
     Keda,
     /// cert-manager's controllers (`cert-manager/controller`).
     CertManager,
+    /// A program that assesses the health of an object as Flux and Argo CD do (`gitops/health`).
+    GitOps,
 }
 
 impl Group {
@@ -95,6 +97,7 @@ impl Group {
             Self::Knative => &ecosystem::KNATIVE,
             Self::Keda => &ecosystem::KEDA,
             Self::CertManager => &ecosystem::CERT_MANAGER,
+            Self::GitOps => &ecosystem::GITOPS,
         }
     }
 }

@@ -32,3 +32,9 @@ pub(super) const CERT_MANAGER: [Build; 1] = [Build {
     programs: &[("cert-manager/controller", "./controller")],
     ..UNOPTIMIZED
 }];
+
+pub(super) const GITOPS: [Build; 1] = [Build {
+    module: "gitops",
+    programs: &[("gitops/health", "./health")],
+    ..UNOPTIMIZED
+}];
