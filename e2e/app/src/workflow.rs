@@ -1,6 +1,7 @@
-//! Three workflows, selected by name.
+//! Four workflows, selected by name.
 //!
 //! - `chain` runs activities in sequence. Its input is the number of activities.
+//! - `fan` runs activities in parallel. Its input is the number of activities.
 //! - `document` runs two activities with a timer of 0 s between them. Each activity gets the
 //!   workflow's input.
 //! - Any other name runs the activity `begin`, waits for a timer, and runs the activity `end`. Its
@@ -15,16 +16,17 @@ use crate::flags::Flags;
 use crate::sidecar::TOKEN_HEADER;
 use dapr_durabletask_proto::{
     ActivityRequest, ActivityResponse, CompleteWorkflowAction, CreateTimerAction,
-    GetWorkItemsRequest, HistoryEvent, OrchestrationStatus, ScheduleTaskAction, WorkItem,
-    WorkflowAction, WorkflowRequest, WorkflowResponse, history_event::EventType,
-    task_hub_sidecar_service_client::TaskHubSidecarServiceClient, work_item::Request,
-    workflow_action::WorkflowActionType,
+    ExecutionStartedEvent, GetWorkItemsRequest, HistoryEvent, OrchestrationStatus,
+    ScheduleTaskAction, WorkItem, WorkflowAction, WorkflowRequest, WorkflowResponse,
+    history_event::EventType, task_hub_sidecar_service_client::TaskHubSidecarServiceClient,
+    work_item::Request, workflow_action::WorkflowActionType,
 };
 use prost_types::Timestamp;
 use serde_json::json;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
@@ -75,10 +77,12 @@ pub(crate) async fn serve(app: Arc<App>, mut sidecar: Sidecar) -> Infallible {
     }
 }
 
-async fn work(app: &App, sidecar: &mut Sidecar) -> Result<(), Status> {
+async fn work(app: &Arc<App>, sidecar: &mut Sidecar) -> Result<(), Status> {
     let request = GetWorkItemsRequest::default();
     let mut items = sidecar.get_work_items(request).await?.into_inner();
+    let mut activities = JoinSet::new();
     while let Some(item) = items.message().await? {
+        while activities.try_join_next().is_some() {}
         let WorkItem {
             request,
             completion_token: token,
@@ -93,11 +97,8 @@ async fn work(app: &App, sidecar: &mut Sidecar) -> Result<(), Status> {
                     app.record(event).await.map_err(Status::unavailable)?;
                 }
             }
-            // daprd redelivers an activity that is not completed.
             Some(Request::ActivityRequest(request)) => {
-                if let Some(response) = act(app, request, token).await {
-                    sidecar.complete_activity_task(response).await?;
-                }
+                activities.spawn(act(Arc::clone(app), sidecar.clone(), request, token));
             }
             Some(Request::HealthPing(_)) | None => {}
         }
@@ -105,16 +106,22 @@ async fn work(app: &App, sidecar: &mut Sidecar) -> Result<(), Status> {
     Ok(())
 }
 
-async fn act(app: &App, request: ActivityRequest, token: String) -> Option<ActivityResponse> {
+/// Runs an activity. daprd redelivers an activity that is not completed.
+async fn act(app: Arc<App>, mut sidecar: Sidecar, request: ActivityRequest, token: String) {
     let instance_id = request.workflow_instance.unwrap_or_default().instance_id;
     let event = json!({"workflow": instance_id, "activity": request.name});
-    app.record(event).await.ok()?;
-    Some(ActivityResponse {
+    if app.record(event).await.is_err() {
+        return;
+    }
+    let response = ActivityResponse {
         instance_id,
         task_id: request.task_id,
         completion_token: token,
         ..ActivityResponse::default()
-    })
+    };
+    if let Err(status) = sidecar.complete_activity_task(response).await {
+        println!("workflows: {}", status.message());
+    }
 }
 
 /// Returns a workflow's next actions, based on its history. Returns no actions while a step (an
@@ -143,6 +150,9 @@ fn advance(request: &WorkflowRequest, token: String) -> WorkflowResponse {
     let is_terminated = |kind: &EventType| matches!(kind, EventType::ExecutionTerminated(_));
     let actions = if kinds.clone().any(is_terminated) {
         vec![action(begun, complete(OrchestrationStatus::Terminated))]
+    } else if let Some(width) = fan_width(&events).filter(|width| done < *width) {
+        let branch = |id| action(id, schedule(&format!("branch-{id}"), None));
+        (begun..width).map(branch).collect()
     } else {
         (begun..=done).map(|id| step(id, &events)).collect()
     };
@@ -154,16 +164,26 @@ fn advance(request: &WorkflowRequest, token: String) -> WorkflowResponse {
     }
 }
 
-fn step(id: usize, events: &[&HistoryEvent]) -> WorkflowAction {
-    let started = events.iter().find_map(|event| match &event.event_type {
+fn started<'e>(events: &[&'e HistoryEvent]) -> Option<&'e ExecutionStartedEvent> {
+    events.iter().find_map(|event| match &event.event_type {
         Some(EventType::ExecutionStarted(started)) => Some(started),
         _ => None,
-    });
+    })
+}
+
+/// Returns the number of activities of a `fan` workflow, or `None` for any other workflow.
+fn fan_width(events: &[&HistoryEvent]) -> Option<usize> {
+    let started = started(events).filter(|started| started.name == "fan")?;
+    started.input.as_ref()?.parse().ok()
+}
+
+fn step(id: usize, events: &[&HistoryEvent]) -> WorkflowAction {
+    let started = started(events);
     let text = started.and_then(|started| started.input.as_ref());
     let number: u32 = text.and_then(|text| text.parse().ok()).unwrap_or(1);
     let name = started.map_or("", |started| &started.name);
     let activity_input = text.filter(|_| name == "document");
-    let kind = match (name == "chain", id) {
+    let kind = match (matches!(name, "chain" | "fan"), id) {
         (true, _) if id < number as usize => schedule("step", None),
         (false, 0) => schedule("begin", activity_input),
         (false, 1) if activity_input.is_some() => timer(0, events),
@@ -223,8 +243,8 @@ fn complete(status: OrchestrationStatus) -> WorkflowActionType {
 #[cfg(test)]
 mod tests {
     use dapr_durabletask_proto::{
-        ExecutionStartedEvent, TaskCompletedEvent, TaskScheduledEvent, TimerCreatedEvent,
-        TimerFiredEvent, WorkflowStartedEvent,
+        TaskCompletedEvent, TaskScheduledEvent, TimerCreatedEvent, TimerFiredEvent,
+        WorkflowStartedEvent,
     };
 
     use super::*;

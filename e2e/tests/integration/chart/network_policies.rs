@@ -61,6 +61,7 @@ fn each_port_is_open_only_to_its_clients() {
         API_SERVER,
         MONITORING,
         "dapr_operator.ports.targetPort=6501",
+        "dapr_scheduler.backlog.enabled=true",
     ]);
     let api_server = addresses("10.0.0.0/28");
     let monitoring = addresses("10.1.0.0/28");
@@ -83,6 +84,7 @@ fn each_port_is_open_only_to_its_clients() {
         (scheduler, 50006, json!([all_pods, pods(scheduler)])),
         (scheduler, 2380, json!([pods(scheduler)])),
         (scheduler, 2379, json!([])),
+        (scheduler, 50008, json!([monitoring])),
     ] {
         assert_eq!(
             json!(peers(&objects, service, port)),

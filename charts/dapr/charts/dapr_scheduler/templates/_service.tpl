@@ -42,5 +42,12 @@ spec:
       targetPort: {{ $ports.etcdGRPCPeerPort }}
       protocol: {{ $ports.protocol }}
       appProtocol: tls
+    {{- if .root.Values.backlog.enabled }}
+    - name: backlog
+      port: 50008
+      targetPort: 50008
+      protocol: TCP
+      appProtocol: http
+    {{- end }}
     {{- include "trilby.includeIndented" (list "trilby.metricsServicePort" .root 4) }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- if .Values.global.scheduler.enabled }}
-{{- /* Replicas also need the API port, because a joining replica calls the others on it. */}}
-{{ include "trilby.networkPolicy" (dict "root" . "app" "dapr-scheduler-server" "sidecars" (list 50006) "replicas" (list 2380 50006)) }}
+{{- $backlog := ternary (list 50008) list .Values.backlog.enabled }}
+{{- /* Replicas also need the API port, on which they call each other to join and to sum a backlog. */}}
+{{ include "trilby.networkPolicy" (dict "root" . "app" "dapr-scheduler-server" "sidecars" (list 50006) "replicas" (list 2380 50006) "monitoring" $backlog) }}
 {{- end }}

@@ -69,6 +69,9 @@ spec:
             - --sentry-address={{ include "trilby.sentryAddress" . }}
             - --mode=kubernetes
             - --job-list-port=50007
+            {{- if .Values.backlog.enabled }}
+            - --backlog-port=50008
+            {{- end }}
             - --etcd-stateful-set=dapr-scheduler-server
             {{- /* Namespaces are cluster-scoped, so a Role cannot let the scheduler watch them. */}}
             {{- if .Values.global.rbac.namespaced }}
@@ -98,6 +101,11 @@ spec:
             - name: etcd-peer
               containerPort: {{ .Values.ports.etcdGRPCPeerPort }}
               protocol: {{ .Values.ports.protocol }}
+            {{- if .Values.backlog.enabled }}
+            - name: backlog
+              containerPort: 50008
+              protocol: TCP
+            {{- end }}
             {{- include "trilby.includeIndented" (list "trilby.metricsPort" . 12) }}
           {{- include "trilby.container" (dict "root" . "healthz" 8080) | nindent 10 }}
           volumeMounts:

@@ -1,5 +1,8 @@
 //! Tests that KEDA scales an app on the calls that its shared instance has for it.
 
+mod backlog;
+mod instance;
+
 use std::thread;
 
 use serde_json::json;
