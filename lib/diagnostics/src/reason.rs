@@ -442,10 +442,6 @@ reasons! { findings {
         "a Secret does not contain the key that a resource or annotation refers to. Sidecars \
          either fail to start or get an empty value",
         "add the key to the Secret, or fix the reference";
-    SecretKeyRemoved Critical
-        "a key that a resource uses was removed from its Secret. Running sidecars keep the previous \
-         value, but new sidecars get an empty value",
-        "restore the key, or remove the reference from the resource";
     SecretForbidden Critical
         "a resource refers to a Secret that the operator is not allowed to read, so sidecars run \
          without the resource",

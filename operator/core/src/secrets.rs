@@ -70,27 +70,6 @@ pub fn first_missing_key(
     Some((first.0.to_owned(), first.1.to_owned()))
 }
 
-/// Checks that each Secret in `secrets` has the keys that the object references.
-///
-/// # Errors
-///
-/// Returns an error that names the first missing key.
-pub fn require_keys(
-    kind: Kind,
-    object: &Value,
-    secrets: &BTreeMap<Box<str>, Secret>,
-) -> Result<(), Unresolved> {
-    let has = |name: &str, key: &str| {
-        secrets
-            .get(name)
-            .is_none_or(|secret| secret.0.contains_key(key))
-    };
-    match first_missing_key(kind, object, has) {
-        Some((secret, key)) => Err(Unresolved(format!("Secret {secret:?} has no key {key:?}"))),
-        None => Ok(()),
-    }
-}
-
 /// Returns the name of the secret store that the object uses. Returns `None` if the object has no
 /// secret references or uses the Kubernetes secret store.
 pub fn foreign_store(kind: Kind, object: &Value) -> Option<&str> {

@@ -22,4 +22,4 @@ pub use conditions::{
 };
 pub use ready::{READY, Readiness};
 pub use references::{missing_components, uses_middleware};
-pub use secrets::{Presence, had_keys, had_secrets, has_secrets, is_secret_store};
+pub use secrets::{Presence, had_secrets, has_secrets, is_secret_store};

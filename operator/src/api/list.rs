@@ -93,7 +93,7 @@ impl Api {
         if resource.secrets().is_empty() {
             return Ok(Entry::Complete(resource.typed_json()));
         }
-        let reading = response(resource, &self.secrets, caller.stage);
+        let reading = response(resource, &self.secrets);
         let error = match self.disconnect_if_slow(caller, reading).await {
             Ok(json) => return Ok(Entry::Complete(json)),
             Err(error) => error,

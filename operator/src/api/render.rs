@@ -5,11 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use trilby_operator_core::{
     resource::{Resource, typed},
-    secrets::{Unresolved, require_keys, resolve},
-    status::had_keys,
+    secrets::{Unresolved, resolve},
 };
 
-use super::caller::Stage;
 use crate::secrets::{SecretError, Secrets};
 
 /// Error that prevents a resource from being sent to a sidecar.
@@ -37,9 +35,8 @@ impl RenderError {
 pub(super) async fn response(
     resource: &Resource,
     secrets: &Secrets,
-    stage: Stage,
 ) -> Result<Vec<u8>, RenderError> {
-    let object = complete(resource, secrets, stage).await?;
+    let object = complete(resource, secrets).await?;
     let typed = object.map(|object| typed(resource.kind(), object).to_string().into_bytes());
     Ok(typed.unwrap_or_else(|| resource.typed_json()))
 }
@@ -47,20 +44,13 @@ pub(super) async fn response(
 /// Renders a resource for an update stream, with secrets resolved. Does not add a missing
 /// `apiVersion` or `kind` (Dapr: `tests/integration/suite/operator/api`).
 pub(super) async fn event(resource: &Resource, secrets: &Secrets) -> Result<Vec<u8>, RenderError> {
-    let object = complete(resource, secrets, Stage::Running).await?;
+    let object = complete(resource, secrets).await?;
     let json = object.map(|object| object.to_string().into_bytes());
     Ok(json.unwrap_or_else(|| resource.json().to_vec()))
 }
 
 /// Returns the resource with its secrets resolved, or `None` if it references no Secrets.
-///
-/// A missing key leaves its field empty, as with Dapr. For a running sidecar, a key that was removed
-/// is an error instead, because the empty field would replace a working value.
-async fn complete(
-    resource: &Resource,
-    secrets: &Secrets,
-    stage: Stage,
-) -> Result<Option<Value>, RenderError> {
+async fn complete(resource: &Resource, secrets: &Secrets) -> Result<Option<Value>, RenderError> {
     if resource.secrets().is_empty() {
         return Ok(None);
     }
@@ -71,9 +61,6 @@ async fn complete(
         }
     }
     let mut object = resource.to_value();
-    if stage == Stage::Running && had_keys(resource) {
-        require_keys(resource.kind(), &object, &known)?;
-    }
     resolve(resource.kind(), &mut object, &known)?;
     Ok(Some(object))
 }

@@ -13,7 +13,7 @@ use trilby_proto::operator::v1::{self, operator_server::Operator};
 use trilby_runtime::chain;
 
 use super::Api;
-use super::caller::{Caller, Stage, authorize};
+use super::caller::{Caller, authorize};
 use super::render::response;
 use super::updates::Update;
 
@@ -54,7 +54,7 @@ impl Api {
         let Some(resource) = found.filter(|resource| resource.is_visible_to(&caller.app_id)) else {
             return Err(not_found(kind, &caller.namespace, name));
         };
-        let json = response(&resource, &self.secrets, Stage::Starting).await;
+        let json = response(&resource, &self.secrets).await;
         let json = json.map_err(|error| {
             let place = format!("{}/{name}", caller.namespace);
             Status::unknown(format!("error getting {place}: {}", chain(&error)))

@@ -214,8 +214,8 @@ impl Subscriber {
         }
     }
 
-    /// Returns true if a Secret or key is missing for a Component that the app's sidecars may have
-    /// loaded. After a restart, the sidecars would run without that Component or without its secret.
+    /// Returns true if a Secret is missing for a Component that the app's sidecars may have loaded.
+    /// After a restart, the sidecars would run without that Component.
     async fn lacks_secret(&self) -> bool {
         let has_any =
             |component: &Arc<Resource>| !component.secrets().is_empty() && had_secrets(component);

@@ -448,17 +448,15 @@ fn with_key(secret: &str, key: &str, status: &str) -> Value {
 /// Checks that a running sidecar keeps a broken resource, and receives the current Secrets of the
 /// other resources on its stream.
 #[rstest]
-#[case::deleted_secret("missing", "key")]
-#[case::removed_key("redis", "absent")]
-#[case::forbidden_secret("private", "key")]
+#[case::deleted_secret("missing")]
+#[case::forbidden_secret("private")]
 #[tokio::test(start_paused = true)]
 async fn broken_resource_does_not_block_the_others(
     #[case] secret: &str,
-    #[case] key: &str,
     #[values(Kind::Component, Kind::McpServer)] kind: Kind,
 ) {
     let fixture = Fixture::new(json!([]));
-    fixture.add(kind, "broken", with_key(secret, key, "True"));
+    fixture.add(kind, "broken", with_key(secret, "key", "True"));
     fixture.add(kind, "working", with_key("redis", "key", "True"));
     assert_eq!(fixture.withheld(kind).await, ["broken"], "without a stream");
     let mut own = fixture.watch(kind, 1).await.unwrap();
@@ -473,18 +471,12 @@ async fn broken_resource_does_not_block_the_others(
 }
 
 #[tokio::test]
-async fn missing_key_is_empty_unless_a_running_sidecar_would_lose_its_value() {
+async fn missing_key_withholds_nothing_as_with_dapr() {
     let fixture = Fixture::new(json!([]));
-    fixture.add(
-        Kind::Component,
-        "optional",
-        with_key("redis", "absent", "False"),
-    );
-    let mut removed = with_key("redis", "absent", "False");
-    removed["status"]["conditions"][0]["reason"] = "SecretKeyRemoved".into();
+    let removed = with_key("redis", "absent", "True");
     fixture.add(Kind::Component, "removed", removed);
-    assert_eq!(fixture.withheld(Kind::Component).await, ["removed"]);
-    assert_eq!(fixture.components().await.unwrap().len(), 2);
+    assert!(fixture.withheld(Kind::Component).await.is_empty());
+    assert_eq!(fixture.components().await.unwrap().len(), 1);
 }
 
 /// Checks which Components a sidecar may start without. The Configuration `secure` has the
@@ -706,17 +698,16 @@ async fn no_replica_restarts_while_it_may_be_loading_a_component(
 }
 
 #[rstest]
-#[case::deleted_secret("missing", "key")]
-#[case::removed_key("redis", "absent")]
+#[case::deleted_secret("missing")]
+#[case::forbidden_secret("private")]
 #[tokio::test(start_paused = true)]
 async fn no_replica_restarts_while_it_would_lose_a_component(
     #[case] secret: &str,
-    #[case] key: &str,
     #[values(false, true)] stops: bool,
 ) {
     let fixture = Fixture::new(json!([]));
-    let add = |secret, key| fixture.add(Kind::Component, "c", with_key(secret, key, "True"));
-    add(secret, key);
+    let add = |secret| fixture.add(Kind::Component, "c", with_key(secret, "key", "True"));
+    add(secret);
     fixture.add(Kind::Resiliency, "r", json!({}));
     let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
     let deleted = resource(Kind::Resiliency, "r", json!({}));
@@ -725,7 +716,7 @@ async fn no_replica_restarts_while_it_would_lose_a_component(
     if stops {
         fixture.stopping.cancel();
     } else {
-        add("redis", "key");
+        add("redis");
     }
     assert_eq!(events.next().await.is_none(), stops);
 }

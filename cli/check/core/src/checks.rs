@@ -148,7 +148,7 @@ rules! {
     resources::conditions
         finds [
             SidecarStartFails, SidecarStartMayFail, InvalidFieldsIgnored, SecretNotFound,
-            SecretKeyNotFound, SecretKeyRemoved, SecretForbidden, SecretStoreNotFound, AppNotFound
+            SecretKeyNotFound, SecretForbidden, SecretStoreNotFound, AppNotFound
         ]
         checks [
             Resources(Component), Resources(Configuration), Resources(HttpEndpoint),

@@ -19,12 +19,8 @@ const APP: &str = "http://localhost:3000";
 fn rotated_secret_arrives_while_other_secrets_are_missing() {
     without_apps(|_, apps| {
         let kube = apps.kube;
-        for (name, url) in [
-            ("deleted", APP),
-            ("emptied", APP),
-            ("rotated", "http://localhost:1"),
-        ] {
-            apply_secret(kube, name, "url", url);
+        for (name, url) in [("deleted", APP), ("rotated", "http://localhost:1")] {
+            apply_secret(kube, name, url);
             apply_binding(kube, name);
         }
         late::start(apps, "running", "");
@@ -41,30 +37,27 @@ fn rotated_secret_arrives_while_other_secrets_are_missing() {
         assert!(call("rotated").is_err());
 
         kube.run(&["delete", "secret", "deleted"]).unwrap();
-        apply_secret(kube, "emptied", "other", APP);
-        apply_secret(kube, "rotated", "url", APP);
+        apply_secret(kube, "rotated", APP);
         late::start(apps, "new", "");
         let rotated = until("the rotated Secret arrives", TIMEOUT, || {
             Ok(call("rotated").ok())
         });
         rotated.unwrap_or_else(|error| panic!("{error:#}\n{}", describe_namespace(apps)));
 
-        apply_secret(kube, "created", "url", APP);
+        apply_secret(kube, "created", APP);
         apply_binding(kube, "created");
         until("a new Component arrives", TIMEOUT, || {
             Ok(call("created").ok())
         })
         .unwrap();
-        for binding in ["deleted", "emptied"] {
-            assert_eq!(call(binding).unwrap(), running, "{binding}");
-        }
+        assert_eq!(call("deleted").unwrap(), running);
     });
 }
 
-fn apply_secret(kube: &Kube, name: &str, key: &str, value: &str) {
+fn apply_secret(kube: &Kube, name: &str, url: &str) {
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name},
-        "data": {key: STANDARD.encode(value)},
+        "data": {"url": STANDARD.encode(url)},
     });
     kube.apply(&secret.to_string()).unwrap();
 }

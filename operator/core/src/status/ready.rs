@@ -17,11 +17,10 @@ pub const READY: &str = "Ready";
 
 /// The problems that prevent a resource from working. Ignored fields, types that a pluggable
 /// component may provide, unused policies and missing apps are not among them.
-const BLOCKING: [Reason; 8] = [
+const BLOCKING: [Reason; 7] = [
     Reason::SidecarStartFails,
     Reason::SecretNotFound,
     Reason::SecretKeyNotFound,
-    Reason::SecretKeyRemoved,
     Reason::SecretForbidden,
     Reason::SecretStoreNotFound,
     Reason::MiddlewareNotFound,

@@ -35,21 +35,7 @@ pub fn has_secrets(resource: &Resource) -> bool {
 /// Returns true if all Secrets of the resource existed at some point. In that case, sidecars may
 /// have loaded the resource.
 pub fn had_secrets(resource: &Resource) -> bool {
-    has_secrets(resource) || had_keys(resource) || has_changed(resource)
-}
-
-/// Returns true if all keys that this generation of the resource references existed at some point.
-/// A key that is missing now was therefore removed. A key that never existed may be optional.
-pub fn had_keys(resource: &Resource) -> bool {
-    let is_current =
-        |condition: &&Condition| condition.observed_generation == resource.generation();
-    stored(resource)
-        .filter(is_current)
-        .is_some_and(|condition| {
-            !is_fault(condition)
-                || condition.reason == Reason::SecretKeyRemoved.name()
-                || (condition.reason == Reason::SecretNotFound.name() && has_changed(resource))
-        })
+    has_secrets(resource) || has_changed(resource)
 }
 
 /// Returns true if the `SecretsResolved` condition changed after it was first written.
@@ -117,26 +103,16 @@ pub(super) fn secrets(
 }
 
 fn missing_key(resource: &Resource, secret: &str, key: &str) -> Assessment {
-    let (reason, effect) = match resource.kind() {
-        Kind::Configuration => (
-            Reason::SecretKeyNotFound,
-            "sidecars that use this Configuration fail to start",
-        ),
-        _ if had_keys(resource) => (
-            Reason::SecretKeyRemoved,
-            "new sidecars treat the field as empty, while running sidecars keep the previous value",
-        ),
-        _ => (
-            Reason::SecretKeyNotFound,
-            "sidecars treat the field as empty",
-        ),
+    let effect = match resource.kind() {
+        Kind::Configuration => "sidecars that use this Configuration fail to start",
+        _ => "sidecars treat the field as empty",
     };
     let text = format!(
         "Secret {secret:?} in namespace {} has no key {key:?}, so {effect}; add the key, or \
          correct secretKeyRef",
         resource.namespace()
     );
-    assess(SECRETS, "False", reason, text)
+    assess(SECRETS, "False", Reason::SecretKeyNotFound, text)
 }
 
 /// Assesses the reference to a secret store other than Kubernetes.

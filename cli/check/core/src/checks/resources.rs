@@ -20,10 +20,9 @@ use crate::{FactSource, Facts, ObjectKey};
 /// The finding reasons that the checks copy from the operator's status conditions. The checks
 /// cannot determine these reasons themselves. They never read Secrets and cannot tell whether a
 /// missing app will be deployed later.
-const OPERATOR_ONLY_REASONS: [Reason; 5] = [
+const OPERATOR_ONLY_REASONS: [Reason; 4] = [
     Reason::SecretNotFound,
     Reason::SecretKeyNotFound,
-    Reason::SecretKeyRemoved,
     Reason::SecretForbidden,
     Reason::AppNotFound,
 ];

@@ -325,7 +325,6 @@ fn stateful_set_and_bare_pod_need_no_app_id() {
 #[rstest]
 #[case("SecretsResolved", "SecretNotFound")]
 #[case("SecretsResolved", "SecretKeyNotFound")]
-#[case("SecretsResolved", "SecretKeyRemoved")]
 #[case("SecretsResolved", "SecretForbidden")]
 #[case("ScopesMatched", "AppNotFound")]
 fn reports_conditions_written_by_the_operator(#[case] type_: &str, #[case] reason: &str) {

@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::fixtures::component_with;
-use crate::status::had_keys;
 
 const NOW: &str = "2026-01-01T00:00:00Z";
 /// The time at which an app is reported as missing, if it has been missing since [`NOW`].
@@ -233,25 +232,6 @@ fn observed_generation_exists_only_while_readiness_is_strict() {
         Known::all().plan(&observed).unwrap().observed_generation,
         None
     );
-}
-
-#[rstest]
-#[case::removed(&[with_key("s"), with_key("other")], true)]
-#[case::recreated_without_key(&[with_key("s"), Presence::Missing, with_key("other")], true)]
-#[case::never_existed(&[with_key("other"), with_key("other")], false)]
-fn a_key_counts_as_removed_until_the_resource_is_edited(
-    #[case] history: &[Presence],
-    #[case] is_removed: bool,
-) {
-    let mut fields = secret_reference();
-    for presence in history {
-        if let Some(plan) = Known::secret(presence.clone()).plan(&component(&fields)) {
-            fields["status"] = json!({"conditions": plan.conditions});
-        }
-    }
-    assert_eq!(had_keys(&component(&fields)), is_removed);
-    fields["metadata"] = json!({"generation": 4});
-    assert!(!had_keys(&component(&fields)));
 }
 
 #[test]
