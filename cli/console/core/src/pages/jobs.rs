@@ -16,19 +16,22 @@ const COLUMNS: &[&str] = &[
     "Namespace",
     "Kind",
     "Scheduled",
+    "Running",
     "Retrying",
     "Overdue",
     "Undeliverable",
     "Next due",
 ];
 /// The scheduler's name, the label and the tone of each state of a job, in column order.
-pub(super) const STATES: [(&str, &str, Tone); 4] = [
+pub(super) const STATES: [(&str, &str, Tone); 5] = [
     ("scheduled", "Scheduled", Tone::Plain),
+    ("running", "Running", Tone::Plain),
     ("retrying", "Retrying", Tone::Warning),
     ("overdue", "Overdue", Tone::Critical),
     ("undeliverable", "Undeliverable", Tone::Critical),
 ];
-const LEGEND: &str = "Overdue jobs have been due for more than a minute and the app has not acknowledged them. \
+const LEGEND: &str = "Running jobs wait for a concurrency limit or for the app to finish them. \
+     Overdue jobs have been due for more than a minute and the app has not acknowledged them. \
      Undeliverable jobs are due, but no sidecar that can receive them is connected. Select \
      a row to list its jobs by name.";
 
@@ -44,10 +47,17 @@ struct Counts {
     due: Option<Timestamp>,
 }
 
+impl Counts {
+    fn has_late_jobs(&self) -> bool {
+        let mut states = self.jobs.into_iter().zip(STATES);
+        states.any(|(jobs, (.., tone))| jobs > 0 && tone != Tone::Plain)
+    }
+}
+
 pub(crate) fn jobs(view: View<'_>, query: &Query, responses: &[PodResponse]) -> Content {
     let mut counts = Vec::from_iter(count(responses));
     counts.retain(|((namespace, ..), _)| view.allows(Permission::Pods, namespace));
-    counts.sort_by_key(|(_, counts)| counts.jobs[1..].iter().all(|late| *late == 0));
+    counts.sort_by_key(|(_, counts)| !counts.has_late_jobs());
     let rows = counts
         .iter()
         .map(|(target, counts)| row(view, *target, counts));

@@ -610,6 +610,7 @@ fn shared_instances_show_state_and_cause() {
 fn jobs_are_summed_across_replicas_and_late_jobs_listed_first() {
     let metrics = r#"
 trilby_scheduler_jobs{job_namespace="bank",target="ledger",type="job",state="scheduled"} 5
+trilby_scheduler_jobs{job_namespace="bank",target="ledger",type="job",state="running"} 1
 trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.workflow",type="actor",state="overdue"} 1
 trilby_scheduler_jobs{job_namespace="shop",target="dapr.internal.shop.cart.activity",type="actor",state="overdue"} 1
 trilby_scheduler_next_due_timestamp{job_namespace="shop",target="dapr.internal.shop.cart.workflow",type="actor"} 60
@@ -634,9 +635,10 @@ trilby_scheduler_next_due_timestamp{job_namespace="shop",target="dapr.internal.s
         console.get("/jobs", |_| Ok(metrics.to_owned())).unwrap().1["jobs"].take()
     };
     let cart = json!({"appOrActorType": "cart", "namespace": "shop", "kind": "Workflow steps",
-        "scheduled": 0, "retrying": 0, "overdue": 6, "undeliverable": 0, "nextDue": "1970-01-01T00:01:00Z"});
+        "scheduled": 0, "running": 0, "retrying": 0, "overdue": 6, "undeliverable": 0, "nextDue": "1970-01-01T00:01:00Z"});
     let all = jobs(Rights::all());
     assert_eq!((&all[0], &all[1]["scheduled"]), (&cart, &json!(15)));
+    assert_eq!(all[1]["running"], 3);
     assert_eq!(jobs(shop_rights()), json!([cart]));
 }
 
