@@ -27,6 +27,7 @@ dapr_sentry:
 dapr_operator:
   watchInterval: once
   canary: {enabled: true}
+  resourceStatus: {strictReadiness: true}
   watchNamespace: apps
   serviceReconciler: {enabled: false}
   ports: {port: 80, targetPort: 6501}

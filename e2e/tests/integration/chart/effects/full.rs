@@ -73,6 +73,7 @@ fn operator_values_set_its_flags_and_services() {
         "--watch-interval once",
         "--watch-namespace apps",
         "--disable-service-reconciler",
+        "--strict-readiness",
         "--enable-canary",
     ];
     chart.assert_flags(OPERATOR, &flags);
