@@ -60,7 +60,9 @@ fn rollout_finishes_within_three_hours() {
         assert_eq!(model.patches, patches, "{owner}");
         assert_eq!(model.next_image(&world.images), image, "{owner}");
     }
-    println!("{faults:?}");
+    let kinds = world.models.keys().map(|owner| &owner.kind);
+    let stateful_sets = kinds.filter(|kind| *kind == "StatefulSet").count();
+    println!("{stateful_sets} StatefulSets, {faults:?}");
     assert_eq!(usize::try_from(status.verified), Ok(faults[&None]));
 }
 
@@ -140,7 +142,15 @@ impl World {
                 let model = self.models.get_mut(&workload).unwrap();
                 model.annotate(annotation.as_str());
             }
-            Action::DeletePod(pod) => unreachable!("the model has no StatefulSet for {pod}"),
+            Action::DeletePod(pod) => {
+                let (name, _) = pod.name.rsplit_once('-').unwrap();
+                let owner = WorkloadRef {
+                    namespace: pod.namespace.to_string(),
+                    name: name.to_owned(),
+                    kind: "StatefulSet".into(),
+                };
+                self.models.get_mut(&owner).unwrap().delete_pod(&pod.name);
+            }
         }
     }
 }

@@ -12,6 +12,8 @@ use crate::{
 
 /// Time from the creation of a pod until it is ready, and the next batch can begin.
 const POD_TIME: SignedDuration = SignedDuration::from_secs(30);
+/// Time that a deleted pod needs to exit: the recommended shutdown delay, and five more seconds.
+const TERMINATION_TIME: SignedDuration = SignedDuration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fault {
@@ -49,12 +51,15 @@ struct Pod {
     name: String,
     annotation: Option<String>,
     image: String,
+    /// In the future while the pod waits for its predecessor to exit.
     created: Timestamp,
     is_ready: bool,
+    /// True if the rollout controller has deleted the pod.
+    is_deleted: bool,
 }
 
 impl Model {
-    /// Returns a Deployment with the default strategy, and with properties that look random.
+    /// Returns a workload with the default strategy, and with properties that look random.
     pub(super) fn app(number: usize, namespace: usize) -> Self {
         let roll = |property: &str, sides: usize| {
             let hash = revision(&revision(&format!("{property} {number}")));
@@ -74,7 +79,7 @@ impl Model {
             3..23 if replicas >= 8 => Some(Fault::StrictBudget),
             _ => None,
         };
-        Self {
+        let deployment = Self {
             owner: WorkloadRef {
                 namespace: format!("team-{namespace:03}"),
                 name: format!("app-{number:04}"),
@@ -95,6 +100,22 @@ impl Model {
             annotation: None,
             pods: Vec::new(),
             is_at_rest: true,
+        };
+        // The rollout would skip a StatefulSet with one replica.
+        if replicas > 1 && roll("kind", 10) == 0 {
+            deployment.into_stateful_set()
+        } else {
+            deployment
+        }
+    }
+
+    fn into_stateful_set(mut self) -> Self {
+        self.owner.kind = "StatefulSet".into();
+        Self {
+            source: Source::StatefulSets,
+            rolling_update: json!({"partition": 0}),
+            pace: 1,
+            ..self
         }
     }
 
@@ -139,6 +160,11 @@ impl Model {
         self.is_at_rest = false;
     }
 
+    pub(super) fn delete_pod(&mut self, name: &str) {
+        let pod = self.pods.iter_mut().find(|pod| pod.name == name);
+        pod.unwrap().is_deleted = true;
+    }
+
     pub(super) fn next_image<'a>(&self, images: &'a Images) -> &'a str {
         let app = Scope::app(&self.owner.namespace, Some(&self.owner.name));
         images.select(app, self.annotation.as_deref()).unwrap()
@@ -146,7 +172,7 @@ impl Model {
 
     /// Advances the rolling update. Each new pod takes the place of an old one.
     pub(super) fn reconcile(&mut self, cluster: &mut Cluster, images: &Images, now: Timestamp) {
-        if self.is_at_rest {
+        if self.is_at_rest || self.is_stuck() {
             return;
         }
         let mut starting = self.lost;
@@ -154,6 +180,9 @@ impl Model {
             let pod = &self.pods[index];
             if pod.is_ready || pod.annotation != self.annotation {
                 continue;
+            }
+            if pod.created <= now {
+                cluster.apply(self.pod_item(pod));
             }
             let is_broken = self.fault.is_some() && pod.image == NEW;
             if is_broken || now.duration_since(pod.created) < POD_TIME {
@@ -165,14 +194,31 @@ impl Model {
         }
         for index in self.lost..self.replicas {
             if starting < self.pace && self.pods[index].annotation != self.annotation {
-                let pod = self.new_pod(index, self.next_image(images), now);
-                cluster.apply(self.pod_item(&pod));
-                self.pods[index] = pod;
+                self.replace(index, cluster, images, now);
                 starting += 1;
             }
         }
         self.is_at_rest = starting == self.lost;
         self.publish(cluster);
+    }
+
+    /// Returns true if a StatefulSet waits for an unready pod of another template.
+    fn is_stuck(&self) -> bool {
+        let blocks =
+            |pod: &Pod| !pod.is_ready && !pod.is_deleted && pod.annotation != self.annotation;
+        self.source == Source::StatefulSets && self.pods.iter().any(blocks)
+    }
+
+    /// Replaces a pod. Only a Deployment creates the new pod before the old one has exited.
+    fn replace(&mut self, index: usize, cluster: &mut Cluster, images: &Images, now: Timestamp) {
+        let image = self.next_image(images);
+        if self.source == Source::Deployments {
+            self.pods[index] = self.new_pod(index, image, now);
+            cluster.apply(self.pod_item(&self.pods[index]));
+        } else {
+            cluster.delete(&self.pod_item(&self.pods[index]));
+            self.pods[index] = self.new_pod(index, image, now + TERMINATION_TIME);
+        }
     }
 
     fn new_pod(&self, index: usize, image: &str, now: Timestamp) -> Pod {
@@ -182,6 +228,7 @@ impl Model {
             image: image.to_owned(),
             created: now,
             is_ready: false,
+            is_deleted: false,
         }
     }
 
@@ -224,7 +271,7 @@ impl Model {
         let annotations =
             json!({"dapr.io/enabled": "true", "dapr.io/app-id": name, REVISION: self.annotation});
         let strategy = json!({"rollingUpdate": self.rolling_update});
-        // The object has the fields of both a Deployment and a DaemonSet.
+        // The object has the fields of all three kinds.
         let workload = json!({
             "metadata": metadata,
             "spec": {
