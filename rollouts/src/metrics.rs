@@ -31,7 +31,7 @@ impl Metrics {
         let help =
             "1 if the rollout is unfinished, and not because of a user or a maintenance window";
         registry.register("trilby_rollout_unfinished", help, self.unfinished.clone());
-        let help = "Workloads whose root certificates expire soon while no restart may begin";
+        let help = "Workloads whose root certificates expire soon unless the rollout is resumed";
         registry.register(
             "trilby_rollout_expiring_workloads",
             help,

@@ -117,7 +117,7 @@ spec:
               excluded:
                 description: |-
                   Workloads and namespaces that are not restarted again until the image or `spec.attempt`
-                  changes.
+                  changes. New root certificates also remove the entries that are not due to a health gate.
                 items:
                   description: A problem of a workload.
                   properties:
@@ -213,6 +213,9 @@ spec:
                 - Aborted
                 - Complete
                 type: string
+              previousDefaultImage:
+                description: Image that was the default before `defaultImage`. Broken workloads may return to it.
+                type: string
               recentFailures:
                 description: Failures that count toward a halt, with at most one entry for each namespace.
                 items:
@@ -292,6 +295,11 @@ spec:
                     previousAnnotation:
                       description: Value of the annotation that a rollback restores. Absent if the template had none.
                       type: string
+                    rescue:
+                      description: |-
+                        True if the workload was broken before the restart, which returns it to an earlier image. The
+                        result of such a restart does not count toward a halt.
+                      type: boolean
                     since:
                       description: Time at which the step began.
                       format: date-time
@@ -333,6 +341,9 @@ spec:
                   how many workloads restart at the same time.
                 format: int32
                 type: integer
+              trustAnchors:
+                description: Hash of the root certificates that new pods get.
+                type: string
               verified:
                 description: Number of workloads that have passed the health gates with `image`.
                 format: int32
@@ -342,8 +353,8 @@ spec:
                 properties:
                   expiring:
                     description: |-
-                      Workloads whose root certificates expire soon, and that do not restart because the rollout
-                      is paused or halted. Each is also counted in one of the other states.
+                      Workloads whose root certificates expire soon, and that do not restart because they are
+                      excluded, or the rollout is paused or halted. Each is also counted in another state.
                     format: int32
                     type: integer
                   remaining:

@@ -17,6 +17,10 @@ pub struct Restart {
     pub workload: WorkloadRef,
     /// Reason for the restart.
     pub cause: Cause,
+    /// True if the workload was broken before the restart, which returns it to an earlier image. The
+    /// result of such a restart does not count toward a halt.
+    #[serde(default)]
+    pub rescue: bool,
     /// Current step of the restart.
     pub step: Step,
     /// Time at which the step began.

@@ -27,6 +27,12 @@ pub struct SidecarRolloutStatus {
     pub image: String,
     /// Image for workloads that the rollout has not reached.
     pub default_image: String,
+    /// Image that was the default before `defaultImage`. Broken workloads may return to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous_default_image: Option<String>,
+    /// Hash of the root certificates that new pods get.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trust_anchors: Option<String>,
     /// Value of `spec.attempt` that this status describes.
     pub attempt: i32,
     /// Number of workloads that have passed the health gates with `image`.
@@ -48,7 +54,7 @@ pub struct SidecarRolloutStatus {
     /// Outdated workloads that cannot restart now, with the reason. At most 100 are listed.
     pub held: Vec<WorkloadNote>,
     /// Workloads and namespaces that are not restarted again until the image or `spec.attempt`
-    /// changes.
+    /// changes. New root certificates also remove the entries that are not due to a health gate.
     pub excluded: Vec<WorkloadNote>,
     /// Maintenance window of namespaces that set none, from the Helm values.
     pub default_window: String,
@@ -85,8 +91,8 @@ pub struct Counts {
     pub remaining: i32,
     /// Outdated workloads that the controller does not restart.
     pub skipped: i32,
-    /// Workloads whose root certificates expire soon, and that do not restart because the rollout
-    /// is paused or halted. Each is also counted in one of the other states.
+    /// Workloads whose root certificates expire soon, and that do not restart because they are
+    /// excluded, or the rollout is paused or halted. Each is also counted in another state.
     pub expiring: i32,
 }
 

@@ -7,7 +7,7 @@ use trilby_diagnostics::Reason;
 use trilby_model::rollout::IMAGES_CONFIG_MAP;
 
 use crate::{
-    outcome::{Outcome, has_reason, note},
+    outcome::{Outcome, has_reason, is_gate_failure, note},
     round::Round,
 };
 
@@ -28,6 +28,8 @@ pub(crate) struct Attempt {
     pub(crate) failure: Option<WorkloadNote>,
     /// The workloads and namespaces that do not restart again, ordered by namespace.
     pub(crate) excluded: Vec<WorkloadNote>,
+    /// The image that was the default before the current one.
+    pub(crate) previous_default: Option<String>,
 }
 
 /// Determines which image workloads move to.
@@ -50,7 +52,7 @@ impl Attempt {
             succeeded: status.succeeded,
             recent_failures: status.recent_failures.clone(),
             failure: status.failure.clone(),
-            excluded: status.excluded.clone(),
+            excluded: lasting_exclusions(round, status),
             ..Self::begin(round, status)
         })
     }
@@ -63,6 +65,7 @@ impl Attempt {
             last_namespace: status.last_namespace.clone(),
             restarts: status.restarts.clone(),
             failure: lost_status(round, status),
+            previous_default: status.previous_default_image.clone(),
             ..Self::default()
         }
     }
@@ -113,8 +116,12 @@ impl Attempt {
                 succeeded: self.succeeded.saturating_add(1),
                 ..self
             },
-            Outcome::Failed(_) if is_current => self.after_failure(round, workload, outcome),
-            Outcome::Stalled => self.after_failure(round, workload, outcome),
+            Outcome::Failed(_) if !is_current => self,
+            // The workload was broken before, so its failure says nothing about the restart.
+            Outcome::Failed(_) | Outcome::Stalled if restart.rescue => {
+                self.excluding(workload, outcome)
+            }
+            Outcome::Failed(_) | Outcome::Stalled => self.after_failure(round, workload, outcome),
             _ if outcome.is_setback() => self.excluding(workload, outcome),
             _ => self,
         }
@@ -133,8 +140,11 @@ impl Attempt {
 
     /// Returns the attempt when no restart is left. Later restarts, such as those after the next
     /// rotation of the CA, begin with a single workload again.
-    pub(crate) fn at_rest(self) -> Self {
+    pub(crate) fn at_rest(self, round: Round<'_>) -> Self {
+        let default = round.images.default_image();
+        let replaced = default.filter(|_| !round.is_image_default());
         Self {
+            previous_default: replaced.map(str::to_owned).or(self.previous_default),
             succeeded: 0,
             recent_failures: Vec::new(),
             ..self
@@ -165,6 +175,17 @@ fn describes_image(round: Round<'_>, status: &SidecarRolloutStatus) -> bool {
         .is_some_and(|images| images.contains(image));
     let is_stale = status.default_image == image && !round.is_image_default() && !is_known;
     status.image == image && !is_stale
+}
+
+/// Returns the exclusions of `status` that still apply. New trust anchors must reach every workload,
+/// so they lift all exclusions that would prevent a restart.
+fn lasting_exclusions(round: Round<'_>, status: &SidecarRolloutStatus) -> Vec<WorkloadNote> {
+    let mut excluded = status.excluded.clone();
+    let anchors = round.cluster.anchors();
+    if anchors.is_some() && anchors != status.trust_anchors.as_deref() {
+        excluded.retain(is_gate_failure);
+    }
+    excluded
 }
 
 /// Returns a failure if the `ConfigMap` shows an unfinished rollout of which the status has no record.

@@ -28,7 +28,7 @@ pub(crate) struct Census<'a> {
     pub(crate) held: BTreeMap<WorkloadRef, Hold>,
     /// The workloads that may restart now, ordered by namespace.
     pub(crate) due: Vec<Due<'a>>,
-    /// Number of workloads in any group whose trust anchors expire while no restart may begin.
+    /// Number of workloads in any group whose trust anchors expire unless a user resumes the rollout.
     expiring: usize,
 }
 
@@ -36,9 +36,6 @@ impl<'a> Census<'a> {
     pub(crate) fn take(round: Round<'a>, attempt: &Attempt) -> Self {
         let survey = Survey::new(round, attempt);
         let mut census = Self::default();
-        if attempt.is_frozen(round) {
-            census.expiring = survey.expiring();
-        }
         let restarts = attempt.restarts.iter();
         let restarting: BTreeSet<_> = restarts.map(|restart| &restart.workload).collect();
         for (owner, standing) in survey.all() {
@@ -55,6 +52,10 @@ impl<'a> Census<'a> {
                 }
             }
         }
+        let needs_resume = |owner: &WorkloadRef| {
+            attempt.is_frozen(round) || matches!(census.held.get(owner), Some(Hold::Excluded(_)))
+        };
+        census.expiring = survey.expiring().into_iter().filter(needs_resume).count();
         census
     }
 

@@ -89,7 +89,8 @@ impl Hold {
             ),
             Self::NotReady => (
                 Reason::WorkloadNotReady,
-                "too many pods are not ready; the workload restarts when you have fixed them",
+                "too many pods are not ready; fix them, or, if their sidecar image is at fault, \
+                 return to the previous image with `helm rollback`",
             ),
             Self::OptedOut => (Reason::OptedOut, "the maintenance window is \"never\""),
             Self::Pinned => (

@@ -75,7 +75,7 @@ impl Planner {
 
         let is_complete = obstacle.is_none() && census.is_complete(round, &attempt);
         if is_complete {
-            attempt = attempt.at_rest();
+            attempt = attempt.at_rest(round);
         }
         let round = Round {
             images: &images::next(round, &attempt, &census, is_complete),

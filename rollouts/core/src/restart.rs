@@ -245,20 +245,29 @@ impl Machine<'_> {
         match next {
             Step::Starting => annotate(Some(restart.annotation.as_str())),
             Step::Restoring => annotate(restart.previous_annotation.as_deref()),
-            Step::RollingBack if restart.step == Step::RollingBack => self.stuck_pod_deletions(),
+            Step::Updating if restart.rescue => self.stuck_pod_deletions(Some(&restart.annotation)),
+            Step::RollingBack if restart.step == Step::RollingBack => {
+                self.stuck_pod_deletions(restart.previous_annotation.as_deref())
+            }
             Step::Pending | Step::Updating | Step::Verifying | Step::RollingBack => Vec::new(),
         }
     }
 
-    /// A StatefulSet does not replace a pod that is not ready (kubernetes/kubernetes#67250).
-    fn stuck_pod_deletions(&self) -> Vec<Action> {
-        if self.workload.source != Source::StatefulSets || !self.is_restored() {
+    /// Returns the deletions that let a StatefulSet proceed to the template with `annotation`. It
+    /// does not replace a pod that is not ready (kubernetes/kubernetes#67250).
+    fn stuck_pod_deletions(&self, annotation: Option<&str>) -> Vec<Action> {
+        if self.workload.source != Source::StatefulSets || !self.has_annotation(annotation) {
             return Vec::new();
         }
         let owner = &self.restart.workload;
-        let annotation = Some(self.restart.annotation.as_str());
-        let pods = self.round.cluster.pods_with(owner, annotation);
-        pods.filter(|pod| pod.ready_since.is_none())
+        let unready = self
+            .round
+            .cluster
+            .pods_of(owner)
+            .filter(|pod| pod.ready_since.is_none());
+        // The admission policy forbids the deletion of a pod without the annotation.
+        unready
+            .filter(|pod| pod.annotation.is_some() && pod.annotation.as_deref() != annotation)
             .map(|pod| Action::DeletePod(NamespacedName::new(&owner.namespace, &pod.name)))
             .collect()
     }

@@ -99,11 +99,9 @@ fn may_join(round: Round<'_>, attempt: &Attempt, candidate: &Due<'_>) -> bool {
     if neighbors().any(|restart| restart.workload == candidate.owner) {
         return false;
     }
-    let mut budgets = round.cluster.budgets_of(namespace, candidate.workload);
-    budgets.all(|(_, budget)| {
-        let disrupted = neighbors()
-            .filter(|restart| restart.step != Step::Verifying)
-            .filter_map(|restart| round.cluster.workload(&restart.workload));
-        budget.allows(disrupted.chain([candidate.workload]))
-    })
+    let disrupted: Vec<_> = neighbors()
+        .filter(|restart| restart.step != Step::Verifying)
+        .filter_map(|restart| round.cluster.workload(&restart.workload))
+        .collect();
+    candidate.wait(round, &disrupted).is_none()
 }

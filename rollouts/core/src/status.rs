@@ -44,6 +44,8 @@ impl Report<'_> {
             message,
             image: round.image().to_owned(),
             default_image: self.default_image().to_owned(),
+            previous_default_image: attempt.previous_default.clone(),
+            trust_anchors: round.cluster.anchors().map(str::to_owned),
             attempt: round.spec.attempt,
             verified: attempt.verified,
             succeeded: attempt.succeeded,

@@ -45,6 +45,8 @@ pub(crate) struct Due<'a> {
     pub(crate) cause: Cause,
     /// New value of the revision annotation.
     pub(crate) annotation: String,
+    /// True if the restart returns unready pods to an earlier image.
+    is_rescue: bool,
 }
 
 impl Due<'_> {
@@ -53,12 +55,32 @@ impl Due<'_> {
         Restart {
             workload: self.owner.clone(),
             cause: self.cause,
+            rescue: self.is_rescue,
             step: Step::Pending,
             since: Time(now),
             annotation: self.annotation.clone(),
             previous_annotation: self.workload.annotation.as_deref().map(str::to_owned),
             baseline: None,
         }
+    }
+
+    /// Returns the reason why the restart must wait while the `disrupted` workloads of its
+    /// namespace replace their pods.
+    pub(crate) fn wait(&self, round: Round<'_>, disrupted: &[&Workload]) -> Option<Hold> {
+        let unrest = self.workload.unrest.as_ref();
+        // A rescue cannot wait for the recovery that only the rescue brings.
+        if let Some(hold) = unrest.filter(|hold| !self.is_rescue || **hold == Hold::Paused) {
+            return Some(hold.clone());
+        }
+        let mut budgets = round
+            .cluster
+            .budgets_of(&self.owner.namespace, self.workload);
+        let exhausted = budgets.find(|(_, budget)| {
+            let is_alone = !disrupted.iter().any(|other| budget.covers(other));
+            let all = disrupted.iter().copied().chain([self.workload]);
+            !(budget.allows(all) || (self.is_rescue && is_alone))
+        });
+        exhausted.map(|(name, _)| Hold::BudgetExhausted(name.into()))
     }
 }
 
@@ -76,29 +98,23 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
             let known = owners.entry(owner_of(siblings[0])).or_default();
             known.extend(siblings.iter().map(|(_, pod)| *pod));
         }
-        let standings = owners
-            .into_iter()
-            .filter_map(|((namespace, name, kind), pods)| {
-                let owner = WorkloadRef {
-                    namespace: namespace.to_owned(),
-                    name: name.to_owned(),
-                    kind: kind.to_owned(),
-                };
-                let standing = self.standing(&owner, &pods)?;
-                Some((owner, standing))
-            });
+        let standings = owners.into_iter().filter_map(|(owner, pods)| {
+            let owner = to_reference(owner);
+            let standing = self.standing(&owner, &pods)?;
+            Some((owner, standing))
+        });
         standings.collect()
     }
 
-    /// Returns the number of workloads whose trust anchors expire soon.
-    pub(crate) fn expiring(self) -> usize {
+    /// Returns the workloads whose trust anchors expire soon.
+    pub(crate) fn expiring(self) -> BTreeSet<WorkloadRef> {
         let cluster = self.round.cluster;
         let pods = cluster.pods().filter(|(_, pod)| self.has_old_anchors(pod));
         let served = pods.filter(|(name, _)| {
             let namespace = cluster.namespace(name);
             namespace.is_some_and(|namespace| self.serves(namespace, None))
         });
-        served.map(owner_of).collect::<BTreeSet<_>>().len()
+        served.map(owner_of).map(to_reference).collect()
     }
 
     /// Returns `None` if another control plane serves the workload.
@@ -129,24 +145,18 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         let hold = self.hold(owner, namespace, workload, exclusion);
         let Some((cause, annotation)) = restart else {
             let hold = if is_pinned { Some(Hold::Pinned) } else { hold };
+            let hold = hold.or_else(|| workload.unrest.clone());
             return Some(hold.map_or(Standing::Outdated, Standing::Held));
         };
         let due = Due {
             owner: owner.clone(),
             workload,
             cause,
+            is_rescue: cause != Cause::TrustAnchors && self.is_rescue(&annotation, pods),
             annotation,
         };
-        Some(match hold {
-            // A workload that a later image has broken must be able to return to the default image.
-            Some(Hold::Rolling | Hold::NotReady | Hold::BudgetExhausted(_))
-                if self.is_retreat(&due, pods) =>
-            {
-                Standing::Due(due)
-            }
-            Some(hold) => Standing::Held(hold),
-            None => Standing::Due(due),
-        })
+        let hold = hold.or_else(|| due.wait(self.round, &[]));
+        Some(hold.map_or(Standing::Due(due), Standing::Held))
     }
 
     /// Returns true if this control plane serves a workload. The control plane without a revision
@@ -161,16 +171,19 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         served_by == self.round.settings.control_plane_revision.as_deref()
     }
 
-    /// Returns true if a restart moves pods from a later image back to the default image.
-    fn is_retreat(self, due: &Due<'_>, pods: &[&Pod]) -> bool {
+    /// Returns true if `annotation` returns an unready pod from a later image to the default image
+    /// or the previous one. Only these images have passed a whole rollout.
+    fn is_rescue(self, annotation: &str, pods: &[&Pod]) -> bool {
         let images = self.round.images;
-        let default = images.default_image().unwrap_or_default();
+        let previous = self.attempt.previous_default.as_deref();
+        let mut proven = images.default_image().into_iter().chain(previous);
+        let Some(target) = proven.find(|image| selects(Some(annotation), image)) else {
+            return false;
+        };
         // An earlier image, which a failed app can keep, has no revision.
-        let runs_later_image =
-            |pod: &&Pod| pod.image != default && images.0.contains_key(&revision(&pod.image));
-        due.cause != Cause::TrustAnchors
-            && selects(Some(&due.annotation), default)
-            && pods.iter().any(runs_later_image)
+        let is_later = |image: &str| image != target && images.0.contains_key(&revision(image));
+        pods.iter()
+            .any(|pod| pod.ready_since.is_none() && is_later(&pod.image))
     }
 
     /// Returns true if a pod needs a restart of its workload to get the new image.
@@ -223,7 +236,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         }
     }
 
-    /// Returns the first reason why a workload must not restart now.
+    /// Returns the first reason why a workload must not restart now, even if it is healthy.
     fn hold(
         self,
         owner: &WorkloadRef,
@@ -244,18 +257,12 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         if let Some(exclusion) = exclusion {
             return Some(Hold::Excluded(exclusion.clone().into()));
         }
-        let budgets = || self.round.cluster.budgets_of(&owner.namespace, workload);
-        if let Some((name, _)) = budgets().find(|(_, budget)| budget.forbids_disruptions()) {
+        let mut budgets = self.round.cluster.budgets_of(&owner.namespace, workload);
+        if let Some((name, _)) = budgets.find(|(_, budget)| budget.forbids_disruptions()) {
             return Some(Hold::BudgetTooStrict(name.into()));
         }
-        if !window.is_open(self.round.now) {
-            return Some(Hold::OutsideWindow(window.to_string().into()));
-        }
-        if let Some(hold) = &workload.unrest {
-            return Some(hold.clone());
-        }
-        let exhausted = budgets().find(|(_, budget)| !budget.allows([workload]));
-        exhausted.map(|(name, _)| Hold::BudgetExhausted(name.into()))
+        let is_closed = !window.is_open(self.round.now);
+        is_closed.then(|| Hold::OutsideWindow(window.to_string().into()))
     }
 
     /// Returns the maintenance window of a workload. A shared instance follows its app.
@@ -279,6 +286,14 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
 /// Returns the namespace, the name and the kind of a pod's workload.
 fn owner_of<'a>((namespace, pod): (&'a str, &'a Pod)) -> (&'a str, &'a str, &'a str) {
     (namespace, &pod.owner_name, &pod.owner_kind)
+}
+
+fn to_reference((namespace, name, kind): (&str, &str, &str)) -> WorkloadRef {
+    WorkloadRef {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        kind: kind.to_owned(),
+    }
 }
 
 fn unsupported(kind: &str) -> Hold {

@@ -5,6 +5,7 @@ mod app;
 mod failures;
 mod holds;
 mod large_cluster;
+mod rescues;
 mod simulation;
 mod steps;
 mod surroundings;

@@ -122,7 +122,7 @@ tests:
         eval_time: 800m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: dapr-system}
-            exp_annotations: {summary: "A paused or halted rollout lets the root certificates of 3 workloads expire"}
+            exp_annotations: {summary: "The sidecar rollout lets the root certificates of 3 workloads expire"}
 
   - name: one of three scheduler replicas fails, and then a second one
     interval: 1m

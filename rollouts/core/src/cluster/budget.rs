@@ -36,7 +36,7 @@ impl Budget {
     }
 
     /// Returns true if a restart of the workload removes pods that the budget protects.
-    pub(super) fn covers(&self, workload: &Workload) -> bool {
+    pub(crate) fn covers(&self, workload: &Workload) -> bool {
         workload.max_unavailable > 0 && self.selector.matches(&workload.labels)
     }
 

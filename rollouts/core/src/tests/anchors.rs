@@ -1,13 +1,15 @@
 //! Tests restarts for trust anchors that expire soon.
 
 use rstest::rstest;
-use trilby_crds::sidecar_rollout::Phase;
+use serde_json::json;
+use trilby_crds::sidecar_rollout::{Phase, WorkloadRef};
 use trilby_diagnostics::Reason;
 
 use super::{
     app::BAD_ANCHORS,
     simulation::{NEW, OLD, Simulation},
 };
+use crate::outcome::note;
 
 const NEXT_ANCHORS: &str = "roots and a newer root";
 
@@ -82,4 +84,40 @@ fn workload_that_failed_with_the_image_gets_new_roots_with_its_old_image() {
     simulation.run_for(10);
     assert_eq!(simulation.patches(), [2, 3]);
     assert_eq!(simulation.tags(), ["new", "old"]);
+}
+
+#[test]
+fn new_anchors_lift_the_exclusion_of_a_namespace() {
+    let mut simulation = Simulation::new(&["a.x", "b.x"]);
+    let namespace = WorkloadRef {
+        namespace: "a".into(),
+        name: "a".into(),
+        kind: "Namespace".into(),
+    };
+    let exclusion = note(&namespace, Reason::RestartStalled, "an earlier rotation");
+    simulation.rollout.status.as_mut().unwrap().excluded = vec![exclusion];
+    simulation.run_for(1);
+    assert_eq!(simulation.status().excluded.len(), 1);
+    simulation.expire_anchors();
+    simulation.anchors = NEXT_ANCHORS;
+    simulation.run_for(10);
+    assert_eq!(simulation.patches(), [1, 1]);
+}
+
+#[test]
+fn excluded_workload_is_retried_once_and_then_reported_as_expiring() {
+    let mut simulation = Simulation::new(&["a", "never", "quota"]);
+    let annotations = json!({"trilby.dev/restart-window": "never"});
+    let opt_out = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
+    simulation.edit("never", &opt_out);
+    simulation.upgrade(NEW);
+    simulation.run_until(Phase::Complete);
+    assert_eq!(simulation.patches(), [1, 0, 2]);
+    simulation.expire_anchors();
+    simulation.anchors = NEXT_ANCHORS;
+    simulation.run_for(30);
+    let status = simulation.status();
+    assert_eq!(status.phase, Phase::Complete);
+    assert_eq!(status.workloads.expiring, 1);
+    assert_eq!(simulation.patches(), [2, 0, 4]);
 }

@@ -165,22 +165,6 @@ fn controller_resumes_after_any_round(
 }
 
 #[test]
-fn abort_returns_a_workload_that_broke_after_its_soak_time() {
-    let mut simulation = Simulation::new(&["a", "b"]);
-    simulation.upgrade(NEW);
-    simulation.run_while(|simulation| simulation.steps() != [Step::Verifying]);
-    simulation.rollout.spec.paused = true;
-    simulation.run_until(Phase::Paused);
-    for pod in &mut simulation.apps.get_mut("a").unwrap().pods {
-        pod["status"]["conditions"][0]["status"] = "False".into();
-    }
-    simulation.rollout.spec.paused = false;
-    simulation.rollout.spec.aborted_image = Some(NEW.into());
-    simulation.run_for(10);
-    assert_eq!(simulation.tags(), ["old"; 2]);
-}
-
-#[test]
 fn workload_that_selects_the_new_image_in_advance_restarts() {
     let mut simulation = Simulation::new(&["a", "b"]);
     let value = format!(

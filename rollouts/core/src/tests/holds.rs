@@ -105,7 +105,7 @@ fn restart_begins_only_in_the_window() {
 }
 
 /// Returns a budget for four pods that requires `required` of them, and of which `ready` are ready.
-fn budget(required: u8, ready: u8) -> Vec<(Source, Value)> {
+pub(super) fn budget(required: u8, ready: u8) -> Vec<(Source, Value)> {
     let status = json!({"expectedPods": 4, "desiredHealthy": required, "disruptionsAllowed": ready - required});
     let object = json!({"metadata": {"name": "team", "namespace": "shop"},
         "spec": {"selector": {"matchLabels": {"team": "a"}}}, "status": status});

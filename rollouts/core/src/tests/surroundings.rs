@@ -1,7 +1,7 @@
 //! Tests rollouts together with webhooks, GitOps tools, backups, quotas and autoscalers.
 
 use serde_json::json;
-use trilby_crds::sidecar_rollout::{Phase, Step};
+use trilby_crds::sidecar_rollout::{Phase, SidecarRollout, Step};
 use trilby_model::rollout::REVISION;
 
 use super::simulation::{NEW, OLD, Simulation};
@@ -40,6 +40,20 @@ fn restore_does_not_make_a_failed_image_the_default() {
     assert_eq!(failure.reason, "RolloutStatusLost");
     assert_eq!(simulation.tags(), ["old"; 2]);
     assert_eq!(simulation.patches(), [2, 0]);
+}
+
+#[test]
+fn deleted_rollout_halts_until_it_is_resumed() {
+    let mut simulation = Simulation::new(&["a", "b"]);
+    simulation.upgrade(NEW);
+    simulation.run_while(|simulation| simulation.steps() != [Step::Verifying]);
+    simulation.rollout = SidecarRollout::default();
+    simulation.run_for(10);
+    assert_eq!(simulation.status().phase, Phase::Halted);
+    assert_eq!(simulation.tags(), ["new", "old"]);
+    simulation.rollout.spec.attempt += 1;
+    simulation.run_until(Phase::Complete);
+    assert_eq!(simulation.tags(), ["new"; 2]);
 }
 
 #[test]

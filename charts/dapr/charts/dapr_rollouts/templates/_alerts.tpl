@@ -27,7 +27,7 @@ spec:
           for: 1h
           labels: {severity: critical}
           annotations:
-            summary: {{ `"A paused or halted rollout lets the root certificates of {{ $value }} workloads expire"` }}
+            summary: {{ `"The sidecar rollout lets the root certificates of {{ $value }} workloads expire"` }}
             description: These sidecars lose all connections when their root certificates expire. Run `trilby rollout status`, and then `trilby rollout resume`.
             {{ include "trilby.runbook" "DaprSidecarRolloutBlocksRenewal" }}
 {{- end }}

@@ -99,6 +99,7 @@ impl Scene {
         Restart {
             workload: deployment(name),
             cause: Cause::Image,
+            rescue: false,
             step,
             since: Time(self.now),
             annotation: self.annotation(),
