@@ -104,7 +104,9 @@ impl Context {
     ) -> Result<Ca> {
         for _ in 0..MAX_ATTEMPTS {
             let (observed, objects) = self.store.read().await?;
-            if in_use.is_none() && self.store.refill(&objects).await? {
+            if in_use.is_some() {
+                self.store.ensure_not_just_deleted(&objects)?;
+            } else if self.store.refill(&objects).await? {
                 continue;
             }
             let now = trilby_runtime::now();

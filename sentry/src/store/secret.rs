@@ -5,14 +5,16 @@
 
 mod copy;
 
-use std::{collections::BTreeMap, fmt::Debug};
+use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret as SecretObject};
 use k8s_openapi::{ByteString, NamespaceResourceScope};
 use kube::{Api, Client, Resource, ResourceExt as _, api::PostParams};
+use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
+use tokio::time::Instant;
 use trilby_k8s::{Events, is_conflict, is_missing};
 use trilby_runtime::chain;
 use trilby_sentry_core::{
@@ -27,6 +29,9 @@ pub(super) const NAME: &str = "dapr-trust-bundle";
 /// Maximum number of attempts to write the `ConfigMap` when updates conflict. If all attempts fail,
 /// the watch reports the conflicting write, which causes another reconciliation.
 const MAX_ATTEMPTS: u8 = 5;
+/// Minimum time before sentry recreates a deleted Secret. A client that replaces the CA by deleting
+/// and creating the Secret would otherwise fail, and the previous CA would stay in use.
+const RECREATION_DELAY: Duration = Duration::from_secs(30);
 /// Secret annotation that requests a rotation each time its value changes.
 const ROTATE: &str = "trilby.dev/rotate";
 /// Secret annotation that makes sentry drop the roots of earlier CAs.
@@ -41,6 +46,7 @@ pub struct Secret {
     client: Client,
     namespaces: Namespaces,
     events: Events,
+    missing_since: Mutex<Option<Instant>>,
 }
 
 // === impl Secret ===
@@ -52,6 +58,7 @@ impl Secret {
             events: Events::new(client.clone(), "dapr-sentry"),
             client,
             namespaces,
+            missing_since: Mutex::default(),
         }
     }
 
@@ -98,6 +105,22 @@ impl Secret {
             tracing::warn!(error, "failed to update the copy of the trust bundle");
         }
         Ok(true)
+    }
+
+    /// Fails if `secret` was deleted less than [`RECREATION_DELAY`] ago. The periodic
+    /// reconciliation recreates it after that.
+    pub(super) fn ensure_not_just_deleted(&self, secret: &SecretObject) -> Result<()> {
+        let mut missing_since = self.missing_since.lock();
+        if secret.metadata.resource_version.is_some() {
+            *missing_since = None;
+            return Ok(());
+        }
+        ensure!(
+            missing_since.get_or_insert_with(Instant::now).elapsed() >= RECREATION_DELAY,
+            "Secret {NAME} was deleted. Unless you create it, sentry soon recreates it with the \
+             current CA"
+        );
+        Ok(())
     }
 
     /// Fails unless the empty `secret` belongs to a new installation, or an administrator has asked

@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -114,7 +115,7 @@ async fn uses_bundle_of_replica_that_wrote_first() {
     assert_eq!(cluster.parts(), parts);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn restores_emptied_or_deleted_bundle() {
     let parts = supplied(0);
     for deleted in [false, true] {
@@ -122,6 +123,8 @@ async fn restores_emptied_or_deleted_bundle() {
         let authority = cluster.open().await.unwrap();
         if deleted {
             cluster.delete_both();
+            authority.reload().await.unwrap_err();
+            tokio::time::advance(Duration::from_mins(1)).await;
         } else {
             cluster.replace(None);
         }

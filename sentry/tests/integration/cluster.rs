@@ -93,8 +93,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates the Secret and `ConfigMap` as the Helm chart does. If `parts` is given, it is stored
-    /// in the Secret.
+    /// Creates the Secret and the `ConfigMap`s as the Helm chart does. If `parts` is given, it is
+    /// stored in the Secret.
     pub(crate) fn new(parts: Option<&Parts>) -> Self {
         let server = ApiServer::new();
         let cluster = Self {
@@ -104,6 +104,8 @@ impl Cluster {
         };
         cluster.replace(parts);
         cluster.publish("");
+        let owner = json!({"metadata": {"name": "dapr-trust-bundle-copy"}});
+        cluster.server.put(CONFIG_MAPS, owner);
         cluster
     }
 

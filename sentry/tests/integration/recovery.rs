@@ -11,6 +11,8 @@ use trilby_sentry_core::{Validity, generate};
 use crate::cluster::{Cluster, anchors, profile, supplied};
 
 const COPY: &str = "/api/v1/namespaces/dapr-system/secrets/dapr-trust-bundle-copy";
+const COPY_OWNER: &str = "/api/v1/namespaces/dapr-system/configmaps/dapr-trust-bundle-copy";
+const SECRET: &str = "/api/v1/namespaces/dapr-system/secrets/dapr-trust-bundle";
 /// One second of simulated time.
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -61,9 +63,72 @@ async fn keys_survive_a_replacement_while_no_replica_runs() {
     assert_eq!(anchors(&restarted), anchors(&authority));
     assert_eq!(cluster.secret()["data"], before["data"]);
     assert!(cluster.reasons().contains("TrustBundleRestored"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_secret_is_recreated_only_after_a_client_had_time_to_create_it() {
+    trilby_identity::install_crypto_provider();
+    let cluster = Cluster::new(None);
+    start_replica(&cluster).await;
+    // The periodic reconciliation at 60 seconds must not recreate the Secret either.
+    sleep(50 * SECOND).await;
+    for _ in 0..2 {
+        let parts = cluster.parts();
+        cluster.delete_both();
+        sleep(25 * SECOND).await;
+        assert_eq!(cluster.server.get(SECRET), None);
+        sleep(70 * SECOND).await;
+        assert_eq!(cluster.parts().issuer_key, parts.issuer_key);
+    }
+}
+
+#[tokio::test]
+async fn a_compromised_ca_does_not_come_back_after_its_replacement() {
+    let cluster = Cluster::new(None);
+    let authority = cluster.open().await.unwrap();
+    let new = supplied(0);
+    cluster.replace(Some(&new));
+    cluster.annotate("trilby.dev/forget-roots", "true");
+    assert!(authority.reload().await.unwrap());
+    assert_eq!(cluster.published().as_bytes(), new.anchors);
+    cluster.empty_both();
+    assert_eq!(anchors(&cluster.open().await.unwrap()), new.anchors);
+}
+
+#[tokio::test]
+async fn the_copy_lives_only_as_long_as_trilbys_chart() {
+    let cluster = Cluster::new(None);
+    let authority = cluster.open().await.unwrap();
+    let owner = cluster.server.get(COPY_OWNER).unwrap();
     let copy = cluster.server.get(COPY).unwrap();
-    let owner = &copy["metadata"]["ownerReferences"][0];
-    assert_eq!(owner["uid"], before["metadata"]["uid"]);
+    let reference = &copy["metadata"]["ownerReferences"][0];
+    assert_eq!(reference["uid"], owner["metadata"]["uid"]);
+    // Trilby's sentry keeps running until Dapr's is ready.
+    cluster.server.delete(COPY_OWNER);
+    cluster.server.delete(COPY);
+    authority.reload().await.unwrap();
+    assert_eq!(cluster.server.get(COPY), None);
+}
+
+#[tokio::test]
+async fn the_copy_does_not_fill_a_secret_that_was_deleted_and_created() {
+    let cluster = Cluster::new(None);
+    cluster.open().await.unwrap();
+    let deleted = cluster.parts();
+    cluster.delete_both();
+    cluster.empty_both();
+    cluster.open().await.unwrap();
+    assert_ne!(cluster.parts().issuer_key, deleted.issuer_key);
+}
+
+#[tokio::test]
+async fn the_copy_is_not_used_if_another_ca_was_published() {
+    let cluster = Cluster::new(None);
+    cluster.open().await.unwrap();
+    cluster.empty_both();
+    cluster.publish(&String::from_utf8(supplied(0).anchors).unwrap());
+    let error = cluster.open().await.err().unwrap().to_string();
+    assert!(error.contains("contains a root certificate"), "{error}");
 }
 
 #[tokio::test]

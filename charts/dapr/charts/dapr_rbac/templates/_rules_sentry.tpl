@@ -29,6 +29,10 @@ cluster-scoped, so a Role cannot grant this. */}}
   resources: [secrets]
   resourceNames: [dapr-trust-bundle-copy]
   verbs: [get, update, delete]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [dapr-trust-bundle-copy]
+  verbs: [get]
 # Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
 - apiGroups: [""]
   resources: [secrets, configmaps]
