@@ -106,7 +106,8 @@ global:
     # defaults to three.
     enabled: false
     # Number of replicas in HA mode for the operator, sentry, the injector and the shared instances
-    # controller. It overrides the `replicaCount` of these services, unless that is `null`.
+    # controller. It overrides the `replicaCount` of these services. `""` leaves the numbers to
+    # autoscalers.
     replicaCount: 3
     # Node label that pod anti-affinity uses to spread the replicas of a service.
     topologyKey: topology.kubernetes.io/zone
@@ -313,7 +314,7 @@ dapr_sentry:
   # Image of sentry. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: sentry}
   # Number of sentry replicas. In HA mode, `global.ha.replicaCount` applies instead.
-  # In both modes, `null` leaves the number to an autoscaler.
+  # Otherwise, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Environment that sentry runs in (`--mode`): `kubernetes` or `standalone`.
   mode: kubernetes
@@ -420,7 +421,7 @@ dapr_operator:
   # Image of the operator. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: operator}
   # Number of operator replicas. In HA mode, `global.ha.replicaCount` applies instead.
-  # In both modes, `null` leaves the number to an autoscaler.
+  # Otherwise, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Interval at which the operator evicts annotated pods that have no sidecar, so that their
   # replacements get one: a duration, `once`, or `"0"` for never. The operator reports such pods in
@@ -558,7 +559,7 @@ dapr_shared:
     # default, tenants may use only settings that name no file and cause no HTTP request.
     extraComponentSettings: {}
   # Number of shared instances controller replicas. In HA mode, `global.ha.replicaCount` applies
-  # instead. In both modes, `null` leaves the number to an autoscaler.
+  # instead. Otherwise, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Extra environment variables for the shared instances controller, as a map of names to values.
   extraEnvVars: {}
@@ -843,7 +844,7 @@ dapr_sidecar_injector:
   # Image of the injector itself. A name without a slash uses `global.registry` and `global.tag`.
   injectorImage: {name: injector}
   # Number of injector replicas. In HA mode, `global.ha.replicaCount` applies instead.
-  # In both modes, `null` leaves the number to an autoscaler.
+  # Otherwise, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Failure policy of the injector's webhook. `Fail` rejects annotated pods while the injector is
   # unavailable. `Ignore` lets them start without a sidecar. Before Kubernetes 1.28, `Ignore` is

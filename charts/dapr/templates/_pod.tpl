@@ -1,9 +1,10 @@
-{{- /* Renders the replicas field of a Deployment. As in Dapr's chart, a service's count that is null
-leaves the field to an autoscaler. This also applies in HA mode, because Helm does not pass a null
-under `global` on to subcharts. */}}
+{{- /* Renders the replicas field of a Deployment. As in Dapr's chart, a count that is null or empty
+leaves the field to an autoscaler. In HA mode, the count must be empty, because Helm does not pass a
+null under `global` on to subcharts. */}}
 {{- define "trilby.replicas" -}}
-{{- if not (kindIs "invalid" .Values.replicaCount) -}}
-replicas: {{ ternary .Values.global.ha.replicaCount .Values.replicaCount .Values.global.ha.enabled | int64 }}
+{{- $count := ternary .Values.global.ha.replicaCount .Values.replicaCount .Values.global.ha.enabled }}
+{{- if not (or (kindIs "invalid" $count) (eq (toString $count) "")) -}}
+replicas: {{ int64 $count }}
 {{- end }}
 {{- end }}
 

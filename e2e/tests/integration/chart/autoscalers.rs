@@ -7,8 +7,11 @@ use crate::chart::{named, objects, of_kind};
 #[rstest]
 #[case::one_service("dapr_sentry.replicaCount=null", &["dapr-sentry"])]
 #[case::zero_is_a_count("dapr_sentry.replicaCount=0", &[])]
-#[case::high_availability("global.ha.enabled=true,dapr_operator.replicaCount=null", &["dapr-operator"])]
-fn a_null_count_leaves_the_replicas_to_an_autoscaler(
+#[case::high_availability(
+    "global.ha.enabled=true,global.ha.replicaCount=",
+    &["dapr-operator", "dapr-sentry", "dapr-sidecar-injector"]
+)]
+fn a_missing_count_leaves_the_replicas_to_an_autoscaler(
     #[case] values: &str,
     #[case] expected: &[&str],
 ) {

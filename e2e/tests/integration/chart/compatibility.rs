@@ -46,6 +46,15 @@ fn unknown_keys_and_nulls_change_nothing(#[case] values: &str) {
     assert_eq!(render(&["--set", values]).unwrap(), render(&[]).unwrap());
 }
 
+#[rstest]
+#[case("dapr_sentry.replicaCount=null")]
+#[case("global.ha.replicaCount=null")]
+fn null_counts_change_nothing_in_ha_mode(#[case] values: &str) {
+    let ha = "--set=global.ha.enabled=true";
+    let with_null = render(&[ha, "--set", values]).unwrap();
+    assert_eq!(with_null, render(&[ha]).unwrap());
+}
+
 fn notes(values: &str) -> String {
     let mut helm = helm();
     helm.args(["install", "dapr", "--dry-run=client", "--set", values]);
