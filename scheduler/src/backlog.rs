@@ -29,7 +29,7 @@ pub(crate) use self::{api::BacklogApi, collector::Collector};
 /// Minimum time between two requests that reach the dispatchers, which also deliver the jobs.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(2);
 /// Maximum number of requests in progress per client address. KEDA polls for all of its
-/// ScaledObjects from one address. A client at this limit delays the others by about a second.
+/// ScaledObjects from one address.
 const MAX_REQUESTS_PER_SOURCE: usize = 500;
 /// Maximum time that a request waits for its turn and for the replicas. KEDA waits for 3 seconds.
 const TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -40,6 +40,8 @@ const MAX_WAITING: usize = 1_024;
 struct Server {
     collector: Collector,
     requests: Quota<SourceAddress>,
+    /// Admits one request per client address to `turns`, so that the addresses alternate.
+    next_in_line: Quota<SourceAddress>,
     turns: Mutex<Interval>,
 }
 
@@ -83,6 +85,7 @@ impl Server {
         Self {
             collector,
             requests: Quota::new(MAX_REQUESTS_PER_SOURCE),
+            next_in_line: Quota::new(1),
             turns: Mutex::new(turns),
         }
     }
@@ -93,7 +96,7 @@ impl Server {
             return Err((StatusCode::TOO_MANY_REQUESTS, message));
         };
         let total = async {
-            self.turns.lock().await.tick().await;
+            self.wait_for_turn(source).await;
             self.collector.total(app).await
         };
         let cause = match timeout(TIMEOUT, total).await {
@@ -104,6 +107,11 @@ impl Server {
         let message = format!("failed to count the backlog: {cause}\n");
         Err((StatusCode::SERVICE_UNAVAILABLE, message))
     }
+
+    async fn wait_for_turn(&self, source: SourceAddress) {
+        let _place = self.next_in_line.take(source).await;
+        self.turns.lock().await.tick().await;
+    }
 }
 
 #[cfg(test)]
@@ -112,7 +120,10 @@ mod tests {
 
     use futures::future::join_all;
     use jiff::{SignedDuration, Timestamp};
-    use tokio::{sync::watch, time::Instant};
+    use tokio::{
+        sync::watch,
+        time::{Instant, sleep},
+    };
     use tonic::{service::Routes, transport::server::TcpIncoming};
     use trilby_k8s::PodEvents;
     use trilby_scheduler_core::{Event, Partition, Quorum};
@@ -163,6 +174,19 @@ mod tests {
         let served = responses.iter().flatten().count();
         assert!(served < 2 * MAX_REQUESTS_PER_SOURCE, "{served}");
         assert!(started.elapsed() >= REQUEST_INTERVAL * u32::try_from(served).unwrap());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn several_flooding_clients_do_not_make_another_time_out() {
+        let server = Arc::new(server(&[OWN]));
+        for client in (1..=5).flat_map(|client| [client; MAX_REQUESTS_PER_SOURCE]) {
+            let server = Arc::clone(&server);
+            tokio::spawn(async move { request(&server, client).await });
+        }
+        sleep(REQUEST_INTERVAL).await;
+        let started = Instant::now();
+        assert_eq!(request(&server, 6).await, Ok(0));
+        assert!(started.elapsed() <= REQUEST_INTERVAL * 10);
     }
 
     #[tokio::test]
