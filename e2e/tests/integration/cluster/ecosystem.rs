@@ -15,11 +15,12 @@ use std::{
 };
 
 use serde_json::Value;
-use trilby_cluster::{Group, Progress, Tools, debian, images, module_source, output, until};
-use trilby_e2e::{Apps, Kube, modes::describe_namespace};
+use trilby_cluster::{Group, Progress, Tools, debian, images, module_source, output};
+use trilby_e2e::{Apps, Kube};
 
 use crate::cluster::{
     load::while_calling,
+    shared::wait_until,
     stage::{local_cluster, workspace},
 };
 
@@ -85,12 +86,6 @@ fn read_manifests(paths: &[PathBuf]) -> String {
 fn wait_for_deployments(kube: &Kube) {
     let status = kube.run(&["rollout", "status", "deployments", "--timeout=4m"]);
     status.unwrap_or_else(|error| panic!("{error:#}\n{}", kube.pod_table()));
-}
-
-/// Waits until `condition` is true. A timeout shows the state of the apps' namespace.
-fn wait_until(apps: &Apps<'_>, what: &str, mut condition: impl FnMut() -> bool) {
-    let result = until(what, TIMEOUT, || Ok(condition().then_some(())));
-    result.unwrap_or_else(|error| panic!("{error:#}\n{}", describe_namespace(apps)));
 }
 
 /// Returns the number of the app's pods that are not terminating.

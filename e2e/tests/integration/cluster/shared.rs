@@ -107,9 +107,9 @@ pub(crate) fn field(apps: &Apps<'_>, object: &str, path: &str) -> String {
     apps.kube.run(&["get", object, &output]).unwrap()
 }
 
-/// Waits until `condition` is true. After two minutes, panics with the state of the namespace.
-pub(crate) fn wait_until(apps: &Apps<'_>, what: &str, condition: impl Fn() -> bool) {
-    let result = until(what, Duration::from_mins(2), || {
+/// Waits until `condition` is true. After four minutes, panics with the state of the namespace.
+pub(crate) fn wait_until(apps: &Apps<'_>, what: &str, mut condition: impl FnMut() -> bool) {
+    let result = until(what, Duration::from_mins(4), || {
         Ok(condition().then_some(()))
     });
     result.unwrap_or_else(|error| panic!("{error:#}\n{}", describe_namespace(apps)));
