@@ -10,7 +10,7 @@ use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Strateg
 use trilby_diagnostics::Reason;
 use trilby_k8s::{is_conflict, is_missing};
 use trilby_runtime::chain;
-use trilby_shared_instances_core::{FIELD_MANAGER, ServicePatch, may_set_strategy};
+use trilby_shared_instances_core::{FIELD_MANAGER, ServicePatch, strategy_patch};
 
 use crate::error::{ReconcileError, failed};
 use crate::reconciler::{Reconciler, merge_params};
@@ -49,8 +49,7 @@ impl Reconciler<'_> {
         Ok(())
     }
 
-    /// Sets `spec.strategy` unless another field manager owns that field. The patch includes the
-    /// resource version, to avoid overwriting a concurrent change.
+    /// Sets `spec.strategy` unless a user has set that field.
     pub(crate) async fn set_strategy(
         &self,
         name: &str,
@@ -62,22 +61,25 @@ impl Reconciler<'_> {
             .get_opt(name)
             .await
             .map_err(|error| failed(operation, error))?;
-        let Some(existing) = existing else {
+        let patch = existing.and_then(|existing| strategy_patch(&existing.metadata, strategy));
+        let Some(patch) = patch else {
             return Ok(());
         };
-        let entries = existing.metadata.managed_fields.unwrap_or_default();
-        if !may_set_strategy(&entries) {
-            return Ok(());
-        }
-        let version = existing.metadata.resource_version;
-        // A DaemonSet cannot be scaled, so the number of replicas returns to its default.
-        let patch = json!({
-            "metadata": {"resourceVersion": version},
-            "spec": {"strategy": strategy, "replicas": null},
-        });
         let params = merge_params();
         let patched = api.patch(name, &params, &Patch::Merge(patch)).await;
         patched.map(drop).map_err(|error| failed(operation, error))
+    }
+
+    /// Patches the annotations of a `SharedInstance`, unless it was deleted or replaced.
+    pub(crate) async fn annotate(&self, name: &str, patch: &Value) -> Result<(), ReconcileError> {
+        let params = merge_params();
+        let patch = Patch::Merge(patch);
+        match self.instances().patch(name, &params, &patch).await {
+            Err(error) if !is_missing(&error) && !is_conflict(&error) => {
+                Err(failed("annotate a SharedInstance", error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Patches Services so that they route to the app's sidecars. A Service that was deleted or

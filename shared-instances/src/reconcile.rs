@@ -74,6 +74,7 @@ async fn run(reconciler: &mut Reconciler<'_>, mut job: ReconcileJob) -> Result<(
             Action::Create(instance) => {
                 reconciler.create(&instance, &job.decision.requesters).await
             }
+            Action::Annotate { name, patch } => reconciler.annotate(&name, &patch).await,
             Action::Adopt { owner, objects } => reconciler.adopt(&owner, &objects).await,
             Action::SetStrategy { name, strategy } => {
                 reconciler.set_strategy(&name, strategy).await

@@ -3,8 +3,9 @@
 pub(crate) mod action;
 mod conflict;
 mod restore;
+pub(crate) mod strategy;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use kube_core::Resource as _;
 use trilby_crds::api_key::ApiKey;
@@ -19,7 +20,7 @@ use crate::app::App;
 use crate::instance::{has_own_settings, idle_after, is_managed};
 use crate::keys::key_plans;
 use crate::kind::LocalObjectKey;
-use crate::manager::{FIELD_MANAGER, MANAGED_BY, MANAGER};
+use crate::manager::{MANAGED_BY, MANAGER};
 use crate::objects::handover::{ADDRESS_CACHE_TIME, hand_over};
 use crate::objects::inputs::TemplateInputs;
 use crate::plan::usage::Usage;
@@ -109,6 +110,7 @@ fn reconcile(
         return;
     }
     decision.actions.extend(restore::adoption(app, &plan));
+    decision.actions.extend(restore::record(instance, &plan));
     let idle_since = plan.inputs.idle_since;
     if is_managed(instance) && has_timed_out(app, instance, idle_since, decision) {
         if !is_retained(app, instance) {
@@ -235,18 +237,6 @@ fn announce_expiry(app: &App<'_>, key: &ApiKey, decision: &mut Decision) {
     }
 }
 
-/// Returns true if no field manager other than Trilby owns `spec.strategy`. `entries` are the
-/// `managedFields` of a `SharedInstance`.
-pub fn may_set_strategy(entries: &[ManagedFieldsEntry]) -> bool {
-    let is_other_manager =
-        |entry: &&ManagedFieldsEntry| entry.manager.as_deref() != Some(FIELD_MANAGER);
-    let mut fields = entries
-        .iter()
-        .filter(is_other_manager)
-        .filter_map(|entry| entry.fields_v1.as_ref());
-    !fields.any(|fields| !fields.0["f:spec"]["f:strategy"].is_null())
-}
-
 const fn strategy(mode: Mode) -> Strategy {
     match mode {
         Mode::SharedDaemonSet => Strategy::DaemonSet,
@@ -275,6 +265,7 @@ fn new_managed_instance(
             name: Some(app.name.to_string()),
             namespace: Some(app.namespace.to_string()),
             labels: Some([(MANAGED_BY.to_owned(), MANAGER.to_owned())].into()),
+            annotations: Some([strategy::record(strategy(mode))].into()),
             ..ObjectMeta::default()
         },
         spec: Some(SharedInstanceSpec {

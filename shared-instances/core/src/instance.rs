@@ -1,6 +1,7 @@
 //! Reads labels and settings of a `SharedInstance`.
 
 use k8s_openapi::jiff::SignedDuration;
+use kube_core::ResourceExt as _;
 use trilby_crds::shared_instance::SharedInstance;
 
 use crate::manager::{MANAGED_BY, MANAGER};
@@ -8,6 +9,10 @@ use crate::manager::{MANAGED_BY, MANAGER};
 /// How long an idle instance is kept by default. Applies to instances that were created from
 /// workload annotations.
 const DEFAULT_IDLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+
+/// Annotation with a copy of `status.workloadConfiguration`, because a restore drops the status.
+/// Tenants cannot write it, unlike the annotations of an `ApiKey`.
+pub(crate) const WORKLOAD_CONFIGURATION: &str = "trilby.dev/workload-configuration";
 
 /// Returns true if Trilby created the `SharedInstance` from workload annotations.
 pub(crate) fn is_managed(instance: &SharedInstance) -> bool {
@@ -17,11 +22,18 @@ pub(crate) fn is_managed(instance: &SharedInstance) -> bool {
         .is_some_and(|value| value == MANAGER)
 }
 
+/// Returns the Configuration that the app's workloads last used, if the app has ever had a key.
+pub(crate) fn workload_configuration(instance: &SharedInstance) -> Option<&String> {
+    let status = instance.status.as_ref();
+    status
+        .and_then(|status| status.workload_configuration.as_ref())
+        .or_else(|| instance.annotations().get(WORKLOAD_CONFIGURATION))
+}
+
 /// Returns true if the instance holds settings for daprd that no workload would restore.
 pub(crate) fn has_own_settings(instance: &SharedInstance) -> bool {
-    let status = instance.status.as_ref();
     let spec = instance.spec.as_ref();
-    status.is_some_and(|status| status.workload_configuration.is_some())
+    workload_configuration(instance).is_some()
         || spec.is_some_and(|spec| spec.annotations.is_some() || spec.resources.is_some())
 }
 

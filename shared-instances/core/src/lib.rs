@@ -39,7 +39,8 @@ mod tokens;
 mod watched;
 
 pub use decision::action::{Action, Decision, Notice};
-pub use decision::{decide, may_set_strategy};
+pub use decision::decide;
+pub use decision::strategy::strategy_patch;
 pub use keys::issue::{KeyPlan, SecretState, SecretStep};
 pub use kind::{BoundKind, LocalObjectKey, ObjectKind};
 pub use manager::FIELD_MANAGER;

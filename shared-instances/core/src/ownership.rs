@@ -43,10 +43,18 @@ impl Owner {
         let label = metadata.labels.as_ref().and_then(|all| all.get(self.label));
         let is_adoptable = label == Some(&self.app_id) && metadata.deletion_timestamp.is_none();
         match controller(metadata) {
-            Some(uid) if uid == self.reference.uid => Ownership::Own,
+            Some(controller) if self.is(controller) => Ownership::Own,
             None if is_adoptable => Ownership::Orphan,
             _ => Ownership::Foreign,
         }
+    }
+
+    /// Returns true if `reference` refers to this owner. The UID alone is not enough, because the
+    /// admission policy that protects tokens recognizes a reference by its API version.
+    fn is(&self, reference: &OwnerReference) -> bool {
+        reference.uid == self.reference.uid
+            && reference.api_version == self.reference.api_version
+            && reference.kind == self.reference.kind
     }
 
     /// Returns the JSON merge patch that adopts an orphan. The patch fails if the object has changed
@@ -64,10 +72,10 @@ impl Owner {
     }
 }
 
-/// Returns the UID of the object's controller.
-pub(crate) fn controller(metadata: &ObjectMeta) -> Option<&str> {
+/// Returns the reference to the object's controller.
+pub(crate) fn controller(metadata: &ObjectMeta) -> Option<&OwnerReference> {
     let mut owners = metadata.owner_references.iter().flatten();
-    Some(&owners.find(|owner| owner.controller == Some(true))?.uid)
+    owners.find(|owner| owner.controller == Some(true))
 }
 
 #[cfg(test)]
@@ -79,11 +87,23 @@ mod tests {
     use crate::fixtures::plan;
 
     fn controlled_by(uid: &str) -> Value {
-        json!([{"kind": "SharedInstance", "name": "checkout", "uid": uid, "controller": true}])
+        json!([{
+            "apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance", "name": "checkout",
+            "uid": uid, "controller": true,
+        }])
+    }
+
+    /// Returns metadata with a reference to the instance in which one field is replaced.
+    fn forged(field: &str, value: &str) -> Value {
+        let mut owners = controlled_by("uid-checkout");
+        owners[0][field] = value.into();
+        json!({"ownerReferences": owners})
     }
 
     #[rstest]
     #[case::own(json!({"ownerReferences": controlled_by("uid-checkout")}), Ownership::Own)]
+    #[case::other_group(forged("apiVersion", "example.com/v1"), Ownership::Foreign)]
+    #[case::other_kind(forged("kind", "ApiKey"), Ownership::Foreign)]
     #[case::restored(json!({"labels": {INSTANCE: "checkout"}}), Ownership::Orphan)]
     #[case::unrelated(json!({}), Ownership::Foreign)]
     #[case::other_app(json!({"labels": {INSTANCE: "cart"}}), Ownership::Foreign)]

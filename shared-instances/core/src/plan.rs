@@ -18,7 +18,7 @@ use self::key_inputs::KeyInputs;
 use self::status_inputs::StatusInputs;
 use crate::app::App;
 use crate::condition::Conflict;
-use crate::instance::{duration, is_managed};
+use crate::instance::{duration, is_managed, workload_configuration};
 use crate::kind::ObjectKind;
 use crate::ownership::Owner;
 use crate::registry::binding::DEFAULT_ACCOUNT;
@@ -48,7 +48,8 @@ pub struct Plan {
     pub(crate) spec: SharedInstanceSpec,
     /// The daprd annotations of the oldest workload, overridden by those of the `SharedInstance`.
     pub(crate) settings: BTreeMap<String, String>,
-    /// The Configuration of the oldest workload, or of the last workload if none is left.
+    /// The Configuration of the oldest workload, or of the last workload if none is left. `None` if
+    /// the app has never had a key.
     pub(crate) workload_configuration: Option<String>,
     /// Scheduling and image pull settings, inherited from the workloads that use the instance.
     pods: PodSettings,
@@ -72,12 +73,11 @@ impl Plan {
         let mut settings = oldest
             .map(|workload| workload.settings.clone())
             .unwrap_or_default();
+        let keys = KeyInputs::new(app, instance, names);
+        let recorded = workload_configuration(instance);
         let workload_configuration = match oldest {
-            Some(_) => settings.get(CONFIGURATION).cloned(),
-            None => instance
-                .status
-                .as_ref()
-                .and_then(|status| status.workload_configuration.clone()),
+            Some(_) if keys.has_keys || recorded.is_some() => settings.get(CONFIGURATION).cloned(),
+            _ => recorded.cloned(),
         };
         settings.extend(spec.annotations.clone().unwrap_or_default());
         settings.extend(app_settings(&spec));
@@ -93,7 +93,7 @@ impl Plan {
             workload_configuration,
             pods: PodSettings::of(app.shared_workloads().map(|workload| &workload.pods)),
             knative: oldest.and_then(|workload| workload.knative.clone()),
-            keys: KeyInputs::new(app, instance, names),
+            keys,
             inputs: StatusInputs::new(app, instance, names, conflict),
         };
         plan.add_settings_for_keys();

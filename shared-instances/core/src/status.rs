@@ -81,10 +81,7 @@ impl Plan {
             selector: Some(self.selector()),
             urls: self.urls(outcome),
             key_urls: self.key_urls(outcome),
-            workload_configuration: self
-                .workload_configuration
-                .clone()
-                .filter(|_| self.keys.has_keys || inputs.previous.workload_configuration.is_some()),
+            workload_configuration: self.workload_configuration.clone(),
             clients: self.keys.clients.clone(),
             idle_since: inputs.idle_since.map(Time),
         }

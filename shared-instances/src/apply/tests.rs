@@ -11,9 +11,11 @@ use crate::reconcile::{Reconciled, State, reconcile};
 
 /// Returns an object whose controller has the UID `owner`. The instance's UID is `i`.
 fn object(owner: &str) -> Value {
-    json!({"metadata": {"name": "x", "uid": "u", "ownerReferences": [
-        {"apiVersion": "v1", "kind": "X", "name": "x", "uid": owner, "controller": true},
-    ]}})
+    let controller = json!({
+        "apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance", "name": "checkout",
+        "uid": owner, "controller": true,
+    });
+    json!({"metadata": {"name": "x", "uid": "u", "ownerReferences": [controller]}})
 }
 
 async fn apply(script: &Script) -> Reconciled {

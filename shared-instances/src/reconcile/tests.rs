@@ -91,7 +91,9 @@ async fn changes_strategy_only_if_trilby_owns_it(#[case] manager: &str, #[case] 
     if expected.len() > 1 {
         let patch = script.bodies().pop().unwrap();
         let expected_patch = json!({
-            "metadata": {"resourceVersion": "9"},
+            "metadata": {
+                "resourceVersion": "9", "annotations": {"trilby.dev/derived-strategy": "DaemonSet"},
+            },
             "spec": {"strategy": "DaemonSet", "replicas": null},
         });
         assert_eq!(patch, expected_patch);

@@ -1,6 +1,6 @@
 //! Checks the admission policies that protect API keys, on a real API server.
 
-use std::{fs, time::Duration};
+use std::{fs, path::Path, time::Duration};
 
 use serde_json::{Value, json};
 use trilby_cluster::{ApiServer, output, until};
@@ -41,7 +41,8 @@ rules:
   - apiGroups: [gateway.networking.k8s.io, dapr.io, trilby.dev]
     resources: [httproutes, components, apikeys]
     verbs: [create]
-  - {apiGroups: [''], resources: [secrets], verbs: [create]}
+  - {apiGroups: [''], resources: [secrets], verbs: [create, update]}
+  - {apiGroups: [trilby.dev], resources: [sharedinstances], verbs: [get, patch]}
   - {apiGroups: [''], resources: [secrets], resourceNames: [readable], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -51,14 +52,14 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tenant}
 subjects: [{apiGroup: rbac.authorization.k8s.io, kind: User, name: tenant}]
 ";
 
-/// Starts an API server with the policies, and checks which objects the tenant may create. Each case
-/// has the text of its error, or `None` if it is admitted. The first case must be refused.
-fn check(cases: &[(Value, Option<&str>)]) {
-    let folder = tempfile::tempdir().unwrap();
+/// Starts an API server with the policies and the tenant.
+fn start(folder: &Path) -> ApiServer {
     let flags = ["--authorization-mode=RBAC"];
-    let api = ApiServer::start_with_flags(&workspace(), folder.path(), &flags).unwrap();
-    let components = fs::read_to_string(workspace().join("charts/dapr/crds/components.yaml"));
-    api.apply("CRD", &components.unwrap()).unwrap();
+    let api = ApiServer::start_with_flags(&workspace(), folder, &flags).unwrap();
+    for kind in ["components", "sharedinstances"] {
+        let crd = fs::read_to_string(workspace().join(format!("charts/dapr/crds/{kind}.yaml")));
+        api.apply("CRD", &crd.unwrap()).unwrap();
+    }
     api.apply("setup", SETUP).unwrap();
     api.await_crds().unwrap();
     for object in objects(&VALUES) {
@@ -70,13 +71,39 @@ fn check(cases: &[(Value, Option<&str>)]) {
             api.apply("policy", &object.to_string()).unwrap();
         }
     }
+    api
+}
+
+/// Checks which objects the tenant may create.
+///
+/// Each case has the text of its error, or `None` if it is admitted. The first case must be refused.
+fn check(cases: &[(Value, Option<&str>)]) {
+    check_replacing(&[], cases);
+}
+
+/// Does the same as [`check`], but a case with the name of an `existing` Secret replaces it.
+fn check_replacing(existing: &[Value], cases: &[(Value, Option<&str>)]) {
+    let folder = tempfile::tempdir().unwrap();
+    let api = start(folder.path());
     let file = folder.path().join("object.json");
+    for object in existing {
+        fs::write(&file, object.to_string()).unwrap();
+        output(api.kubectl().args(["create", "--filename"]).arg(&file)).unwrap();
+    }
     let error = |object: &Value, user: &[&str]| {
         fs::write(&file, object.to_string()).unwrap();
+        let name = object["metadata"]["name"].as_str().unwrap();
         let mut kubectl = api.kubectl();
-        kubectl.args(["create", "--dry-run=server", "--validate=false"]);
-        let created = output(kubectl.args(user).arg("--filename").arg(&file));
-        created.err().map(|error| format!("{error:#}"))
+        if existing.iter().any(|old| old["metadata"]["name"] == name) {
+            // Without `--raw`, kubectl would read the object first.
+            let path = format!("/api/v1/namespaces/default/secrets/{name}?dryRun=All");
+            kubectl.args(["replace", "--raw", &path]);
+        } else {
+            kubectl.args(["create", "--dry-run=server"]);
+        }
+        kubectl.arg("--validate=false");
+        let written = output(kubectl.args(user).arg("--filename").arg(&file));
+        written.err().map(|error| format!("{error:#}"))
     };
     let is_enforced = || {
         Ok(error(&cases[0].0, &["--as=tenant"]).filter(|error| error.contains("denied request")))
@@ -145,16 +172,41 @@ fn planting_a_token_requires_permission_to_read_it() {
         let owner = json!({"apiVersion": api_version, "kind": "ApiKey", "name": "a", "uid": "u"});
         json!({"ownerReferences": [owner]})
     };
+    let with_token = |mut secret: Value| {
+        secret["stringData"] = json!({"token": "known"});
+        secret
+    };
+    let key_label = || labeled("trilby.dev/api-key-of");
+    let mut issued = secret("issued", owned("trilby.dev/v1alpha1"));
+    issued["metadata"]["labels"] = key_label()["labels"].take();
+    let existing = [
+        issued.clone(),
+        secret("plain", json!({})),
+        secret("shop-shared-token", key_label()),
+    ];
     let refused = Some("requires permission to read it");
-    check(&[
-        (secret("planted", labeled("trilby.dev/api-key-of")), refused),
-        (secret("planted", labeled("trilby.dev/instance")), refused),
-        (secret("planted", owned("trilby.dev/v1alpha1")), refused),
-        (secret("readable", labeled("trilby.dev/api-key-of")), None),
-        (secret("other", labeled("app")), None),
-        (secret("other", owned("example.com/v1")), None),
-        (secret("other", json!({})), None),
-    ]);
+    check_replacing(
+        &existing,
+        &[
+            (secret("planted", labeled("trilby.dev/api-key-of")), refused),
+            (secret("planted", labeled("trilby.dev/instance")), refused),
+            (secret("planted", owned("trilby.dev/v1alpha1")), refused),
+            (secret("readable", labeled("trilby.dev/api-key-of")), None),
+            (secret("other", labeled("app")), None),
+            // The controller does not take such a Secret for its own, even if the UID matches.
+            (secret("other", owned("example.com/v1")), None),
+            (secret("other", json!({})), None),
+            (secret("cart-shared-token", json!({})), refused),
+            (with_token(secret("shop-shared-token", json!({}))), refused),
+            (with_token(issued.clone()), refused),
+            (secret("plain", key_label()), refused),
+            (secret("plain", owned("trilby.dev/v1alpha1")), refused),
+            (with_token(secret("plain", json!({}))), None),
+            (issued, None),
+            // The garbage collector removes the owner of an orphaned Secret.
+            (secret("issued", key_label()), None),
+        ],
+    );
 }
 
 #[test]
@@ -186,4 +238,25 @@ fn other_routes_cannot_take_the_host_names_of_keys() {
         (route("public", Some("http"), &[]), None),
         (route("private", None, &[]), None),
     ]);
+}
+
+#[test]
+fn selecting_the_configuration_of_an_instance_requires_permission_to_create_pods() {
+    let folder = tempfile::tempdir().unwrap();
+    let api = start(folder.path());
+    let instance = json!({
+        "apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance",
+        "metadata": {"name": "shop", "namespace": "default"}, "spec": {},
+    });
+    api.apply("instance", &instance.to_string()).unwrap();
+    let annotate = |annotation: &str| {
+        let args = ["annotate", "shared/shop", "--as=tenant", "--dry-run=server"];
+        output(api.kubectl().args(args).arg(annotation))
+    };
+    let is_refused = || {
+        let error = annotate("trilby.dev/workload-configuration=open").err();
+        Ok(error.filter(|error| format!("{error:#}").contains("permission to create pods")))
+    };
+    until("the policy refuses it", Duration::from_mins(1), is_refused).unwrap();
+    annotate("team=blue").unwrap();
 }

@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::jiff::SignedDuration;
+use serde_json::Value;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Strategy};
 use trilby_diagnostics::Reason;
 
@@ -35,12 +36,19 @@ pub enum Action {
     /// Create this `SharedInstance`. If one with the same name already exists, keep the existing
     /// one.
     Create(Box<SharedInstance>),
-    /// Set `spec.strategy` of the `SharedInstance`, unless another field manager owns that field.
+    /// Set `spec.strategy` of the `SharedInstance`, unless a user has set that field.
     SetStrategy {
         /// Name of the `SharedInstance`.
         name: String,
         /// The strategy to set.
         strategy: Strategy,
+    },
+    /// Update the annotations of the `SharedInstance`.
+    Annotate {
+        /// Name of the `SharedInstance`.
+        name: String,
+        /// The JSON merge patch. It fails for a newer `SharedInstance` of the same name.
+        patch: Value,
     },
     /// Adopt each of these objects that is still an orphan.
     Adopt {

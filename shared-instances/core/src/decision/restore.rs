@@ -1,10 +1,14 @@
 //! Handles the objects of an app that were restored from a backup.
 
 use k8s_openapi::jiff::SignedDuration;
+use kube_core::ResourceExt as _;
+use serde_json::json;
+use trilby_crds::shared_instance::SharedInstance;
 use trilby_model::shared::Names;
 
 use super::action::Action;
 use crate::app::App;
+use crate::instance::WORKLOAD_CONFIGURATION;
 use crate::keys::record::is_restored;
 use crate::kind::{LocalObjectKey, ObjectKind};
 use crate::ownership::RESTORE_TIMEOUT;
@@ -36,6 +40,19 @@ pub(super) fn adoption(app: &App<'_>, plan: &Plan) -> Option<Action> {
     Some(Action::Adopt { owner, objects })
 }
 
+/// Returns the action that records the workloads' Configuration where a restore keeps it. Returns
+/// `None` if the record is up to date.
+pub(super) fn record(instance: &SharedInstance, plan: &Plan) -> Option<Action> {
+    let configuration = plan.workload_configuration.as_ref();
+    let recorded = instance.annotations().get(WORKLOAD_CONFIGURATION);
+    (recorded != configuration).then(|| Action::Annotate {
+        name: plan.name.clone(),
+        patch: json!({"metadata": {
+            "uid": plan.uid(), "annotations": {WORKLOAD_CONFIGURATION: configuration},
+        }}),
+    })
+}
+
 /// Returns the objects that have the instance's label and one of its names, but no controller.
 fn orphans<'a>(
     app: &App<'a>,
@@ -59,8 +76,6 @@ fn orphans<'a>(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::fixtures::{at, key, managed, shared};
     use crate::{Registry, WatchedKind, decide};

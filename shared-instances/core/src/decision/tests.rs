@@ -18,6 +18,7 @@ fn names(decision: &Decision) -> Vec<&'static str> {
     let name = |action: &Action| match action {
         Action::Create(_) => "create",
         Action::SetStrategy { .. } => "set strategy",
+        Action::Annotate { .. } => "annotate",
         Action::Adopt { .. } => "adopt",
         Action::Apply(_) => "apply",
         Action::HandOver(_) => "hand over",
@@ -86,6 +87,8 @@ fn creates_instance_for_annotated_workload(
     };
     assert_eq!(created.metadata.name.as_deref(), Some("checkout"));
     assert!(is_managed(created));
+    let record = json!({"trilby.dev/derived-strategy": strategy});
+    assert_eq!(json!(created.metadata.annotations), record);
     assert_eq!(created.spec.as_ref().unwrap().strategy, Some(strategy));
     registry.apply_instance(managed(&json!({"strategy": strategy})));
     assert_eq!(names(&decide(&registry)), ["apply"]);
@@ -137,22 +140,6 @@ fn managed_instance_strategy_follows_annotations() {
     registry.apply_workload(workload(BoundKind::Deployment, "web", 0, &annotations));
     let decision = decide(&registry);
     assert_eq!(names(&decision), ["set strategy", "apply"]);
-}
-
-#[rstest]
-#[case::owned_by_trilby(json!([{"manager": "trilby-shared", "fieldsV1": {"f:spec": {"f:strategy": {}}}}]), true)]
-#[case::owned_by_user(json!([{"manager": "kubectl", "fieldsV1": {"f:spec": {"f:strategy": {}}}}]), false)]
-#[case::another_field(json!([{"manager": "kubectl", "fieldsV1": {"f:spec": {"f:replicas": {}}}}]), true)]
-#[case::co_owned(
-    json!([{"manager": "trilby-shared", "fieldsV1": {"f:spec": {"f:strategy": {}}}},
-           {"manager": "kubectl", "fieldsV1": {"f:spec": {"f:strategy": {}}}}]), false
-)]
-fn may_set_strategy_only_if_no_other_manager_owns_it(
-    #[case] entries: Value,
-    #[case] expected: bool,
-) {
-    let entries: Vec<ManagedFieldsEntry> = serde_json::from_value(entries).unwrap();
-    assert_eq!(may_set_strategy(&entries), expected);
 }
 
 #[test]

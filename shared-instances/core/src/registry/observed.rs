@@ -76,7 +76,7 @@ impl ObservedObject {
         Some(Self {
             uid: metadata.uid.as_deref()?.into(),
             created: metadata.creation_timestamp.as_ref().map(|time| time.0),
-            owner: controller(metadata).map(Box::from),
+            owner: controller(metadata).map(|owner| owner.uid.as_str().into()),
             fields: fields(metadata),
             revision: revision(metadata),
             ..Self::default()

@@ -20,11 +20,14 @@ Kubernetes 1.30. */}}
     - name: not-a-rollout
       expression: >-
         request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:dapr-sidecar-rollouts'
-    # Skip metadata-only updates, such as finalizers and labels, which do not affect pods.
+    # Skip metadata-only updates, such as finalizers and labels, which do not affect pods. The
+    # annotation is an exception, because it selects daprd's Configuration.
     - name: changes-spec
       expression: >-
         request.operation == 'CREATE' || has(object.spec) != has(oldObject.spec)
         || has(object.spec) && object.spec != oldObject.spec
+        || object.metadata.?annotations[?'trilby.dev/workload-configuration'].orValue('')
+        != oldObject.metadata.?annotations[?'trilby.dev/workload-configuration'].orValue('')
   validations:
     - expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
       message: a SharedInstance runs pods, so creating or changing one requires permission to create pods in its namespace

@@ -96,3 +96,40 @@ fn key_is_withheld_until_its_configuration_applies_again() {
     let plan = restored(&annotations, 0, json!({}), &strict);
     assert_eq!(issue(&plan, Some(&secret)), (Reason::ApiKeyRestored, true));
 }
+
+/// Returns the instance of an app with a key and a restricted workload, as a backup has it.
+fn saved_instance() -> SharedInstance {
+    let mut registry = with_key(json!({}), &json!({}));
+    let annotations = json!({"trilby.dev/mode": "shared-deployment", "dapr.io/config": "strict"});
+    registry.apply_workload(workload(BoundKind::Deployment, "web", 5, &annotations));
+    let mut instance = managed(&json!({}));
+    instance.metadata.annotations = serde_json::from_value(annotated(&registry).unwrap()).unwrap();
+    instance
+}
+
+/// Returns the annotations with which the instance is patched.
+fn annotated(registry: &Registry) -> Option<Value> {
+    let mut actions = decide(registry).actions.into_iter();
+    actions.find_map(|action| match action {
+        Action::Annotate { mut patch, .. } => Some(patch["metadata"]["annotations"].take()),
+        _ => None,
+    })
+}
+
+#[test]
+fn restored_instance_restricts_a_new_key() {
+    let mut registry = registry();
+    registry.apply_instance(saved_instance());
+    assert_eq!(annotated(&registry), None, "the record must await the keys");
+    registry.apply(WatchedKind::ApiKeys, &api_key("new", 0, json!({})));
+    assert_eq!(planned(decide(&registry)).configuration(), Some("strict"));
+}
+
+#[test]
+fn record_is_removed_when_the_workload_drops_its_configuration() {
+    let mut registry = registry();
+    registry.apply_instance(saved_instance());
+    registry.apply_workload(shared("web", 5));
+    let removal = json!({"trilby.dev/workload-configuration": null});
+    assert_eq!(annotated(&registry), Some(removal));
+}
