@@ -29,11 +29,11 @@ pub(crate) use self::{api::BacklogApi, collector::Collector};
 /// Minimum time between two requests that reach the dispatchers, which also deliver the jobs.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(2);
 /// Maximum number of requests in progress per client address. KEDA polls for all of its
-/// ScaledObjects from one address.
+/// `ScaledObject`s from one address.
 const MAX_REQUESTS_PER_SOURCE: usize = 500;
 /// Maximum time that a request waits for its turn and for the replicas. KEDA waits for 3 seconds.
 const TIMEOUT: Duration = Duration::from_millis(2_500);
-/// Maximum number of idle connections. KEDA keeps one for each ScaledObject.
+/// Maximum number of idle connections. KEDA keeps one for each `ScaledObject`.
 const MAX_WAITING: usize = 1_024;
 
 /// The state that all requests share.
@@ -115,6 +115,7 @@ impl Server {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "the tasks stop with the test")]
 mod tests {
     use std::net::IpAddr;
 
@@ -171,9 +172,9 @@ mod tests {
         let clients = std::iter::repeat_n(1, 5_000).chain([2]);
         let mut responses = join_all(clients.map(|client| request(&server, client))).await;
         assert_eq!(responses.pop(), Some(Ok(0)));
-        let served = responses.iter().flatten().count();
-        assert!(served < 2 * MAX_REQUESTS_PER_SOURCE, "{served}");
-        assert!(started.elapsed() >= REQUEST_INTERVAL * u32::try_from(served).unwrap());
+        let admitted = responses.iter().flatten().count();
+        assert!(admitted < 2 * MAX_REQUESTS_PER_SOURCE, "{admitted}");
+        assert!(started.elapsed() >= REQUEST_INTERVAL * u32::try_from(admitted).unwrap());
     }
 
     #[tokio::test(start_paused = true)]

@@ -14,6 +14,7 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   maxUnavailable: 25%
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app: dapr-scheduler-server
@@ -118,6 +119,20 @@ metadata:
     helm.sh/resource-policy: keep
 data: {}
 ---
+# Source: dapr/charts/dapr_sentry/templates/dapr_sentry_trust_bundle.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: dapr-trust-bundle-copy
+  namespace: dapr-system
+  labels:
+    app: dapr-sentry
+    app.kubernetes.io/component: 'sentry'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.1'
+---
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -221,7 +236,7 @@ rules:
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [dapr-resource-validation]
-    verbs: [get, patch]
+    verbs: [list, watch, patch]
 ---
 # Source: dapr/charts/dapr_rbac/templates/placement.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -495,6 +510,15 @@ rules:
     resources: [secrets, configmaps]
     resourceNames: [dapr-trust-bundle]
     verbs: [get, list, watch, update, patch]
+  # Keep a copy of the trust bundle. Some clusters require `delete` to change an owner reference.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [dapr-trust-bundle-copy]
+    verbs: [get, update, delete]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [dapr-trust-bundle-copy]
+    verbs: [get]
   # Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [""]
     resources: [secrets, configmaps]
@@ -1330,6 +1354,8 @@ spec:
           image: "ghcr.io/trilby-dev/placement:1.18.2-trilby.1"
           command: ["/placement"]
           args:
+            - --id=$(PLACEMENT_ID)
+            - --initial-cluster=dapr-placement-server-0=127.0.0.1:8201
             - --log-level
             - "info"
             - --replicationFactor=100

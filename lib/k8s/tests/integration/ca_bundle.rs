@@ -34,6 +34,7 @@ fn writes(server: &ApiServer) -> usize {
 }
 
 /// Starts a replica that trusts a root certificate of its own.
+#[expect(clippy::disallowed_methods, reason = "the task stops with the test")]
 fn start_replica(server: &ApiServer) {
     let certified = rcgen::generate_simple_self_signed(vec!["root".into()]).unwrap();
     let bundle = TrustBundle::from_pem(certified.cert.pem()).unwrap();
