@@ -126,6 +126,25 @@ fn first_key_creates_an_instance_and_waits_for_it() {
 }
 
 #[test]
+fn key_reports_why_its_instance_is_not_ready() {
+    let spec = json!({"replicas": 0});
+    let mut registry = with_key(json!({}), &spec);
+    let workload = json!({
+        "metadata": {
+            "name": "checkout-shared", "namespace": "shop", "uid": "d",
+            "labels": {"trilby.dev/instance": "checkout"},
+        },
+        "spec": {"replicas": 0},
+    });
+    registry.apply(WatchedKind::Objects(ObjectKind::Deployment), &workload);
+    settle(&mut registry, &spec);
+    let conditions = status(&key_plans(&registry)[0]).conditions;
+    let ready = conditions.iter().find(|condition| condition.type_ == READY);
+    let message = &ready.unwrap().message;
+    assert!(message.contains("set replicas to 1 or more"), "{message}");
+}
+
+#[test]
 fn secret_holds_the_environment_and_keeps_its_token() {
     let plan = &key_plans(&with_key(json!({}), &json!({})))[0];
     let secret = new_secret(plan);

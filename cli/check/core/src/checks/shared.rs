@@ -3,8 +3,9 @@
 
 use jiff::SignedDuration;
 use serde::Deserialize;
+use serde_json::Value;
 use trilby_crds::status::Condition;
-use trilby_diagnostics::Reason::{self, InstancesNotReady};
+use trilby_diagnostics::Reason::{self, InstancesNotReady, NoInstances};
 
 use crate::Facts;
 use crate::finding::Findings;
@@ -24,15 +25,27 @@ pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
                 let mut conditions = conditions.iter();
                 conditions.find(|condition| (&*condition.type_, &*condition.status) == expected)
             });
-        if let Some((reason, fault)) = fault.and_then(|fault| Some((reason(facts, fault)?, fault)))
-        {
-            findings.add(reason, key, &*fault.message);
+        let Some(fault) = fault else {
+            continue;
+        };
+        if let Some(reason) = reason(facts, instance, fault) {
+            let finding = findings.add(reason, key, &*fault.message);
+            if fault.reason == NoInstances.name() {
+                finding.remedy = NoInstances.remedy().into();
+            }
         }
     }
 }
 
-fn reason(facts: &Facts, fault: &Condition) -> Option<Reason> {
+fn reason(facts: &Facts, instance: &Value, fault: &Condition) -> Option<Reason> {
+    let reason = if fault.reason == NoInstances.name() {
+        // An instance may be scaled to zero together with its app.
+        let bound_pods = instance["status"]["boundPods"].as_u64().unwrap_or_default();
+        (bound_pods > 0).then_some(InstancesNotReady)
+    } else {
+        Reason::of_finding(&fault.reason)
+    };
     let since = fault.last_transition_time.parse().unwrap_or_default();
     let is_starting = facts.time.duration_since(since) < STARTUP_GRACE_PERIOD;
-    Reason::of_finding(&fault.reason).filter(|reason| *reason != InstancesNotReady || !is_starting)
+    reason.filter(|reason| *reason != InstancesNotReady || !is_starting)
 }

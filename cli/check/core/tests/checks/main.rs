@@ -9,6 +9,7 @@ mod opt_in;
 mod probes;
 mod remedies;
 mod rollouts;
+mod shared;
 mod subscriptions;
 mod tenants;
 mod values;
@@ -607,15 +608,6 @@ fn reports_kinds_unsupported_by_target_release(
     facts.set_target(to.to_owned(), json!({}));
     let found = names(&check("c", &facts, &[]));
     assert_eq!(found.contains("ResourceWillBeIgnored"), is_reported);
-}
-
-#[test]
-fn shared_instances_get_time_to_start() {
-    let mut cluster = Cluster::healthy();
-    let mut status = condition("Ready", "False", "InstancesNotReady");
-    status["status"]["conditions"][0]["lastTransitionTime"] = "2026-05-31T23:59:00Z".into();
-    cluster.patch(SHARED, &status);
-    assert_eq!(cluster.names(), BTreeSet::new());
 }
 
 /// Checks the findings for an upgrade from Dapr's chart to Trilby's chart.
