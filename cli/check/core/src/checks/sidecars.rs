@@ -105,6 +105,12 @@ fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<Stri
         SidecarCrashing if detail.contains("failed to get configuration") => {
             Some("create the Configuration named in `dapr.io/config`, or fix the name".to_owned())
         }
+        // The injector leaves an existing sidecar unchanged, including its `NAMESPACE` variable.
+        SidecarCrashing if detail.contains("namespace mismatch; received namespace") => Some(
+            "the pod was restored or copied from another namespace; delete the pod, so that its \
+             workload creates a correct one"
+                .to_owned(),
+        ),
         SidecarCrashing if detail.contains(conflicts::LISTEN_ERROR) => Some(format!(
             "check `dapr.io/sidecar-listen-addresses`. If another process uses a port of daprd, {}",
             Reason::SidecarPortConflict.remedy()

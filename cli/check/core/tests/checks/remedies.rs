@@ -45,6 +45,15 @@ fn suggests_editing_component_unless_changed_since_crash(
     assert!(finding.remedy.contains(remedy), "{}", finding.remedy);
 }
 
+#[test]
+fn suggests_deleting_a_pod_from_another_namespace() {
+    let mut cluster = Cluster::healthy();
+    let error = "namespace mismatch; received namespace: original no X509 SVID available";
+    cluster.patch(POD, &crashed(error));
+    let [finding]: [_; 1] = cluster.report().findings.try_into().unwrap();
+    assert!(finding.remedy.contains("delete the pod"), "{finding:?}");
+}
+
 const METRICS_ERROR: &str =
     "failed to listen on 0.0.0.0:9090: listen tcp 0.0.0.0:9090: bind: address already in use";
 const STORE_ERROR: &str = "[INIT_COMPONENT_FAILURE]: initialization error occurred for kubernetes \
