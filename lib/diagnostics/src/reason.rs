@@ -291,7 +291,7 @@ reasons! { findings {
         "another client keeps overwriting the ConfigMap with the root certificates, and sentry \
          keeps restoring the ConfigMap",
         "identify the client with `kubectl get configmap dapr-trust-bundle --show-managed-fields \
-         -o yaml`, and configure GitOps tools to ignore the ConfigMap's `data`";
+         -o yaml`. If it is a GitOps tool, let it apply objects instead of replacing them";
     IssuerKeyInRelease Warning
         "the CA's private key is set in the Helm values, so Helm stores the key in every revision \
          of the release. If an upgrade omits that value, Helm deletes the key from the Secret",

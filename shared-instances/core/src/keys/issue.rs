@@ -162,9 +162,9 @@ impl KeyPlan {
                  revoked after the backup";
             (Reason::ApiKeyRestored, note)
         } else {
-            let note = "the key has a new token, because it was not restored together with its \
-                 Secret, or into a namespace of the same name; run `trilby key env`, and give the \
-                 token to the key's clients";
+            let note = "the key has a new token, because it was restored into a namespace with \
+                 another name, or because only the key or only its Secret was restored; run \
+                 `trilby key env`, and give the token to the key's clients";
             (Reason::ApiKeyTokenReplaced, note)
         })
     }
