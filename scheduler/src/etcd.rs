@@ -12,6 +12,7 @@ pub(crate) mod fence;
 mod in_process;
 mod launcher;
 mod lease;
+mod log;
 mod maintenance;
 mod members;
 mod metrics;

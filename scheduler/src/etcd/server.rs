@@ -21,7 +21,7 @@ use trilby_runtime::{Backoff, Target};
 use super::{
     Client, ClusterError, Credentials,
     arguments::{arguments, own_address},
-    data_dir, launcher, members, socket,
+    data_dir, launcher, log, members, socket,
 };
 use crate::{
     events,
@@ -205,14 +205,31 @@ impl Server {
             data_dir::mark_new(&self.data, &self.members)?;
         }
         let mut child = self.start(existing)?;
+        let log = child.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let monitoring = self.monitor(child, ready, backoff, shutdown);
+        let (exit, is_removed) = tokio::join!(monitoring, log::forward(log));
+        if is_removed && !data_dir::is_empty(&self.data)? {
+            self.set_removed_data_aside()?;
+        }
+        exit
+    }
+
+    /// Reports etcd's health until etcd exits, hangs or is stopped by the shutdown.
+    async fn monitor(
+        &self,
+        mut child: Child,
+        ready: &Target,
+        backoff: &mut Backoff,
+        shutdown: &Shutdown,
+    ) -> io::Result<ExitStatus> {
         let reporting = async {
             members::wait_until_voter(&self.client).await;
             self.report(ready, backoff, &shutdown.requested).await
         };
         tokio::select! {
-            status = child.wait() => return self.handle_exit(status?),
+            status = child.wait() => return status,
             Err(error) = reporting => return Err(error),
-            () = stopping.cancelled() => {}
+            () = shutdown.drained.cancelled() => {}
         }
         self.shut_down(child).await
     }
@@ -233,16 +250,6 @@ impl Server {
         let is_removed = is_removed.await.unwrap_or(false);
         let status = stop(child).await?;
         if is_removed {
-            self.set_removed_data_aside()?;
-        }
-        Ok(status)
-    }
-
-    /// Renames the data directory if etcd exited successfully, so that the data is not used again.
-    /// Unless etcd received a signal, a successful exit means that the other members removed it
-    /// from the cluster.
-    fn handle_exit(&self, status: ExitStatus) -> io::Result<ExitStatus> {
-        if status.success() {
             self.set_removed_data_aside()?;
         }
         Ok(status)
@@ -278,6 +285,7 @@ impl Server {
             .env("GOMAXPROCS", half_of_cores().to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
+            .stderr(Stdio::piped())
             .kill_on_drop(true);
         command.spawn()
     }
