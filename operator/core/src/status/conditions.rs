@@ -13,14 +13,14 @@ use trilby_model::{Kind, NamespacedName};
 
 use super::actor_store::second_store;
 use super::apps::Apps;
+use super::assessment::{Assessment, assess, is_fault, quoted};
 use super::ready::{READY, Readiness, ready};
 use super::references::missing_components;
-use super::secrets::{Presence, secret_store, secrets};
+use super::secrets::{Presence, SECRETS, secret_store, secrets};
 use crate::resource::Resource;
 use crate::secrets::foreign_store;
 
 const VALID: &str = "Valid";
-pub(super) const SECRETS: &str = "SecretsResolved";
 /// Type of the condition that reports whether all Components referenced by a resource exist.
 pub const REFERENCES: &str = "ReferencesResolved";
 const SCOPES: &str = "ScopesMatched";
@@ -36,9 +36,6 @@ const APP_TIMEOUT: Duration = Duration::from_mins(10);
 /// Minimum and maximum interval between checks for a missing dependency of a resource.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(2), Duration::from_mins(1)];
 
-/// Maximum length of a condition message, in bytes.
-const MAX_MESSAGE_BYTES: usize = 1000;
-
 /// The cluster state that the status of a resource depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct StatusInputs<'a> {
@@ -48,15 +45,6 @@ pub struct StatusInputs<'a> {
     pub components: &'a [&'a Resource],
     /// The known apps. `None` until the pods have been listed.
     pub apps: Option<&'a Apps>,
-}
-
-/// A computed condition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Assessment {
-    /// The condition, as the status stores it.
-    pub condition: Condition,
-    /// The catalog entry of the condition's reason.
-    pub reason: Reason,
 }
 
 /// The status update and Events to write for a resource.
@@ -147,11 +135,6 @@ pub fn plan(
         conditions,
         worsened,
     })
-}
-
-/// Returns true if a condition reports a problem.
-pub fn is_fault(condition: &Condition) -> bool {
-    condition.status != "True" && condition.reason != Reason::WaitingForApp.name()
 }
 
 /// Returns true if a condition needs an Event. `Ready` only repeats another condition.
@@ -252,31 +235,6 @@ fn is_overdue(resource: &Resource, now: Timestamp) -> bool {
         before.status == "False"
             || (before.reason == Reason::WaitingForApp.name() && age(before, now) >= APP_TIMEOUT)
     })
-}
-
-/// Formats names as a quoted, comma-separated list. Returns `None` if there are no names.
-pub(super) fn quoted<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
-    let names: Vec<String> = names.map(|name| format!("{name:?}")).collect();
-    (!names.is_empty()).then(|| names.join(", "))
-}
-
-pub(super) fn assess(
-    type_: &str,
-    status: &str,
-    reason: Reason,
-    message: impl Into<String>,
-) -> Assessment {
-    let mut message = message.into();
-    message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
-    let condition = Condition {
-        type_: type_.to_owned(),
-        status: status.to_owned(),
-        reason: reason.name().to_owned(),
-        message,
-        observed_generation: None,
-        last_transition_time: String::new(),
-    };
-    Assessment { condition, reason }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use trilby_diagnostics::{
     lint::{Effect, problems},
 };
 
-use super::conditions::{Assessment, assess};
+use super::assessment::{Assessment, assess};
 use crate::resource::Resource;
 
 /// Type of the condition that summarizes the other conditions of a resource.

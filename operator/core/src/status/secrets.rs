@@ -8,9 +8,12 @@ use trilby_crds::status::Condition;
 use trilby_diagnostics::Reason;
 use trilby_model::Kind;
 
-use super::conditions::{Assessment, SECRETS, assess, is_fault, quoted};
+use super::assessment::{Assessment, assess, is_fault, quoted};
 use crate::resource::Resource;
 use crate::secrets::first_missing_key;
+
+/// Type of the condition that reports whether the Secrets of a resource exist.
+pub(super) const SECRETS: &str = "SecretsResolved";
 
 /// How long the operator may take to write the first status of a new resource. A condition with a
 /// later transition time is assumed to have changed since the first status.

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::fixtures::component_with;
+use crate::status::assessment::MAX_MESSAGE_BYTES;
 
 const NOW: &str = "2026-01-01T00:00:00Z";
 /// The time at which an app is reported as missing, if it has been missing since [`NOW`].
