@@ -52,8 +52,8 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tenant}
 subjects: [{apiGroup: rbac.authorization.k8s.io, kind: User, name: tenant}]
 ";
 
-/// Starts an API server with the policies and the tenant.
-fn start(folder: &Path) -> ApiServer {
+/// Starts an API server with the tenant, and with the policies that the Helm `values` select.
+fn start(folder: &Path, values: &[&str]) -> ApiServer {
     let flags = ["--authorization-mode=RBAC"];
     let api = ApiServer::start_with_flags(&workspace(), folder, &flags).unwrap();
     for kind in ["components", "sharedinstances"] {
@@ -62,7 +62,7 @@ fn start(folder: &Path) -> ApiServer {
     }
     api.apply("setup", SETUP).unwrap();
     api.await_crds().unwrap();
-    for object in objects(&VALUES) {
+    for object in objects(values) {
         if object["kind"]
             .as_str()
             .unwrap()
@@ -78,13 +78,13 @@ fn start(folder: &Path) -> ApiServer {
 ///
 /// Each case has the text of its error, or `None` if it is admitted. The first case must be refused.
 fn check(cases: &[(Value, Option<&str>)]) {
-    check_replacing(&[], cases);
+    check_replacing(&VALUES, &[], cases);
 }
 
 /// Does the same as [`check`], but a case with the name of an `existing` Secret replaces it.
-fn check_replacing(existing: &[Value], cases: &[(Value, Option<&str>)]) {
+fn check_replacing(values: &[&str], existing: &[Value], cases: &[(Value, Option<&str>)]) {
     let folder = tempfile::tempdir().unwrap();
-    let api = start(folder.path());
+    let api = start(folder.path(), values);
     let file = folder.path().join("object.json");
     for object in existing {
         fs::write(&file, object.to_string()).unwrap();
@@ -185,7 +185,9 @@ fn planting_a_token_requires_permission_to_read_it() {
         secret("shop-shared-token", key_label()),
     ];
     let refused = Some("requires permission to read it");
+    // Managed mode has a policy that refuses some of these Secrets too, and either can respond.
     check_replacing(
+        &["global.sharedInstances.enabled=true"],
         &existing,
         &[
             (secret("planted", labeled("trilby.dev/api-key-of")), refused),
@@ -243,7 +245,7 @@ fn other_routes_cannot_take_the_host_names_of_keys() {
 #[test]
 fn selecting_the_configuration_of_an_instance_requires_permission_to_create_pods() {
     let folder = tempfile::tempdir().unwrap();
-    let api = start(folder.path());
+    let api = start(folder.path(), &VALUES);
     let instance = json!({
         "apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance",
         "metadata": {"name": "shop", "namespace": "default"}, "spec": {},
