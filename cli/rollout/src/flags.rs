@@ -26,7 +26,7 @@ pub(crate) enum Command {
         #[arg(long)]
         image: Option<String>,
     },
-    /// Show the progress of the rollout. Exits with status 1 if it is halted, aborted or paused
+    /// Show the progress of the rollout. Exits with status 1 if it is halted, aborted, paused or has no canary
     Status {
         /// Wait while workloads are restarting or about to restart [default: true on a terminal]
         #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]

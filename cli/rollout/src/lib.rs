@@ -1,5 +1,6 @@
 //! `trilby rollout`: plans, shows and controls sidecar rollouts.
 
+mod controller;
 mod flags;
 mod output;
 mod plan;
@@ -36,7 +37,7 @@ pub async fn run(flags: &Flags) -> Result<u8> {
         Command::Plan { image } => {
             plan::show(&client, flags, find(&api).await?, image.as_deref()).await
         }
-        Command::Status { wait } => status::show(&api, flags, *wait).await,
+        Command::Status { wait } => status::show(&client, &api, flags, *wait).await,
         Command::Pause => control(&api, flags, pause).await,
         Command::Resume => control(&api, flags, resume).await,
         Command::Abort => control(&api, flags, abort).await,

@@ -17,10 +17,13 @@ pub(crate) fn plan(image: &str, plan: &Plan) -> String {
         notes("Skipped", &plan.skipped),
     ];
     let has_no_canary = plan.canary.is_none() && plan.waiting.is_empty() && plan.updated == 0;
-    let warning = has_no_canary.then(|| {
-        "\nWarning: no workload can be the canary, so new pods get this image without a test.\n"
-            .to_owned()
-    });
+    let effect = if plan.skipped.is_empty() {
+        "new pods get this image without a test"
+    } else {
+        "the rollout waits, and new pods keep the previous image"
+    };
+    let warning =
+        has_no_canary.then(|| format!("\nWarning: no workload can be the canary, so {effect}.\n"));
     [head]
         .into_iter()
         .chain(restarts)
@@ -55,7 +58,13 @@ pub(crate) fn status(status: &SidecarRolloutStatus) -> String {
         _ => "",
     };
     let restarting = section("Restarting", restarts.lines().map(str::to_owned));
+    let scope = if status.image.is_empty() && status.observed_generation.is_some() {
+        "Sidecar rollouts are disabled. The controller only renews root certificates.\n\n"
+    } else {
+        ""
+    };
     [
+        scope,
         &head,
         &restarting,
         &notes("Not restarted", &status.held),
