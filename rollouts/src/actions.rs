@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::{
-    Api, Client,
-    api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams},
+    Api, Client, Resource,
+    api::{DeleteParams, DynamicObject, ObjectMeta, Patch, PatchParams, PostParams},
 };
 use trilby_crds::sidecar_rollout::WorkloadRef;
 use trilby_k8s::is_missing;
@@ -15,6 +15,9 @@ use trilby_runtime::chain;
 
 /// Field manager of the controller's writes. Tools such as Argo CD can ignore the fields that it owns.
 const FIELD_MANAGER: &str = "trilby-rollouts";
+/// Name of the chart's empty `ConfigMap` that owns the one with the images. The images are not in
+/// the chart, because `kubectl replace` would erase them, but they must not outlive the feature.
+const IMAGES_OWNER: &str = "dapr-sidecar-rollouts";
 /// HTTP statuses with which admission control and RBAC refuse a request.
 const REJECTIONS: [u16; 3] = [400, 403, 422];
 
@@ -23,6 +26,7 @@ const REJECTIONS: [u16; 3] = [400, 403, 422];
 pub(crate) struct Outcome {
     /// The definite results of the patches of workloads.
     pub(crate) annotations: BTreeMap<WorkloadRef, Result<(), Rejection>>,
+    pub(crate) images_error: Option<Rejection>,
     pub(crate) completion: Completion,
 }
 
@@ -43,6 +47,12 @@ pub(crate) async fn run(client: &Client, namespace: &str, actions: Vec<Action>) 
         if let Err(error) = &result {
             tracing::warn!(error = chain(error), ?action, "failed to run action");
             outcome.completion = Completion::Partial;
+        }
+        if let (Action::WriteImages(_), Err(error)) = (&action, &result) {
+            outcome.images_error = Some(match error {
+                kube::Error::Api(status) => Rejection::new(&status.message),
+                other => Rejection::new(&other.to_string()),
+            });
         }
         let definite = match result {
             Ok(()) => Some(Ok(())),
@@ -93,13 +103,28 @@ async fn run_one(client: &Client, control_plane: &str, action: &Action) -> kube:
 }
 
 async fn write_images(api: Api<ConfigMap>, images: &Images) -> kube::Result<()> {
-    let mut config_map = api.get(IMAGES_CONFIG_MAP).await?;
-    config_map.data = Some(images.0.clone());
+    let data = Some(images.0.clone());
     let params = PostParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
         ..PostParams::default()
     };
-    api.replace(IMAGES_CONFIG_MAP, &params, &config_map)
-        .await
-        .map(drop)
+    if let Some(stored) = api.get_opt(IMAGES_CONFIG_MAP).await? {
+        let updated = ConfigMap { data, ..stored };
+        return api
+            .replace(IMAGES_CONFIG_MAP, &params, &updated)
+            .await
+            .map(drop);
+    }
+    let owner = api.get(IMAGES_OWNER).await?;
+    let metadata = ObjectMeta {
+        name: Some(IMAGES_CONFIG_MAP.to_owned()),
+        owner_references: Some(owner.owner_ref(&()).into_iter().collect()),
+        ..ObjectMeta::default()
+    };
+    let created = ConfigMap {
+        metadata,
+        data,
+        ..ConfigMap::default()
+    };
+    api.create(&params, &created).await.map(drop)
 }

@@ -125,6 +125,7 @@ impl Controller {
         self.feedback = Feedback {
             samples: Vec::new(),
             annotations: outcome.annotations,
+            images_error: outcome.images_error,
             has_acted: true,
         };
         for notice in decision.notices {

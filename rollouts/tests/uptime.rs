@@ -8,14 +8,15 @@ use trilby_faults::{
 use trilby_rollouts::{Flags, start_with};
 use trilby_runtime::{BoxError, Process, Service};
 
+const IMAGES: &str = "/api/v1/namespaces/dapr-system/configmaps/dapr-sidecar-images";
 const ROLLOUT: &str = "/apis/trilby.dev/v1alpha1/namespaces/dapr-system/sidecarrollouts/dapr";
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
     trilby_identity::install_crypto_provider();
     let server = ApiServer::new();
-    let images = json!({"metadata": {"name": "dapr-sidecar-images"}});
-    server.put("/api/v1/namespaces/dapr-system/configmaps", images);
+    let owner = json!({"metadata": {"name": "dapr-sidecar-rollouts"}});
+    server.put("/api/v1/namespaces/dapr-system/configmaps", owner);
     let flags = command_line(&[
         "--namespace=dapr-system",
         "--image=daprd:2",
@@ -34,6 +35,9 @@ async fn resource_usage_is_stable_for_sixty_days() {
         Ok::<(), BoxError>(())
     };
     sixty_days(&server, service, start, async || {}).await;
+    let images = server.get(IMAGES).unwrap();
+    let owner = &images["metadata"]["ownerReferences"][0];
+    assert_eq!(owner["name"], "dapr-sidecar-rollouts");
     let status = &server.get(ROLLOUT).unwrap()["status"];
     assert_eq!(
         (&status["phase"], &status["defaultImage"]),

@@ -20,6 +20,7 @@ mod renderings;
 mod revisions;
 mod security;
 mod shared;
+mod sidecar_images;
 mod traps;
 mod values;
 mod webhook_policy;

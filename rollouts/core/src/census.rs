@@ -10,10 +10,9 @@ use crate::{
     attempt::{Attempt, Direction},
     cluster::Cluster,
     hold::{Effect, Hold},
-    outcome::has_reason,
+    outcome::{has_reason, is_of_namespace},
     round::Round,
     survey::{Due, Standing, Survey},
-    tolerance::is_of_namespace,
 };
 
 /// The workloads that this control plane serves. Each workload is in exactly one group.
@@ -91,16 +90,18 @@ impl<'a> Census<'a> {
         }
     }
 
+    /// Returns true if the image is untested, and each outdated workload is held indefinitely.
+    pub(crate) fn lacks_canary(&self, round: Round<'_>, attempt: &Attempt) -> bool {
+        attempt.needs_canary(round) && !self.held.is_empty() && self.awaited().next().is_none()
+    }
+
     /// Returns true if the new image may become the default. That needs a verified workload, unless
-    /// no workload could ever be the canary.
+    /// no workload is outdated.
     pub(crate) fn is_complete(&self, round: Round<'_>, attempt: &Attempt) -> bool {
-        let could_be_canary =
-            |hold: &Hold| hold.effect() == Effect::Deferred || matches!(hold, Hold::Excluded(_));
-        let lacks_canary = attempt.needs_canary(round) && self.held.values().any(could_be_canary);
         attempt.direction(round) == Direction::Forward
             && attempt.restarts.is_empty()
             && self.awaited().next().is_none()
-            && !lacks_canary
+            && !self.lacks_canary(round, attempt)
     }
 
     pub(crate) fn waits_for_window(&self) -> bool {

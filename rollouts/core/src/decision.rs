@@ -24,6 +24,8 @@ pub struct Feedback {
     pub samples: Vec<(SampleRequest, Option<Baseline>)>,
     /// The result of each [`Action::Patch`]. A request that may succeed later has no entry.
     pub annotations: BTreeMap<WorkloadRef, Result<(), Rejection>>,
+    /// The reason why [`Action::WriteImages`] has failed.
+    pub images_error: Option<Rejection>,
     /// False until this process has run the actions of a round.
     pub has_acted: bool,
 }
@@ -48,7 +50,7 @@ pub struct Decision {
 /// A change to make in the cluster.
 #[derive(Debug, PartialEq)]
 pub enum Action {
-    /// Replace the data of the `ConfigMap` from which the injector reads the images.
+    /// Create or update the `ConfigMap` from which the injector reads the images.
     WriteImages(Images),
     /// Apply a JSON merge patch that changes the revision annotation of a workload.
     Patch {

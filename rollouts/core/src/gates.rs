@@ -7,9 +7,9 @@ use trilby_diagnostics::Reason;
 use crate::{
     cluster::Pod,
     decision::Feedback,
-    images::selects,
     outcome::{Failure, Outcome},
     replacement::Replacement,
+    round::selects,
 };
 
 /// Time for which the kubelet may retry to start daprd, for example after a failed image pull.

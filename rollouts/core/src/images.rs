@@ -3,11 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use trilby_crds::sidecar_rollout::{SidecarRolloutStatus, WorkloadNote, WorkloadRef};
-use trilby_model::rollout::{Images, Scope, revision, selected_revision};
+use trilby_model::rollout::{Images, Scope};
 
 use crate::{
-    attempt::Attempt, census::Census, cluster::Cluster, outcome::is_gate_failure, round::Round,
-    settings::Settings, tolerance::is_of_namespace,
+    attempt::Attempt,
+    census::Census,
+    cluster::Cluster,
+    outcome::{is_gate_failure, is_of_namespace},
+    round::Round,
+    settings::Settings,
 };
 
 /// Number of kept images above which those of deleted apps are removed, to bound the `ConfigMap`.
@@ -27,7 +31,7 @@ pub(crate) fn desired(
     {
         return known.clone().with(image);
     }
-    // If the ConfigMap is emptied during a rollout, its image must not become the default.
+    // If the ConfigMap is lost during a rollout, its image must not become the default.
     let is_rolling_out = status.image == *image && status.default_image != *image;
     let default = if is_rolling_out {
         &status.default_image
@@ -143,9 +147,4 @@ fn keys_in<'a>(cluster: &'a Cluster, namespace: &'a str) -> impl Iterator<Item =
     let apps =
         workloads.map(move |(_, workload)| Scope::app(namespace, workload.app_id.as_deref()));
     apps.chain([Scope::namespace(namespace)]).map(Scope::key)
-}
-
-/// Returns true if a value of the revision annotation selects `image`.
-pub(crate) fn selects(annotation: Option<&str>, image: &str) -> bool {
-    annotation.is_some_and(|annotation| selected_revision(annotation) == revision(image))
 }

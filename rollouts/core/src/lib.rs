@@ -35,6 +35,7 @@ mod restart;
 mod round;
 mod sample;
 mod settings;
+mod share;
 mod slots;
 mod status;
 mod supervision;

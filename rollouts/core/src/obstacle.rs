@@ -1,7 +1,6 @@
 //! The states of the control plane in which no restart may begin.
 
 use jiff::SignedDuration;
-use trilby_model::rollout::IMAGES_CONFIG_MAP;
 
 use crate::round::Round;
 
@@ -16,11 +15,7 @@ pub(crate) enum Obstacle {
     ServiceNotReady { name: String },
     /// Replaced pods of the control plane may still respond.
     Settling,
-    /// The `ConfigMap` with the images does not exist.
-    ImagesMissing,
-    /// The `ConfigMap` with the images has no data yet.
-    ImagesEmpty { default_image: String },
-    /// The `ConfigMap` lacks the image that is being rolled out.
+    /// The `ConfigMap` is missing, or lacks the image that is being rolled out.
     ImagesOutdated,
 }
 
@@ -38,16 +33,7 @@ impl Obstacle {
         if is_settling(round) {
             return Some(Self::Settling);
         }
-        if round.are_images_published() {
-            return None;
-        }
-        Some(match round.cluster.images() {
-            None => Self::ImagesMissing,
-            Some(images) if images.0.is_empty() => Self::ImagesEmpty {
-                default_image: round.images.default_image().unwrap_or_default().to_owned(),
-            },
-            Some(_) => Self::ImagesOutdated,
-        })
+        (!round.are_images_published()).then_some(Self::ImagesOutdated)
     }
 
     pub(crate) fn message(&self) -> String {
@@ -56,15 +42,6 @@ impl Obstacle {
                 format!("waiting for {name} of the control plane to become ready")
             }
             Self::Settling => "waiting for the old pods of the control plane to exit".into(),
-            Self::ImagesMissing => {
-                format!(
-                    "ConfigMap {IMAGES_CONFIG_MAP} is missing; run `helm upgrade` to restore it"
-                )
-            }
-            Self::ImagesEmpty { default_image } => format!(
-                "filling ConfigMap {IMAGES_CONFIG_MAP}; if this persists, set \
-                 global.sidecarRollouts.previousImage to {default_image}"
-            ),
             Self::ImagesOutdated => "publishing the image to the injector".into(),
         }
     }

@@ -4,6 +4,9 @@ use trilby_crds::sidecar_rollout::{Cause, Step, WorkloadNote, WorkloadRef};
 use trilby_diagnostics::Reason;
 use trilby_model::rollout::REVISION;
 
+/// Kind of an exclusion that applies to all workloads of a namespace.
+pub(crate) const NAMESPACE: &str = "Namespace";
+
 /// A result of a restart. Each outcome is published as an Event.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Outcome {
@@ -141,4 +144,9 @@ pub(crate) fn note(workload: &WorkloadRef, reason: Reason, message: &str) -> Wor
         reason: reason.name().to_owned(),
         message: message.to_owned(),
     }
+}
+
+/// Returns true if an exclusion applies to all workloads of its namespace.
+pub(crate) fn is_of_namespace(exclusion: &WorkloadNote) -> bool {
+    exclusion.workload.kind == NAMESPACE
 }

@@ -88,6 +88,7 @@ impl Planner {
             attempt: &attempt,
             census: &census,
             obstacle: obstacle.as_ref(),
+            images_error: feedback.images_error.as_ref(),
         };
         let status = report.status(&previous, rollout.metadata.generation);
         notices.extend(status_notices(&previous, &status));
@@ -121,10 +122,9 @@ impl Planner {
     }
 }
 
-/// Returns the action that updates the `ConfigMap` with the images. Only Helm creates that object.
+/// Returns the action that creates or updates the `ConfigMap` with the images.
 fn publication(round: Round<'_>) -> Option<Action> {
-    let is_outdated = round.cluster.images().is_some() && !round.are_images_published();
-    is_outdated.then(|| Action::WriteImages(round.images.clone()))
+    (!round.are_images_published()).then(|| Action::WriteImages(round.images.clone()))
 }
 
 fn next_round(round: Round<'_>, attempt: &Attempt, census: &Census<'_>) -> Option<SignedDuration> {

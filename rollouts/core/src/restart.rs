@@ -18,8 +18,8 @@ use crate::{
     outcome::Outcome,
     replacement::Replacement,
     round::Round,
+    share::small_share,
     survey::{Standing, Survey},
-    tolerance::small_share,
 };
 
 /// Time for which the controller retries to sample a sidecar before it continues without a baseline.

@@ -2,9 +2,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 use trilby_crds::sidecar_rollout::{Restart, SidecarRolloutSpec, WorkloadRef};
-use trilby_model::rollout::{Images, Scope};
+use trilby_model::rollout::{Images, Scope, revision, selected_revision};
 
-use crate::{cluster::Cluster, images::selects, settings::Settings};
+use crate::{cluster::Cluster, settings::Settings};
 
 /// The inputs that all steps of a round read. No step changes them.
 #[derive(Clone, Copy)]
@@ -70,4 +70,9 @@ impl<'a> Round<'a> {
     pub(crate) fn age(self, time: Timestamp) -> SignedDuration {
         self.now.duration_since(time)
     }
+}
+
+/// Returns true if a value of the revision annotation selects `image`.
+pub(crate) fn selects(annotation: Option<&str>, image: &str) -> bool {
+    annotation.is_some_and(|annotation| selected_revision(annotation) == revision(image))
 }

@@ -3,17 +3,21 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use trilby_crds::sidecar_rollout::{Counts, Phase, SidecarRolloutStatus, WorkloadNote};
 use trilby_diagnostics::Reason;
+use trilby_model::rollout::IMAGES_CONFIG_MAP;
 
 use crate::{
     attempt::{Attempt, Direction, stops_every_cause},
     census::Census,
-    decision::Notice,
+    decision::{Notice, Rejection},
     obstacle::Obstacle,
     round::Round,
 };
 
 /// Maximum number of workloads in `status.held`.
 const MAX_HELD: usize = 100;
+const NO_CANARY: &str = "no workload can be the canary, so new pods keep the default image; let one \
+    workload restart, deploy one that can, or set global.sidecarRollouts.enabled=false to use the \
+    image without a test";
 
 /// The results of a round's steps, from which the status follows.
 pub(crate) struct Report<'a> {
@@ -21,6 +25,8 @@ pub(crate) struct Report<'a> {
     pub(crate) attempt: &'a Attempt,
     pub(crate) census: &'a Census<'a>,
     pub(crate) obstacle: Option<&'a Obstacle>,
+    /// The reason why the last round could not write the images.
+    pub(crate) images_error: Option<&'a Rejection>,
 }
 
 impl Report<'_> {
@@ -35,6 +41,9 @@ impl Report<'_> {
         let workloads = self.census.counts();
         let (phase, mut message) = self.phase(held.first());
         if let Some(warning) = expiry_warning(workloads) {
+            message = format!("{warning}; {message}");
+        }
+        if let Some(warning) = self.images_warning() {
             message = format!("{warning}; {message}");
         }
         SidecarRolloutStatus {
@@ -59,6 +68,26 @@ impl Report<'_> {
             default_window: round.settings.default_window.to_string(),
             control_plane_revision: round.settings.control_plane_revision.clone(),
         }
+    }
+
+    /// Describes a failed write of the images. It matters in every phase, because the injector
+    /// falls back to the image of the Helm release.
+    fn images_warning(&self) -> Option<String> {
+        let Rejection(error) = self.images_error?;
+        if self.round.are_images_published() {
+            return None;
+        }
+        let failure = format!("failed to write ConfigMap {IMAGES_CONFIG_MAP}: {error}");
+        let images = self.round.cluster.images();
+        if images.is_some_and(|images| images.default_image().is_some()) {
+            return Some(failure);
+        }
+        Some(format!(
+            "{failure}; new pods can get {} without a test, so restore the ConfigMap, or set \
+             global.sidecarRollouts.previousImage to {}",
+            self.round.image(),
+            self.default_image()
+        ))
     }
 
     fn default_image(&self) -> &str {
@@ -105,6 +134,9 @@ impl Report<'_> {
             return (Phase::Progressing, obstacle.message());
         }
         match first_held {
+            Some(note) if self.census.lacks_canary(round, attempt) => {
+                (Phase::Waiting, format!("{NO_CANARY}; {}", describe(note)))
+            }
             Some(note) if !is_complete => (Phase::Waiting, describe(note)),
             _ => (Phase::Progressing, "making the image the default".into()),
         }

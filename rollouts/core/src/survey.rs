@@ -11,9 +11,8 @@ use crate::{
     attempt::{Attempt, Direction},
     cluster::{Namespace, Pod, Workload},
     hold::Hold,
-    images::selects,
     outcome::is_gate_failure,
-    round::Round,
+    round::{Round, selects},
     window::{InvalidWindow, Window},
 };
 

@@ -9,8 +9,9 @@ use trilby_diagnostics::Reason;
 use crate::{
     attempt::Attempt,
     census::Census,
-    outcome::{Outcome, has_reason, note},
+    outcome::{NAMESPACE, Outcome, has_reason, is_of_namespace, note},
     round::Round,
+    share::small_share,
 };
 
 /// Number of successful restarts after which a failure no longer counts toward a halt. Otherwise, a
@@ -22,22 +23,10 @@ const BASE_TOLERANCE: usize = 2;
 const MAX_EXCLUDED: usize = 500;
 /// Number of exclusions at which their namespace is excluded, so that it cannot halt the rollout.
 const MAX_EXCLUDED_IN_NAMESPACE: usize = 100;
-/// Kind of an exclusion that applies to all workloads of a namespace.
-const NAMESPACE: &str = "Namespace";
-
-/// Returns how many of `total` pods or workloads may fail, which is 5%.
-pub(crate) const fn small_share(total: usize) -> usize {
-    total / 20
-}
 
 /// Returns how many restarts may fail besides this many successful ones.
 const fn tolerated(successes: usize) -> usize {
     BASE_TOLERANCE + small_share(successes)
-}
-
-/// Returns true if an exclusion applies to all workloads of its namespace.
-pub(crate) fn is_of_namespace(exclusion: &WorkloadNote) -> bool {
-    exclusion.workload.kind == NAMESPACE
 }
 
 impl Attempt {

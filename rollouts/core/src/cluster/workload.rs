@@ -15,7 +15,7 @@ use super::{
 use crate::{
     hold::Hold,
     json::{controller, count, items, string_map, text, time},
-    tolerance::small_share,
+    share::small_share,
     window::WINDOW,
 };
 

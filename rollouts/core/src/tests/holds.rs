@@ -52,17 +52,22 @@ fn pods_without_a_supported_workload_are_listed(#[case] reason: &str, #[case] pa
 
 #[test]
 fn pinned_and_foreign_namespaces_are_not_restarted() {
-    for (metadata, held) in [
+    for (metadata, held, phase) in [
         (
             json!({"annotations": {"dapr.io/sidecar-image": OLD}}),
             vec!["ImagePinned"],
+            Phase::Waiting,
         ),
-        (json!({"labels": {"trilby.dev/revision": "canary"}}), vec![]),
+        (
+            json!({"labels": {"trilby.dev/revision": "canary"}}),
+            vec![],
+            Phase::Complete,
+        ),
     ] {
         let mut simulation = Simulation::new(&["a"]);
         json_patch::merge(&mut simulation.namespace["metadata"], &metadata);
         simulation.upgrade(NEW);
-        simulation.run_until(Phase::Complete);
+        simulation.run_until(phase);
         assert_eq!(simulation.patches(), [0]);
         assert_eq!(simulation.held(), held);
     }
@@ -153,6 +158,21 @@ fn shared_instance_follows_the_window_of_its_app() {
     simulation.edit("x", &annotated("dapr.io/app-id", "x"));
     simulation.edit("x", &annotated("trilby.dev/restart-window", "never"));
     simulation.upgrade(NEW);
-    simulation.run_until(Phase::Complete);
+    simulation.run_until(Phase::Waiting);
     assert_eq!(simulation.held(), ["OptedOut"; 2]);
+}
+
+#[test]
+fn image_does_not_become_the_default_until_a_workload_can_be_the_canary() {
+    let mut simulation = Simulation::new(&["stateful"]);
+    simulation.others = budget(4, 4);
+    simulation.upgrade(NEW);
+    simulation.run_for(10);
+    let status = simulation.status();
+    assert_eq!(status.phase, Phase::Waiting);
+    assert!(status.message.starts_with("no workload can be the canary"));
+    assert_eq!(simulation.images.default_image(), Some(OLD));
+    simulation.others = budget(3, 4);
+    simulation.run_until(Phase::Complete);
+    assert_eq!(simulation.tags(), ["new"]);
 }

@@ -2,9 +2,10 @@
 
 use serde_json::json;
 use trilby_crds::sidecar_rollout::{Phase, SidecarRollout, Step};
-use trilby_model::rollout::REVISION;
+use trilby_model::rollout::{Images, REVISION};
 
 use super::simulation::{NEW, OLD, Simulation};
+use crate::Rejection;
 
 #[test]
 fn rewritten_image_causes_no_restart_even_if_the_object_is_replaced() {
@@ -99,4 +100,22 @@ fn failed_app_keeps_its_image_while_it_is_scaled_to_zero() {
     }
     assert_eq!(simulation.image_of("broken"), OLD);
     assert_eq!(simulation.patches(), [1, 2]);
+}
+
+#[test]
+fn failed_write_of_the_images_is_reported_even_during_a_pause() {
+    let mut simulation = Simulation::new(&["a"]);
+    simulation.rollout.spec.paused = true;
+    simulation.upgrade(NEW);
+    simulation.images = Images::default();
+    simulation.feedback.images_error = Some(Rejection::new("denied by policy"));
+    simulation.round();
+    let message = simulation.status().message;
+    assert!(
+        message.contains("dapr-sidecar-images: denied by policy"),
+        "{message}"
+    );
+    assert!(message.contains("previousImage to daprd:old"), "{message}");
+    simulation.round();
+    assert!(!simulation.status().message.contains("failed"));
 }

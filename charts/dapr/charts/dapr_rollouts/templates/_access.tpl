@@ -7,7 +7,7 @@
 {{ include "rbac.role" (merge (dict "namespaced" true "rules" (include "rollouts.releaseRules" .)) $account) }}
 {{- end }}
 
-{{- /* The policies in _policies.tpl restrict the verbs patch, update and delete. */}}
+{{- /* The policies in _policies.tpl restrict the verbs create, patch, update and delete. */}}
 {{- define "rollouts.clusterRules" -}}
 - apiGroups: [""]
   resources: [namespaces]
@@ -44,6 +44,13 @@
   resources: [configmaps]
   resourceNames: [dapr-sidecar-images]
   verbs: [get, list, watch, update]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [dapr-sidecar-rollouts]
+  verbs: [get]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [create]
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [rollouts.trilby.dev]

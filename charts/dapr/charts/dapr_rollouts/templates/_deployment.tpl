@@ -59,18 +59,18 @@ spec:
 {{- end }}
 {{- end }}
 
-{{- /* Helm creates the ConfigMap, and the controller fills it. Its keys survive upgrades, because
-they were never in a manifest. */}}
+{{- /* The controller creates the ConfigMap dapr-sidecar-images, because a sync that replaces the
+chart's objects would erase its data. This ConfigMap is its owner, so that Kubernetes deletes the
+images when rollouts are disabled. */}}
 {{- define "rollouts.images" -}}
 {{- if .image -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: dapr-sidecar-images
+  name: dapr-sidecar-rollouts
   namespace: {{ .root.Release.Namespace }}
   labels:
     app: dapr-sidecar-rollouts
     {{- include "trilby.labels" .root | nindent 4 }}
-data: {}
 {{- end }}
 {{- end }}

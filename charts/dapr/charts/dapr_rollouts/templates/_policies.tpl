@@ -43,6 +43,7 @@ spec:
 
 {{- define "rollouts.metadataUnchanged" -}}
 - expression: >-
+    oldObject == null ||
     {{- include "rollouts.equalExcept" (list "dyn(object.metadata)" "dyn(oldObject.metadata)" (list "generation" "managedFields" "annotations")) | nindent 4 }}
     && {{ include "rollouts.equalExcept" (list "object.metadata.?annotations.orValue({})" "oldObject.metadata.?annotations.orValue({})" (list "deprecated.daemonset.template.generation")) | indent 4 | trim }}
   message: the rollout controller may not change the metadata of an object
@@ -94,11 +95,14 @@ validations:
 {{- define "rollouts.imagePolicy" -}}
 matchConstraints:
   resourceRules:
-    - {apiGroups: [""], apiVersions: [v1], resources: [configmaps], operations: [UPDATE]}
+    - {apiGroups: [""], apiVersions: [v1], resources: [configmaps], operations: [CREATE, UPDATE]}
 variables:
   - {name: new, expression: "object.?data.orValue({})"}
-  - {name: old, expression: "oldObject.?data.orValue({})"}
+  - {name: old, expression: "oldObject == null ? {} : oldObject.?data.orValue({})"}
 validations:
+  - expression: object.metadata.name == 'dapr-sidecar-images'
+    message: the rollout controller may write only the ConfigMap dapr-sidecar-images
+    reason: Forbidden
   {{- include "rollouts.metadataUnchanged" . | nindent 2 }}
   - expression: >-
       !has(object.immutable) && variables.new.all(key, variables.new[key] in {{ toJson . }}

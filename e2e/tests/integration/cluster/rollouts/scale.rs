@@ -61,8 +61,8 @@ fn populate(api: &ApiServer) {
     api.apply("definition", &fs::read_to_string(crd).unwrap())
         .unwrap();
     api.await_crds().unwrap();
-    let images = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "dapr-sidecar-images", "namespace": "default"}});
-    api.create("images", &images.to_string()).unwrap();
+    let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "dapr-sidecar-rollouts", "namespace": "default"}});
+    api.create("owner", &owner.to_string()).unwrap();
     thread::scope(|scope| {
         for number in 0..NAMESPACES {
             scope.spawn(move || {

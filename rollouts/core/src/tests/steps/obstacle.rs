@@ -31,13 +31,11 @@ fn injector_must_know_the_image() {
         Obstacle::find(scene.round()),
         Some(Obstacle::ImagesOutdated)
     );
-    scene.put(Source::Images, &json!({}));
-    let empty = Obstacle::ImagesEmpty {
-        default_image: OLD.into(),
-    };
-    assert_eq!(Obstacle::find(scene.round()), Some(empty));
     scene.cluster.reset(Source::Images, []);
-    assert_eq!(Obstacle::find(scene.round()), Some(Obstacle::ImagesMissing));
+    assert_eq!(
+        Obstacle::find(scene.round()),
+        Some(Obstacle::ImagesOutdated)
+    );
     scene.settings.image = None;
     assert_eq!(Obstacle::find(scene.round()), None);
 }

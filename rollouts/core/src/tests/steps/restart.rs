@@ -155,9 +155,9 @@ fn rejected_rollback_is_repeated_until_the_deadline(
     let restart = scene.restart("a", Step::Restoring);
     scene.wait(seconds);
     let feedback = Feedback {
-        samples: Vec::new(),
         annotations: [(deployment("a"), Err(Rejection::new("denied")))].into(),
         has_acted,
+        ..Feedback::default()
     };
     let advance = advance_alone(&scene, &feedback, &restart);
     assert_eq!(advance.actions.len(), usize::from(outcome.is_none()));
