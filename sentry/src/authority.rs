@@ -106,8 +106,6 @@ impl Context {
             let (observed, objects) = self.store.read().await?;
             if in_use.is_some() {
                 self.store.ensure_not_just_deleted(&objects)?;
-            } else if self.store.refill(&objects).await? {
-                continue;
             }
             let now = trilby_runtime::now();
             let plan = {

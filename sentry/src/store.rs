@@ -46,14 +46,6 @@ impl Store {
         }
     }
 
-    /// Refills an emptied Secret from its copy. Returns true if the store must be read again.
-    pub(crate) async fn refill(&self, objects: &Objects) -> Result<bool> {
-        match (self, objects) {
-            (Self::Secret(secret), Some(objects)) => secret.refill(&objects.0, &objects.1).await,
-            _ => Ok(false),
-        }
-    }
-
     /// Fails if the Secret was deleted so recently that another client may be about to create it.
     pub(crate) fn ensure_not_just_deleted(&self, objects: &Objects) -> Result<()> {
         match (self, objects) {

@@ -119,20 +119,6 @@ metadata:
     helm.sh/resource-policy: keep
 data: {}
 ---
-# Source: dapr/charts/dapr_sentry/templates/dapr_sentry_trust_bundle.yaml
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: dapr-trust-bundle-copy
-  namespace: dapr-system
-  labels:
-    app: dapr-sentry
-    app.kubernetes.io/component: 'sentry'
-    app.kubernetes.io/managed-by: 'Helm'
-    app.kubernetes.io/name: 'dapr'
-    app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
----
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -510,15 +496,6 @@ rules:
     resources: [secrets, configmaps]
     resourceNames: [dapr-trust-bundle]
     verbs: [get, list, watch, update, patch]
-  # Keep a copy of the trust bundle. Some clusters require `delete` to change an owner reference.
-  - apiGroups: [""]
-    resources: [secrets]
-    resourceNames: [dapr-trust-bundle-copy]
-    verbs: [get, update, delete]
-  - apiGroups: [""]
-    resources: [configmaps]
-    resourceNames: [dapr-trust-bundle-copy]
-    verbs: [get]
   # Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [""]
     resources: [secrets, configmaps]

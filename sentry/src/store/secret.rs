@@ -3,8 +3,6 @@
 //!
 //! The Helm chart creates both objects. A running sentry recreates either one if it is deleted.
 
-mod copy;
-
 use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -63,8 +61,8 @@ impl Secret {
     }
 
     pub(super) async fn read(&self) -> Result<(Observed, Objects)> {
-        let secret: SecretObject = self.get(NAME).await?;
-        let config_map: ConfigMap = self.get(NAME).await?;
+        let secret: SecretObject = self.get().await?;
+        let config_map: ConfigMap = self.get().await?;
         let request = request(&secret);
         let entries = secret.data.iter().flatten();
         let entries = entries.map(|(name, ByteString(text))| (name.clone(), text.clone().into()));
@@ -98,11 +96,7 @@ impl Secret {
             if plan.config_map.is_empty() || self.put(&config_map).await? {
                 break;
             }
-            config_map = self.get(NAME).await?;
-        }
-        if let Err(error) = self.update_copy(&secret).await {
-            let error = chain(&*error);
-            tracing::warn!(error, "failed to update the copy of the trust bundle");
+            config_map = self.get().await?;
         }
         Ok(true)
     }
@@ -156,7 +150,7 @@ impl Secret {
     /// `ConfigMap` than to the Secret. Fetches the `ConfigMap` first to get its UID, because tools
     /// look up Events by UID.
     pub(super) async fn notify(&self, event: &BundleEvent) {
-        let about = match self.get::<ConfigMap>(NAME).await {
+        let about = match self.get::<ConfigMap>().await {
             Ok(config_map) => config_map.object_ref(&()),
             Err(error) => {
                 let error = chain(&*error);
@@ -169,24 +163,24 @@ impl Secret {
             .await;
     }
 
-    /// Fetches the object `name` of kind `K`. If the object does not exist, returns an empty
+    /// Fetches the trust bundle object of kind `K`. If the object does not exist, returns an empty
     /// one with the Helm chart's label. The empty object also has the annotation that prevents
     /// `helm uninstall` from deleting it.
-    async fn get<K>(&self, name: &str) -> Result<K>
+    async fn get<K>(&self) -> Result<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
         K: Clone + Debug + Default + DeserializeOwned,
     {
         let api = Api::<K>::namespaced(self.client.clone(), &self.namespaces.own);
-        let mut object = match api.get(name).await {
+        let mut object = match api.get(NAME).await {
             Err(error) if is_missing(&error) => K::default(),
-            found => found.with_context(|| self.error_context::<K>("get", name))?,
+            found => found.with_context(|| self.error_context::<K>("get"))?,
         };
         let metadata = object.meta_mut();
         metadata.namespace = Some(self.namespaces.own.clone());
         if metadata.name.is_none() {
             let entry = |key: &str, value: &str| Some(BTreeMap::from([(key.into(), value.into())]));
-            metadata.name = Some(name.to_owned());
+            metadata.name = Some(NAME.to_owned());
             metadata.labels = entry("app", "dapr-sentry");
             metadata.annotations = entry("helm.sh/resource-policy", "keep");
         }
@@ -201,22 +195,21 @@ impl Secret {
         K: Clone + Debug + Serialize + DeserializeOwned,
     {
         let api = Api::<K>::namespaced(self.client.clone(), &self.namespaces.own);
-        let name = &object.name_any();
         let params = PostParams::default();
         let written = match object.meta().resource_version {
-            Some(_) => api.replace(name, &params, object).await,
+            Some(_) => api.replace(NAME, &params, object).await,
             None => api.create(&params, object).await,
         };
         match written {
             Ok(_) => Ok(true),
             Err(error) if is_conflict(&error) => Ok(false),
-            Err(error) => Err(error).with_context(|| self.error_context::<K>("update", name)),
+            Err(error) => Err(error).with_context(|| self.error_context::<K>("update")),
         }
     }
 
-    fn error_context<K: Resource<DynamicType = ()>>(&self, verb: &str, name: &str) -> String {
+    fn error_context<K: Resource<DynamicType = ()>>(&self, verb: &str) -> String {
         format!(
-            "failed to {verb} {} {}/{name}",
+            "failed to {verb} {} {}/{NAME}",
             K::kind(&()),
             self.namespaces.own
         )

@@ -93,8 +93,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates the Secret and the `ConfigMap`s as the Helm chart does. If `parts` is given, it is
-    /// stored in the Secret.
+    /// Creates the Secret and `ConfigMap` as the Helm chart does. If `parts` is given, it is stored
+    /// in the Secret.
     pub(crate) fn new(parts: Option<&Parts>) -> Self {
         let server = ApiServer::new();
         let cluster = Self {
@@ -104,8 +104,6 @@ impl Cluster {
         };
         cluster.replace(parts);
         cluster.publish("");
-        let owner = json!({"metadata": {"name": "dapr-trust-bundle-copy"}});
-        cluster.server.put(CONFIG_MAPS, owner);
         cluster
     }
 
@@ -200,10 +198,9 @@ impl Cluster {
         writes.clone()
     }
 
-    /// Returns the resource name of each write to the trust bundle Secret or `ConfigMap`.
+    /// Returns the resource name of each write to a Secret or `ConfigMap`.
     pub(crate) fn written(&self) -> Vec<String> {
-        let mut writes = self.writes();
-        writes.retain(|request| request.body["metadata"]["name"] == NAME);
+        let writes = self.writes();
         let paths = writes.iter().map(|request| &request.path);
         let kinds = paths.filter_map(|path| path.split('/').nth(5));
         let kinds = kinds.filter(|kind| kind.starts_with(['s', 'c']));

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use serde_json::json;
 use tokio::time::sleep;
 use trilby_config::GoDuration;
 use trilby_sentry::{metrics::Metrics, server_cert::ServerCert, store::Changes};
@@ -10,8 +9,6 @@ use trilby_sentry_core::{Validity, generate};
 
 use crate::cluster::{Cluster, anchors, profile, supplied};
 
-const COPY: &str = "/api/v1/namespaces/dapr-system/secrets/dapr-trust-bundle-copy";
-const COPY_OWNER: &str = "/api/v1/namespaces/dapr-system/configmaps/dapr-trust-bundle-copy";
 const SECRET: &str = "/api/v1/namespaces/dapr-system/secrets/dapr-trust-bundle";
 /// One second of simulated time.
 const SECOND: Duration = Duration::from_secs(1);
@@ -51,20 +48,6 @@ async fn running_replicas_repair_each_replacement_and_then_stop_writing() {
     assert_eq!(cluster.writes().len(), writes);
 }
 
-#[tokio::test]
-async fn keys_survive_a_replacement_while_no_replica_runs() {
-    let cluster = Cluster::new(None);
-    let authority = cluster.open().await.unwrap();
-    cluster.annotate("trilby.dev/rotate", "once");
-    assert!(authority.rotate(None).await.unwrap());
-    let before = cluster.secret();
-    cluster.empty_both();
-    let restarted = cluster.open().await.unwrap();
-    assert_eq!(anchors(&restarted), anchors(&authority));
-    assert_eq!(cluster.secret()["data"], before["data"]);
-    assert!(cluster.reasons().contains("TrustBundleRestored"));
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_deleted_secret_is_recreated_only_after_a_client_had_time_to_create_it() {
     trilby_identity::install_crypto_provider();
@@ -92,56 +75,8 @@ async fn a_compromised_ca_does_not_come_back_after_its_replacement() {
     assert!(authority.reload().await.unwrap());
     assert_eq!(cluster.published().as_bytes(), new.anchors);
     cluster.empty_both();
-    assert_eq!(anchors(&cluster.open().await.unwrap()), new.anchors);
-}
-
-#[tokio::test]
-async fn the_copy_lives_only_as_long_as_trilbys_chart() {
-    let cluster = Cluster::new(None);
-    let authority = cluster.open().await.unwrap();
-    let owner = cluster.server.get(COPY_OWNER).unwrap();
-    let copy = cluster.server.get(COPY).unwrap();
-    let reference = &copy["metadata"]["ownerReferences"][0];
-    assert_eq!(reference["uid"], owner["metadata"]["uid"]);
-    // Trilby's sentry keeps running until Dapr's is ready.
-    cluster.server.delete(COPY_OWNER);
-    cluster.server.delete(COPY);
     authority.reload().await.unwrap();
-    assert_eq!(cluster.server.get(COPY), None);
-}
-
-#[tokio::test]
-async fn the_copy_does_not_fill_a_secret_that_was_deleted_and_created() {
-    let cluster = Cluster::new(None);
-    cluster.open().await.unwrap();
-    let deleted = cluster.parts();
-    cluster.delete_both();
-    cluster.empty_both();
-    cluster.open().await.unwrap();
-    assert_ne!(cluster.parts().issuer_key, deleted.issuer_key);
-}
-
-#[tokio::test]
-async fn the_copy_is_not_used_if_another_ca_was_published() {
-    let cluster = Cluster::new(None);
-    cluster.open().await.unwrap();
-    cluster.empty_both();
-    cluster.publish(&String::from_utf8(supplied(0).anchors).unwrap());
-    let error = cluster.open().await.err().unwrap().to_string();
-    assert!(error.contains("contains a root certificate"), "{error}");
-}
-
-#[tokio::test]
-async fn the_copy_does_not_bring_back_a_forgotten_ca() {
-    let cluster = Cluster::new(None);
-    cluster.open().await.unwrap();
-    let forgotten = cluster.parts();
-    cluster.edit(|secret| secret["data"] = json!({}));
-    cluster.annotate("trilby.dev/forget-roots", "true");
-    cluster.open().await.unwrap();
-    assert_ne!(cluster.parts().issuer_key, forgotten.issuer_key);
-    let copy = cluster.server.get(COPY).unwrap();
-    assert_eq!(copy["data"], cluster.secret()["data"]);
+    assert_eq!(cluster.published().as_bytes(), new.anchors);
 }
 
 /// Checks a restore that starts sentry before it creates the Secret. Backup tools skip objects

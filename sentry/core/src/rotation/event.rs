@@ -97,8 +97,7 @@ impl BundleEvent {
         Self::new(Reason::TrustBundleRestored, note)
     }
 
-    /// Reports that sentry restored the contents of an emptied Secret.
-    pub fn emptied() -> Self {
+    pub(crate) fn emptied() -> Self {
         let note = "Secret dapr-trust-bundle was emptied; restored its contents, because running \
              sidecars still trust this CA";
         Self::new(Reason::TrustBundleRestored, note)

@@ -24,15 +24,6 @@ cluster-scoped, so a Role cannot grant this. */}}
   resources: [secrets, configmaps]
   resourceNames: [dapr-trust-bundle]
   verbs: [get, list, watch, update, patch]
-# Keep a copy of the trust bundle. Some clusters require `delete` to change an owner reference.
-- apiGroups: [""]
-  resources: [secrets]
-  resourceNames: [dapr-trust-bundle-copy]
-  verbs: [get, update, delete]
-- apiGroups: [""]
-  resources: [configmaps]
-  resourceNames: [dapr-trust-bundle-copy]
-  verbs: [get]
 # Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
 - apiGroups: [""]
   resources: [secrets, configmaps]

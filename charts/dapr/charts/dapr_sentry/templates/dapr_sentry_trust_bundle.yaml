@@ -46,14 +46,3 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 data: {}
----
-{{- /* Owns the Secret of the same name, in which sentry keeps a copy of the trust bundle. Kubernetes
-therefore deletes the copy when the release is uninstalled or switched to Dapr's chart. */}}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: dapr-trust-bundle-copy
-  namespace: {{ .Release.Namespace }}
-  labels:
-    app: dapr-sentry
-    {{- include "trilby.labels" . | nindent 4 }}
