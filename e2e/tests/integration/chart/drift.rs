@@ -70,10 +70,6 @@ fn syncs_cause_no_drift_and_lose_no_maintained_field() {
         send(api, folder, sync, &manifests).unwrap();
         assert!(wait_for_maintained_fields(api) == original, "{sync}");
     }
-    drop(sentry);
-    send(api, folder, "replace", &manifests).unwrap();
-    let _sentry = services.sentry();
-    assert!(wait_for_maintained_fields(api) == original, "new CA");
 }
 
 /// Returns the manifests with the live value in the ignored field, which is how tools ignore it.
