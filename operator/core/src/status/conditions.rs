@@ -108,7 +108,7 @@ pub fn plan(
     let mut conditions = Vec::new();
     let mut worsened = Vec::new();
     let mut assessments = assessments(resource, inputs, now);
-    assessments.push(ready(resource, &assessments, readiness));
+    assessments.extend(ready(resource, &assessments, readiness));
     for mut assessment in assessments {
         let new = &mut assessment.condition;
         let old = before.iter().find(|old| old.type_ == new.type_);

@@ -30,8 +30,8 @@ const BLOCKING: [Reason; 7] = [
 /// What a deployment tool has to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    /// A resource is ready unless its own content prevents sidecars from starting. Waiting for
-    /// another object could deadlock, because the tool may apply that object in a later step.
+    /// No tool waits for a resource. Waiting for another object could deadlock, because the tool may
+    /// apply that object in a later step.
     Lenient,
     /// A resource also waits for its Secrets and Components, and for the operator after each edit.
     Strict,
@@ -49,19 +49,26 @@ impl Readiness {
 }
 
 /// Returns the `Ready` condition that summarizes `assessments`.
+///
+/// With lenient readiness, a resource that daprd cannot load has no such condition. A false one
+/// would block a sync even if no sidecar uses the resource, and would outlive a rollback to Dapr.
 pub(super) fn ready(
     resource: &Resource,
     assessments: &[Assessment],
     readiness: Readiness,
-) -> Assessment {
+) -> Option<Assessment> {
     let blocking = assessments
         .iter()
         .find(|assessment| BLOCKING.contains(&assessment.reason));
-    match blocking.filter(|_| readiness == Readiness::Strict || fails_alone(resource)) {
-        Some(Assessment { condition, reason }) => {
-            assess(READY, "False", *reason, &condition.message)
+    match (blocking, readiness) {
+        (Some(Assessment { condition, reason }), Readiness::Strict) => {
+            Some(assess(READY, "False", *reason, &condition.message))
         }
-        None => assess(READY, "True", Reason::Accepted, Reason::Accepted.meaning()),
+        (Some(_), Readiness::Lenient) if fails_alone(resource) => None,
+        _ => {
+            let message = Reason::Accepted.meaning();
+            Some(assess(READY, "True", Reason::Accepted, message))
+        }
     }
 }
 

@@ -194,7 +194,6 @@ fn assert_condition(known: &Known, fields: &Value, index: usize, status: &str, r
 
 /// Checks the reason of `Ready`, first with lenient and then with strict readiness.
 #[rstest]
-#[case::invalid(Known::all(), json!({"spec": {"type": "stat.redis"}}), ["SidecarStartFails"; 2])]
 #[case::ignored_field(Known::all(), json!({"spec": {"initTimeout": "soon"}}), ["Accepted"; 2])]
 #[case::pluggable(Known::all(), json!({"spec": {"type": "state.custom"}}), ["Accepted"; 2])]
 #[case::no_app(Known::all(), json!({"scopes": ["x"]}), ["Accepted"; 2])]
@@ -219,6 +218,15 @@ fn only_strict_readiness_depends_on_other_objects(
         };
         assert_eq!(reasons(&plan)[3], (READY, status, reason));
     }
+}
+
+#[test]
+fn an_invalid_resource_blocks_a_sync_only_while_readiness_is_strict() {
+    let fields = json!({"spec": {"type": "stat.redis"}});
+    let strict = Known::all().strict().plan(&component(&fields)).unwrap();
+    assert_eq!(reasons(&strict)[3], (READY, "False", "SidecarStartFails"));
+    let lenient = Known::all().plan(&written(&fields, &strict)).unwrap();
+    assert_eq!(reasons(&lenient), reasons(&strict)[..3]);
 }
 
 #[test]
