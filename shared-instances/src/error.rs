@@ -1,5 +1,7 @@
 //! The error of a reconciliation.
 
+use trilby_k8s::{is_conflict, is_forbidden, is_missing};
+
 /// Error returned if a reconciliation fails.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReconcileError {
@@ -24,7 +26,15 @@ pub(crate) enum ReconcileError {
 impl ReconcileError {
     /// Returns true if a quota, an admission policy or RBAC refused the request.
     pub(crate) fn is_forbidden(&self) -> bool {
-        matches!(self, Self::Api { source, .. } if trilby_k8s::is_forbidden(source))
+        matches!(self, Self::Api { source, .. } if is_forbidden(source))
+    }
+}
+
+/// Treats a write as done if its object was deleted or replaced in the meantime.
+pub(crate) fn ignore_if_gone<T>(written: kube::Result<T>) -> kube::Result<()> {
+    match written {
+        Err(error) if is_missing(&error) || is_conflict(&error) => Ok(()),
+        written => written.map(drop),
     }
 }
 

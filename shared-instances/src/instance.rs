@@ -12,7 +12,7 @@ use trilby_k8s::{is_conflict, is_missing};
 use trilby_runtime::chain;
 use trilby_shared_instances_core::{FIELD_MANAGER, ServicePatch, strategy_patch};
 
-use crate::error::{ReconcileError, failed};
+use crate::error::{ReconcileError, failed, ignore_if_gone};
 use crate::reconciler::{Reconciler, merge_params};
 
 // === impl Reconciler ===
@@ -74,12 +74,8 @@ impl Reconciler<'_> {
     pub(crate) async fn annotate(&self, name: &str, patch: &Value) -> Result<(), ReconcileError> {
         let params = merge_params();
         let patch = Patch::Merge(patch);
-        match self.instances().patch(name, &params, &patch).await {
-            Err(error) if !is_missing(&error) && !is_conflict(&error) => {
-                Err(failed("annotate a SharedInstance", error))
-            }
-            _ => Ok(()),
-        }
+        let patched = self.instances().patch(name, &params, &patch).await;
+        ignore_if_gone(patched).map_err(|error| failed("annotate a SharedInstance", error))
     }
 
     /// Patches Services so that they route to the app's sidecars. A Service that was deleted or

@@ -5,12 +5,12 @@ use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::{Map, Value, json};
 use trilby_crds::api_key::ApiKey;
-use trilby_k8s::{is_conflict, is_missing};
+use trilby_k8s::is_missing;
 use trilby_model::shared::key::TokenDigest;
 use trilby_runtime::chain;
 use trilby_shared_instances_core::{FIELD_MANAGER, KeyPlan, SecretState, SecretStep};
 
-use crate::error::{ReconcileError, failed};
+use crate::error::{ReconcileError, failed, ignore_if_gone};
 use crate::reconciler::{BLOCKED_RETRY_INTERVAL, Reconciler, entropy, merge_params};
 
 impl Reconciler<'_> {
@@ -37,16 +37,9 @@ impl Reconciler<'_> {
         };
         let name = plan.key.name_any();
         let params = merge_params();
-        match self
-            .keys()
-            .patch(&name, &params, &Patch::Merge(patch))
-            .await
-        {
-            Err(error) if !is_missing(&error) && !is_conflict(&error) => {
-                Err(failed(format!("annotate ApiKey {name}"), error))
-            }
-            _ => Ok(()),
-        }
+        let patch = Patch::Merge(patch);
+        let patched = self.keys().patch(&name, &params, &patch).await;
+        ignore_if_gone(patched).map_err(|error| failed(format!("annotate ApiKey {name}"), error))
     }
 
     async fn write_status(
@@ -66,16 +59,10 @@ impl Reconciler<'_> {
             "metadata": {"name": name, "uid": uid}, "status": status,
         });
         let params = PatchParams::apply(FIELD_MANAGER).force();
-        match self
-            .keys()
-            .patch_status(&name, &params, &Patch::Apply(object))
-            .await
-        {
-            Err(error) if !is_missing(&error) && !is_conflict(&error) => {
-                Err(failed(format!("update the status of ApiKey {name}"), error))
-            }
-            _ => Ok(()),
-        }
+        let patch = Patch::Apply(object);
+        let patched = self.keys().patch_status(&name, &params, &patch).await;
+        ignore_if_gone(patched)
+            .map_err(|error| failed(format!("update the status of ApiKey {name}"), error))
     }
 
     async fn write_secret(&self, plan: &KeyPlan) -> Result<SecretState, ReconcileError> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use kube::{Api, Client, api::DynamicObject};
 use tokio::time::{Instant, sleep};
+use trilby_k8s::is_forbidden;
 use trilby_rollouts_core::Source;
 
 const DEPLOYMENT: &str = "dapr-sidecar-rollouts";
@@ -21,7 +22,7 @@ pub(crate) async fn is_running(client: &Client, namespace: &str) -> Result<bool>
     let api = Api::namespaced_with(client.clone(), namespace, &resource);
     match api.get_opt(DEPLOYMENT).await {
         // A user may be allowed to read only the SidecarRollout.
-        Err(kube::Error::Api(status)) if status.code == 403 => Ok(true),
+        Err(error) if is_forbidden(&error) => Ok(true),
         found => {
             let deployment = found.context("failed to read the rollout controller's Deployment")?;
             has_ready_pod(deployment.as_ref(), namespace)
