@@ -20,9 +20,12 @@
 //! progress that another replica has stored. A network partition can cause such a delay.
 //!
 //! The engine keeps its state when the set of replicas changes. [`Engine::stop`] pauses deliveries,
-//! and [`Engine::load`] begins to load the jobs of the new partition. [`Engine::start`] then drops
-//! the jobs that the replica no longer owns. An in-flight job that the replica still owns keeps
-//! waiting for its acknowledgment. Dapr's scheduler would deliver such a job again.
+//! and [`Engine::load`] begins to load the jobs of the new partition. Each job can fire as soon as
+//! it has been loaded again. [`Engine::finish_load`] drops the jobs that the replica no longer owns.
+//! An in-flight job that the replica still owns keeps waiting for its acknowledgment. Dapr's
+//! scheduler would deliver such a job again.
+//!
+//! The jobs of an unfinished restore are *held*. They are queued when the restore has finished.
 
 mod entry;
 mod summary;
@@ -45,7 +48,7 @@ use crate::{
     backlog::{Backlogs, Share},
     job::Outcome,
     membership::Partition,
-    name,
+    name, restore,
 };
 
 /// The result of a [`Write`].
@@ -67,12 +70,15 @@ pub enum WriteResult {
 pub struct Engine {
     partition: Partition,
     phase: Phase,
-    /// Number of the current generation of jobs. Each [`Engine::load`] increments it, and
-    /// [`Engine::start`] drops the jobs of older generations.
+    /// Number of the current generation of jobs. Each [`Engine::load`] increments it. Jobs of older
+    /// generations do not fire, and [`Engine::finish_load`] drops them.
     generation: u32,
+    /// The ID of the unfinished restore, if there is one.
+    restore: Option<u64>,
     deliveries: u64,
-    jobs: HashMap<Arc<str>, Entry>,
-    /// Queued jobs, ordered by due time.
+    /// The entries are boxed, because up to half of a hash table's slots are empty.
+    jobs: HashMap<Arc<str>, Box<Entry>>,
+    /// The queued jobs of the current generation, ordered by due time.
     queue: BTreeSet<(Timestamp, Version)>,
     /// Names of the due jobs that no stream accepts.
     staged: BTreeSet<Arc<str>>,
@@ -87,7 +93,7 @@ enum Phase {
     #[default]
     Stopped,
     Loading,
-    Running,
+    Loaded,
 }
 
 // === impl Engine ===
@@ -107,19 +113,21 @@ impl Engine {
         self.phase = Phase::Stopped;
     }
 
-    /// Stops firing and begins to load the jobs of `partition`.
+    /// Begins to load the jobs of `partition`. From now on, only jobs that are passed to
+    /// [`Engine::put`] after this call fire.
     ///
-    /// Call [`Engine::put`] for every stored job, and then [`Engine::start`]. Jobs of other
+    /// Call [`Engine::put`] for every stored job, and then [`Engine::finish_load`]. Jobs of other
     /// partitions are ignored. Calling this method again restarts the load.
     pub fn load(&mut self, partition: Partition) {
         self.phase = Phase::Loading;
         self.partition = partition;
         self.generation = self.generation.wrapping_add(1);
+        self.queue.clear();
     }
 
-    /// Starts firing jobs. Call this after all stored jobs are loaded. Does nothing if the engine
-    /// was stopped while the jobs were loading.
-    pub fn start(&mut self) {
+    /// Drops the jobs that were not loaded again. Does nothing if the engine was stopped while the
+    /// jobs were loading.
+    pub fn finish_load(&mut self) {
         if self.phase != Phase::Loading {
             return;
         }
@@ -128,7 +136,26 @@ impl Engine {
         for name in gone.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.delete(&name);
         }
-        self.phase = Phase::Running;
+        self.phase = Phase::Loaded;
+    }
+
+    /// Sets the ID of the unfinished restore, and queues the jobs of the previous restore.
+    pub fn set_restore(&mut self, restore: Option<u64>) {
+        let previous = std::mem::replace(&mut self.restore, restore);
+        if previous.is_none() || previous == restore {
+            return;
+        }
+        let mut released = Vec::new();
+        for (name, entry) in &mut self.jobs {
+            if entry.state == State::Held {
+                entry.state = State::Queued;
+                if entry.generation == self.generation {
+                    released.push((entry.due, entry.version(name)));
+                }
+            }
+        }
+        // Building a tree from a list is several times faster than inserting each job.
+        self.queue.append(&mut released.into_iter().collect());
     }
 
     /// Adds a job that was loaded, created or changed, and drops its previous version.
@@ -138,22 +165,29 @@ impl Engine {
     /// The record stays in the store, and the previous version is still dropped.
     pub fn put(&mut self, job: StoredJob) -> Result<Option<Write>, JobError> {
         let name: Arc<str> = job.name.as_str().into();
+        let is_held = self.restore.is_some() && restore::id_of(&job.value) == self.restore;
         let found = Entry::new(job, self.partition, self.generation, &mut self.backlogs);
         if let (Ok(Some((entry, _))), Some(known)) = (&found, self.jobs.get_mut(&name))
             && known.is_as_recent_as(entry)
         {
             known.generation = self.generation;
+            if known.state == State::Queued {
+                self.enqueue(&name);
+            }
             return Ok(None);
         }
         self.delete(&name);
-        let Some((entry, change)) = found? else {
+        let Some((mut entry, mut change)) = found? else {
             return Ok(None);
         };
         let version = entry.version(&name);
-        if entry.state == State::Queued {
+        if is_held && entry.state != State::Finishing {
+            entry.state = State::Held;
+            change = None;
+        } else if entry.state == State::Queued {
             self.queue.insert((entry.due, version.clone()));
         }
-        self.jobs.insert(name, entry);
+        self.jobs.insert(name, Box::new(entry));
         Ok(change.map(|change| Write { version, change }))
     }
 
@@ -183,15 +217,10 @@ impl Engine {
         Some(entry.trigger(version, self.deliveries))
     }
 
-    /// Returns true if all jobs of this replica are loaded and no other replica can own them.
-    pub fn is_running(&self) -> bool {
-        self.phase == Phase::Running
-    }
-
-    /// Returns the time at which the next job is due, or `None` if the engine is not running or no
-    /// job is queued.
+    /// Returns the time at which the next job is due, or `None` if the engine is stopped or no job
+    /// is queued.
     pub fn deadline(&self) -> Option<Timestamp> {
-        let first = self.queue.first().filter(|_| self.is_running());
+        let first = self.queue.first().filter(|_| self.phase != Phase::Stopped);
         first.map(|(due, _)| *due)
     }
 
@@ -199,7 +228,8 @@ impl Engine {
     /// changed, and no other replica can own it.
     pub fn is_deliverable(&self, trigger: &Trigger) -> bool {
         let entry = self.jobs.get(&trigger.version.name);
-        self.is_running() && entry.is_some_and(|entry| entry.has_delivered(trigger))
+        let entry = entry.filter(|entry| entry.generation == self.generation);
+        self.phase != Phase::Stopped && entry.is_some_and(|entry| entry.has_delivered(trigger))
     }
 
     /// Records the outcome of a delivery. Returns the write that stores the outcome, if a write is
@@ -248,7 +278,11 @@ impl Engine {
         let change = match (write.change, result) {
             // If there is a new version of the job, it arrives through `put`.
             (Change::Finish, _) | (_, WriteResult::JobModified) => {
-                self.delete(&version.name);
+                // A page of the current load can still contain this version. The entry keeps that
+                // copy from firing again.
+                if entry.generation == self.generation {
+                    self.delete(&version.name);
+                }
                 return None;
             }
             (_, WriteResult::Applied { revision }) => {
@@ -275,10 +309,11 @@ impl Engine {
         }
     }
 
-    /// Returns this replica's share of an app's backlog. Due jobs count only after
-    /// [`Engine::next_due`] has returned them, so the result is `None` while one is still queued.
+    /// Returns this replica's share of an app's backlog. Returns `None` until all jobs are loaded.
+    /// Due jobs count only after [`Engine::next_due`] has returned them, so the result is also
+    /// `None` while one is still queued.
     pub fn backlog(&self, app: &NamespacedName, now: Timestamp) -> Option<Share> {
-        let is_counted = self.deadline().is_none_or(|due| due > now);
+        let is_counted = self.phase == Phase::Loaded && self.deadline().is_none_or(|due| due > now);
         is_counted.then(|| self.backlogs.share(app, self.partition, now))
     }
 
@@ -290,7 +325,7 @@ impl Engine {
     /// Returns a summary of the jobs of each app and actor type, keyed by
     /// [`crate::name::consumer`].
     pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
-        summary::summaries(self.jobs.iter().map(|(name, entry)| (&**name, entry)), now)
+        summary::summaries(self.entries(), now)
     }
 
     /// Returns the `limit` jobs that are due first among those that match a namespace and a text,
@@ -301,8 +336,11 @@ impl Engine {
         limit: usize,
         now: Timestamp,
     ) -> (Vec<JobStatus<'_>>, usize) {
-        let jobs = self.jobs.iter().map(|(name, entry)| (&**name, entry));
-        summary::earliest(jobs, search, limit, now)
+        summary::earliest(self.entries(), search, limit, now)
+    }
+
+    fn entries(&self) -> impl Iterator<Item = (&str, &Entry)> {
+        self.jobs.iter().map(|(name, entry)| (&**name, &**entry))
     }
 
     fn enqueue(&mut self, name: &Arc<str>) {
@@ -311,7 +349,9 @@ impl Engine {
                 self.backlogs.remove(&entry.app);
             }
             entry.state = State::Queued;
-            self.queue.insert((entry.due, entry.version(name)));
+            if entry.generation == self.generation {
+                self.queue.insert((entry.due, entry.version(name)));
+            }
         }
     }
 }

@@ -54,8 +54,9 @@ pub struct Planner {
     /// lagging watch is not canceled.
     previous_revision: i64,
     compacted_revision: i64,
-    /// The lowest used space since the last compaction.
-    baseline: u64,
+    /// The lowest used space since the last compaction or the first sample. A replica that has just
+    /// started does not compact, because the replicas read the history while they load their jobs.
+    baseline: Option<u64>,
 }
 
 /// Estimates etcd's used space between two samples. A sample does not always include the latest
@@ -121,16 +122,17 @@ impl Planner {
 
     fn compaction(&mut self, sample: Sample, limits: Limits) -> Option<i64> {
         let revision = std::mem::replace(&mut self.previous_revision, sample.revision);
-        self.baseline = self.baseline.min(sample.used);
+        let baseline = self.baseline.unwrap_or(u64::MAX).min(sample.used);
+        self.baseline = Some(baseline);
         // A compaction scans all live keys, so a larger store is compacted less often.
-        let threshold = MIN_COMPACTION_BYTES.max(self.baseline / 8);
+        let threshold = MIN_COMPACTION_BYTES.max(baseline / 8);
         let has_grown =
-            sample.used - self.baseline >= threshold.min(limits.soft_limit(Priority::NewWork) / 8);
+            sample.used - baseline >= threshold.min(limits.soft_limit(Priority::NewWork) / 8);
         if revision <= self.compacted_revision || !(has_grown || limits.is_full(sample)) {
             return None;
         }
         self.compacted_revision = revision;
-        self.baseline = sample.used;
+        self.baseline = Some(sample.used);
         Some(revision)
     }
 }
@@ -206,10 +208,20 @@ mod tests {
             let plan = planner.plan(sample(revision, used, used, false), LIMITS);
             plan.compact
         };
+        assert_eq!(compact(1, 0), None);
         assert_eq!(compact(100_000, 15), None, "many small revisions");
         assert_eq!(compact(100_001, 19), Some(100_000));
         assert_eq!(compact(100_002, 8), None);
         assert_eq!(compact(100_010, 24), Some(100_002));
+    }
+
+    #[test]
+    fn a_large_store_is_not_compacted_because_its_replica_has_started() {
+        let mut planner = Planner::default();
+        for revision in [100, 101] {
+            let plan = planner.plan(sample(revision, 500, 500, false), LIMITS);
+            assert_eq!(plan.compact, None);
+        }
     }
 
     #[test]

@@ -34,11 +34,13 @@ pub enum Event {
     /// The quorum was lost or has changed. Firing stops, but streams stay open.
     QuorumLost,
     /// A quorum was reached. The caller must report each stored job as an [`Event::Put`], and then
-    /// send [`Event::Loaded`].
+    /// send [`Event::Loaded`]. Each job can fire as soon as it has been reported.
     Quorum(Quorum),
-    /// The initial load is complete: the caller has reported all jobs that existed at one revision.
-    /// Later events report the changes since that revision.
+    /// The load is complete: the caller has reported all stored jobs.
     Loaded,
+    /// A restore began or ended. The value is the ID of the unfinished restore, if there is one. The
+    /// caller must report a restore before it reports any of the restore's jobs.
+    Restore(Option<u64>),
     /// A job was loaded, created or changed. Jobs of other replicas are ignored.
     Put(StoredJob),
     /// A job's key was deleted.
@@ -151,7 +153,8 @@ impl Scheduler {
                 self.engine.load(quorum.partition);
                 self.streams.set_share(now, quorum.share);
             }
-            Event::Loaded => self.engine.start(),
+            Event::Loaded => self.engine.finish_load(),
+            Event::Restore(restore) => self.engine.set_restore(restore),
             Event::Put(job) => self.put(job),
             Event::Deleted { name } => self.engine.delete(&name),
             Event::Written { write, result } => {
@@ -178,7 +181,7 @@ impl Scheduler {
     /// Call this each time the duration from [`Scheduler::wait`] has elapsed, even if that duration
     /// is zero several times in a row. Additional calls are harmless.
     pub fn fire_due(&mut self, now: Timestamp) -> Vec<Command> {
-        if self.can_fire(now) {
+        if self.is_leased(now) {
             self.fire_queued(now);
         }
         self.settle(now);
@@ -187,7 +190,7 @@ impl Scheduler {
 
     /// Returns how long the caller may wait for an event before it calls [`Scheduler::fire_due`].
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
-        let due = self.engine.deadline().filter(|_| self.can_fire(now));
+        let due = self.engine.deadline().filter(|_| self.is_leased(now));
         let wait = due.map_or(MAX_WAIT, |due| now.duration_until(due).min(MAX_WAIT));
         wait.try_into().unwrap_or_default()
     }
@@ -211,7 +214,9 @@ impl Scheduler {
     /// Returns `None` if the count could be too low: the replica has no lease or quorum, is loading
     /// its jobs, or has more due jobs than it could fire at once.
     pub fn backlog(&self, app: &NamespacedName, now: Timestamp) -> Option<Share> {
-        self.engine.backlog(app, now).filter(|_| self.can_fire(now))
+        self.engine
+            .backlog(app, now)
+            .filter(|_| self.is_leased(now))
     }
 
     /// Returns a summary of this replica's jobs for each app and actor type
@@ -231,8 +236,8 @@ impl Scheduler {
         self.engine.earliest(search, limit, now)
     }
 
-    fn can_fire(&self, now: Timestamp) -> bool {
-        now < self.leased_until && self.engine.is_running()
+    fn is_leased(&self, now: Timestamp) -> bool {
+        now < self.leased_until
     }
 
     fn fire_queued(&mut self, now: Timestamp) {
@@ -279,7 +284,7 @@ impl Scheduler {
                 stream,
                 id,
                 trigger,
-            } if !(self.can_fire(now) && self.engine.is_deliverable(&trigger)) => {
+            } if !(self.is_leased(now) && self.engine.is_deliverable(&trigger)) => {
                 self.streams
                     .acknowledge(now, stream, id, Outcome::Undeliverable);
             }

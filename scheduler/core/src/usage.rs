@@ -13,6 +13,11 @@ use crate::Priority;
 /// The size above which a job is large, in bytes.
 pub const LARGE_JOB: usize = 64 * 1024;
 
+/// Returns the size of a job in bytes: the length of its composed name plus its record.
+pub fn size(name: &str, record: &[u8]) -> usize {
+    name.len() + record.len()
+}
+
 /// The stored bytes per namespace. All job names are composed names.
 #[derive(Debug, Default)]
 pub struct Usage {
@@ -39,6 +44,11 @@ impl Usage {
     pub fn delete(&mut self, name: &str) {
         let old = self.jobs.remove(&self.hasher.hash_one(name));
         self.replace(name, old.unwrap_or_default(), 0);
+    }
+
+    /// Returns the number of jobs in all namespaces.
+    pub fn jobs(&self) -> usize {
+        self.jobs.len()
     }
 
     /// Returns each namespace that has jobs, with the size of its jobs in bytes.

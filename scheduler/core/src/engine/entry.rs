@@ -111,6 +111,8 @@ pub(super) struct Entry {
 /// The position of a job in its delivery cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
+    /// The job belongs to an unfinished restore.
+    Held,
     Queued,
     Staged,
     /// The job was handed to the streams and has no outcome yet. Contains the sequence number of

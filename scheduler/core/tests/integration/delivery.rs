@@ -4,6 +4,7 @@ mod backlog;
 mod fixture;
 mod gates;
 mod isolation;
+mod loading;
 mod progress;
 
 use jiff::SignedDuration;

@@ -112,28 +112,37 @@ impl Fixture {
     }
 
     pub(crate) fn load(&mut self, part: Partition, jobs: impl IntoIterator<Item = StoredJob>) {
-        self.handle(Event::Quorum(Quorum {
-            partition: part,
-            hosts: Vec::new(),
-            share: part,
-        }));
+        self.begin_load(part);
         for job in jobs {
             self.handle(Event::Put(job));
         }
         self.handle(Event::Loaded);
     }
 
-    pub(crate) fn put(&mut self, name: &str, (metadata, spec): (JobMetadata, Spec)) -> StoredJob {
+    pub(crate) fn begin_load(&mut self, part: Partition) {
+        self.handle(Event::Quorum(Quorum {
+            partition: part,
+            hosts: Vec::new(),
+            share: part,
+        }));
+    }
+
+    pub(crate) fn put(&mut self, name: &str, job: (JobMetadata, Spec)) -> StoredJob {
+        let stored = self.store(name, job);
+        self.handle(Event::Put(stored.clone()));
+        stored
+    }
+
+    /// Returns a new version of a job without reporting it to the replica.
+    pub(crate) fn store(&mut self, name: &str, (metadata, spec): (JobMetadata, Spec)) -> StoredJob {
         self.revision += 1;
         let job = Job::new(spec, self.now, 7).unwrap();
-        let stored = StoredJob {
+        StoredJob {
             name: name::compose(&metadata, name).unwrap(),
             revision: self.revision,
             value: job.encode_to_vec(),
             counter: None,
-        };
-        self.handle(Event::Put(stored.clone()));
-        stored
+        }
     }
 
     pub(crate) fn open(&mut self, subscription: Subscription) -> StreamId {
