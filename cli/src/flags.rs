@@ -27,6 +27,8 @@ pub(crate) enum Command {
     Console(Box<trilby_console::Flags>),
     /// Plan, show or control the rollout of a new sidecar image
     Rollout(trilby_rollout_cli::Flags),
+    /// Back up, restore or recover the scheduler's jobs and reminders
+    Scheduler(trilby_scheduler_cli::Flags),
     /// Run a local process as an app of the cluster
     ///
     /// Starts the command with the environment variables for the Dapr API. With --app-port, the

@@ -1,7 +1,8 @@
 //! `trilby`: the command-line tool for operating Dapr on Kubernetes or on self-hosted servers.
 //!
 //! This crate only parses the arguments. The commands are in `trilby-check`, `trilby-connect`,
-//! `trilby-console`, `trilby-key-cli`, `trilby-rollout-cli` and `trilby-standalone`.
+//! `trilby-console`, `trilby-key-cli`, `trilby-rollout-cli`, `trilby-scheduler-cli` and
+//! `trilby-standalone`.
 
 mod flags;
 #[cfg(target_os = "linux")]
@@ -26,6 +27,7 @@ fn main() -> ExitCode {
         Command::Check(flags) => trilby_check::run(&flags).map(ExitCode::from),
         Command::Console(flags) => Ok(trilby_console::run(*flags)),
         Command::Rollout(flags) => trilby_rollout_cli::run(&flags).map(ExitCode::from),
+        Command::Scheduler(flags) => trilby_scheduler_cli::run(&flags).map(ExitCode::from),
         Command::Connect(flags) => trilby_connect::connect(&flags).map(ExitCode::from),
         Command::Listen(flags) => trilby_connect::listen(&flags).map(ExitCode::from),
         Command::Key(flags) => trilby_key_cli::run(&flags).map(ExitCode::from),

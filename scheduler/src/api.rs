@@ -11,8 +11,9 @@ mod watch_jobs;
 use std::{sync::Arc, time::Duration};
 
 use async_stream::stream;
+use bytes::Bytes;
 use futures::{
-    StreamExt,
+    StreamExt, TryStreamExt,
     stream::{BoxStream, Empty},
 };
 use jiff::Timestamp;
@@ -28,12 +29,7 @@ use trilby_proto::scheduler::v1::{
     ScheduleJobResponse, WatchHostsRequest, WatchHostsResponse, WatchJobsRequest,
     WatchJobsResponse, scheduler_server::Scheduler,
 };
-use trilby_scheduler_core::{
-    Priority,
-    name::{self, JOBS},
-    record,
-    streams::TargetType,
-};
+use trilby_scheduler_core::{Priority, name, record, streams::TargetType, usage::size};
 
 use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},
@@ -43,9 +39,8 @@ use self::{
 };
 use crate::{
     dispatcher::DispatcherHandle,
-    job_store::JobStore,
-    jobs::{Hosts, size},
     metrics::{Metrics, SidecarError},
+    store::{Hosts, Store},
 };
 
 pub(crate) use self::budgets::{Budgets, QUEUE_TIMEOUT};
@@ -57,7 +52,7 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 /// Implementation of the `Scheduler` gRPC service.
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
-    store: JobStore,
+    store: Store,
     budgets: Arc<Budgets>,
     hosts: Hosts,
     has_tls: bool,
@@ -91,7 +86,7 @@ impl Api {
     /// Creates the service. Calls wait until `hosts` has a list of replicas. If `has_tls` is true,
     /// callers are authenticated by their client certificates.
     pub(crate) fn new(
-        store: JobStore,
+        store: Store,
         budgets: Budgets,
         dispatcher: DispatcherHandle,
         hosts: Hosts,
@@ -125,7 +120,7 @@ impl Api {
 
     /// Runs a delete request, even if this replica has not joined the other replicas. A full store
     /// can prevent replicas from joining, and only deletes can free space. If the replica has not
-    /// joined and etcd does not respond, this method fails like [`Self::ready`].
+    /// joined and the store does not respond, this method fails like [`Self::ready`].
     async fn unless_isolated(
         &self,
         delete: impl Future<Output = Result<(), Failure>>,
@@ -186,12 +181,12 @@ impl Api {
         let job =
             record::Job::new(spec(requested, metadata)?, now, rand::random()).map_err(unknown)?;
         let priority = Priority::of(metadata, &request.name);
-        let record = job.encode_to_vec();
+        let record = Bytes::from(job.encode_to_vec());
         drop(job);
         let size = size(&composed, &record);
         let _permit = self.budgets.schedule(&composed, size, priority).await?;
         if request.overwrite {
-            self.store.overwrite(&composed, record, priority).await?;
+            self.store.replace(&composed, record, priority).await?;
         } else if !self.store.create(&composed, record, priority).await? {
             return Err(Status::already_exists(format!("job already exists: '{composed}'")).into());
         }
@@ -235,18 +230,16 @@ impl Api {
         prefix: &str,
         max_bytes: usize,
     ) -> Result<Option<Vec<NamedJob>>, Status> {
-        let mut pages = self.store.list(prefix, self.budgets.page_keys(prefix));
+        let mut batches = self.store.list(prefix);
         let mut jobs = Vec::new();
         let mut bytes = 0;
-        while let Some(page) = pages.next().await? {
-            bytes += page.keys.iter().map(Message::encoded_len).sum::<usize>();
-            if bytes > max_bytes {
-                return Ok(None);
-            }
-            for found in page.keys {
-                let key = str::from_utf8(&found.key).map_err(unknown)?;
-                let composed = key.strip_prefix(JOBS).unwrap_or_default();
-                jobs.push(named_job(composed, &found.value).map_err(unknown)?);
+        while let Some(batch) = batches.try_next().await? {
+            for job in batch {
+                bytes += size(&job.name, &job.value);
+                if bytes > max_bytes {
+                    return Ok(None);
+                }
+                jobs.push(named_job(&job.name, &job.value).map_err(unknown)?);
             }
         }
         Ok(Some(jobs))
@@ -257,9 +250,7 @@ impl Api {
         name::validate_prefix(prefix).map_err(unknown)?;
         self.unless_isolated(async {
             let _permit = self.budgets.delete_all(namespace).await?;
-            self.store
-                .delete_all(prefix, self.budgets.page_keys(prefix), None)
-                .await?;
+            self.store.delete_prefix(prefix, None).await?;
             Ok(())
         })
         .await?;

@@ -3,6 +3,8 @@
 //!
 //! `docs/reference/events.md` lists the reasons.
 
+use std::path::Path;
+
 use trilby_diagnostics::Reason;
 use trilby_k8s::PodEvents;
 
@@ -52,6 +54,24 @@ pub(crate) fn jobs_load_failed(events: &PodEvents, error: &str) {
          {error}"
     );
     events.publish("Load", Reason::JobsLoadFailed, note);
+}
+
+pub(crate) fn cluster_rebuilt(events: &PodEvents, original: &Path) {
+    let note = format!(
+        "rebuilt the etcd cluster from the data of this replica; the original data is kept in {}",
+        original.display()
+    );
+    tracing::warn!("{note}");
+    events.publish("Recover", Reason::EtcdClusterRebuilt, note);
+}
+
+pub(crate) fn restore_unfinished(events: &PodEvents, source: &str) {
+    tracing::warn!(source, "a restore is unfinished, so its jobs do not fire");
+    let note = format!(
+        "the restore of {source} is unfinished, so its jobs do not fire; if `trilby scheduler \
+         restore` is no longer running, run it again, or run `trilby scheduler abort-restore`"
+    );
+    events.publish("Restore", Reason::RestoreUnfinished, note);
 }
 
 pub(crate) fn membership_lost(events: &PodEvents, error: &str) {

@@ -32,6 +32,18 @@ pub struct Flags {
     /// disabled if not set
     #[arg(long)]
     pub backlog_port: Option<u16>,
+    /// Port on 127.0.0.1 at which `trilby scheduler` can back up, restore and recover all jobs,
+    /// without authentication; disabled if not set
+    #[arg(long)]
+    pub admin_port: Option<u16>,
+    /// Serve the API of --admin-port on this Unix socket instead; the socket's directory must have
+    /// mode 0700
+    #[arg(long, value_name = "FILE", value_parser = crate::etcd::socket::parse,
+          conflicts_with = "admin_port")]
+    pub admin_socket: Option<PathBuf>,
+    /// Let the pod that takes scheduled backups read all jobs; requires mTLS
+    #[arg(long)]
+    pub serve_backups: bool,
     /// Address (host:port) to advertise to sidecars instead of the detected address
     #[arg(long)]
     pub override_broadcast_host_port: Option<String>,
@@ -215,7 +227,16 @@ impl Flags {
             self.kubeconfig.is_none() || self.is_in_kubernetes(),
             "--kubeconfig is only valid with --mode=kubernetes"
         );
+        ensure!(
+            !self.serve_backups || self.has_mtls(),
+            "--serve-backups requires --tls-enabled"
+        );
         self.etcd.check()
+    }
+
+    /// Returns true if the gRPC server uses mTLS.
+    pub(crate) fn has_mtls(&self) -> bool {
+        self.tls_enabled || self.is_in_kubernetes()
     }
 
     /// Returns true if the scheduler runs in a Kubernetes pod.

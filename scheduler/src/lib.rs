@@ -2,21 +2,22 @@
 //! they are due.
 //!
 //! ```text
-//!  sidecar ── RPCs ──► [api] ─────── schedule, delete ─────────────────────► etcd
-//!     ▲                 │ ▲                                                 ▲ │
-//!     │            acks │ │ due jobs                   [writer] ── batches ─┘ │ watch
-//!     │                 ▼ │                             ▲ progress            ▼
-//!     │           [dispatcher]: the core's state ───────┘                   [jobs]
-//!     │                 ▲                                                     │ ▲
-//!     │                 └──────────── jobs and their counters ────────────────┘ │
-//!     └── the replicas ◄── [membership]: which replica owns which jobs ─────────┘
+//!  sidecar ── RPCs ──► [api] ─────── schedule, delete ─────────────────► [store] ◄──► [admin]
+//!     ▲                 │ ▲                                              ▲  │  │    backups and
+//!     │            acks │ │ due jobs                [writer] ── batches ─┘  │  │    restores
+//!     │                 ▼ │                          ▲ progress             │  │
+//!     │           [dispatcher]: the core's state ────┘                      │  │
+//!     │                 ▲                                                   │  │
+//!     │                 └──── this replica's partition, and its jobs ───────┘  │
+//!     └─────────────────────── the addresses of the replicas ──────────────────┘
 //! ```
 //!
 //! The scheduling logic is in `trilby-scheduler-core`; this crate does the I/O. The dispatcher
-//! learns about jobs only by watching etcd. It therefore does not matter which replica a sidecar
+//! learns about jobs only from the store. It therefore does not matter which replica a sidecar
 //! calls, or whether a client writes to etcd directly.
 
 mod address;
+mod admin;
 mod api;
 mod backlog;
 mod dispatcher;
@@ -24,18 +25,15 @@ mod etcd;
 mod events;
 mod flags;
 mod job_list;
-mod job_store;
-mod jobs;
 mod limits;
-mod membership;
 mod metrics;
-mod migration;
 mod namespaces;
 mod peer_certificate;
 mod replicas;
 mod security;
 mod server;
 mod start;
+mod store;
 mod writer;
 
 pub use etcd::launch;

@@ -1,4 +1,5 @@
-//! The scheduler binary. It also acts as the launcher for the scheduler's etcd process.
+//! The scheduler binary. It also acts as the launcher for the scheduler's etcd process, and runs the
+//! service that takes scheduled backups.
 
 use std::{env, process::ExitCode};
 
@@ -8,5 +9,11 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     trilby_identity::install_crypto_provider();
+    if env::args_os()
+        .nth(1)
+        .is_some_and(|first| first == "backups")
+    {
+        return trilby_scheduler_backup::service::run(env::args_os().skip(1));
+    }
     trilby_scheduler::run()
 }

@@ -11,7 +11,7 @@ use trilby_k8s::{Event, PodEvents, is_missing, watch_reduced};
 use trilby_runtime::{Backoff, Target, chain};
 use trilby_scheduler_core::name;
 
-use crate::{events, job_store::JobStore};
+use crate::{events, store::Store};
 
 /// Minimum and maximum backoff between attempts to delete a namespace's jobs.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
@@ -20,7 +20,7 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_s
 /// that is deleted while no scheduler is running is not detected.
 pub(crate) async fn follow(
     client: Client,
-    store: JobStore,
+    store: Store,
     synced: Target,
     pod_events: PodEvents,
 ) -> Infallible {
@@ -59,7 +59,7 @@ pub(crate) async fn follow(
     }
 }
 
-async fn clean_up(api: &Api<Namespace>, store: &JobStore, namespace: &str, pod_events: &PodEvents) {
+async fn clean_up(api: &Api<Namespace>, store: &Store, namespace: &str, pod_events: &PodEvents) {
     let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
     loop {
         let exists = async {
@@ -86,35 +86,36 @@ async fn clean_up(api: &Api<Namespace>, store: &JobStore, namespace: &str, pod_e
 /// deleted jobs.
 ///
 /// This function can run long after the namespace was deleted, so a new namespace with the same
-/// name may exist. The function reads the store's revision first, and then checks `exists`. If the
-/// namespace is recreated after that check, its jobs have later revisions and are kept.
+/// name may exist. The function takes a mark first, and then checks `exists`. If the
+/// namespace is recreated after that check, its jobs are written after the mark and are kept.
 async fn delete_jobs(
-    store: &JobStore,
+    store: &Store,
     namespace: &str,
     exists: impl Future<Output = Result<bool>>,
 ) -> Result<usize> {
-    let revision = store.revision().await?;
+    let mark = store.mark().await?;
     if exists.await? {
         return Ok(0);
     }
     let mut deleted = 0;
     for prefix in name::of_namespace(namespace) {
-        deleted += store
-            .delete_all(&prefix, usize::MAX, Some(revision))
-            .await?;
+        deleted += store.delete_prefix(&prefix, Some(mark)).await?;
     }
     Ok(deleted)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
     use rstest::rstest;
     use serde_json::json;
     use trilby_k8s::testing::scripted_api;
     use trilby_scheduler_core::Priority;
 
     use super::*;
-    use crate::etcd::with_test_store;
+    use crate::{etcd::with_test_store, store::etcd::EtcdStore};
 
     const OLD: &str = "app||staging||shop||old";
     const NEW: &str = "actorreminder||staging||cart||1||new";
@@ -128,9 +129,9 @@ mod tests {
         #[case] survives: bool,
     ) {
         with_test_store(async |etcd| {
-            let store = JobStore::new(etcd, None, None);
+            let store: Store = Arc::new(EtcdStore::for_tests(etcd));
             store
-                .create(OLD, Vec::new(), Priority::NewWork)
+                .create(OLD, Bytes::new(), Priority::NewWork)
                 .await
                 .unwrap();
             let server = scripted_api(move |_, _| (code, json!({"code": code, "metadata": {}})));
@@ -149,13 +150,13 @@ mod tests {
     #[tokio::test]
     async fn a_job_stored_after_the_namespace_was_found_absent_survives() {
         with_test_store(async |etcd| {
-            let store = JobStore::new(etcd, None, None);
+            let store: Store = Arc::new(EtcdStore::for_tests(etcd));
             store
-                .create(OLD, Vec::new(), Priority::NewWork)
+                .create(OLD, Bytes::new(), Priority::NewWork)
                 .await
                 .unwrap();
             let absent_then_created = async {
-                store.create(NEW, Vec::new(), Priority::NewWork).await?;
+                store.create(NEW, Bytes::new(), Priority::NewWork).await?;
                 Ok(false)
             };
             delete_jobs(&store, "staging", absent_then_created)

@@ -52,7 +52,9 @@ impl PeerCertificate {
     /// Returns an error if the files cannot be written.
     pub(crate) async fn follow(mut self) -> io::Result<Infallible> {
         loop {
-            let Security { identity, anchors } = &self.security;
+            let Security {
+                identity, anchors, ..
+            } = &self.security;
             tokio::select! {
                 changed = identity.changed(Some(&self.written)) => self.written = changed,
                 changed = anchors.changed(&self.trusted) => self.trusted = changed,

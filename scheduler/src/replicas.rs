@@ -2,10 +2,13 @@
 //!
 //! A replica without data asks the other replicas how to start ([`join`]). One of them adds the new
 //! replica as a learner ([`api`]). Every replica promotes learners and removes surplus members
-//! ([`scaler`]). All of this requires mTLS, because any client could otherwise change the members.
+//! ([`scaler`]). If a majority has lost its data, an administrator makes one replica the only member
+//! ([`recovery`]), and the others join it in the same way. All of this requires mTLS, because any
+//! client could otherwise change the members.
 
 mod api;
 mod join;
+mod recovery;
 mod scaler;
 mod stateful_set;
 
@@ -21,7 +24,7 @@ use crate::{
     security::{Security, connect_to_replica},
 };
 
-pub(crate) use self::{api::ReplicasApi, scaler::Scaler};
+pub(crate) use self::{api::ReplicasApi, recovery::Recovery, scaler::Scaler};
 
 /// The configured set of scheduler replicas, and the credentials for connecting to them.
 #[derive(Clone, Debug)]

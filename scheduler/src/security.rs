@@ -7,14 +7,13 @@ use anyhow::{Context, Result};
 use kube::Client;
 use tonic::{Status, transport::Channel};
 use trilby_identity::{Identity, KeyKind, Provider, Request, TrustAnchors, channel, tls};
-use trilby_identity_core::TrustDomain;
+use trilby_identity_core::{SpiffeId, TrustDomain, Workload};
 use trilby_net::Peer;
 use trilby_runtime::Process;
+use trilby_scheduler_backup::{BACKUPS_APP_ID, SCHEDULER_APP_ID};
 
 use crate::flags::Flags;
 
-/// The app ID that sidecars expect in the scheduler's SPIFFE ID.
-const APP_ID: &str = "dapr-scheduler";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The identity and trust anchors used for mTLS.
@@ -22,6 +21,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Security {
     pub(crate) identity: Identity,
     pub(crate) anchors: TrustAnchors,
+    /// The SPIFFE ID of the pod that takes the scheduled backups.
+    backups: SpiffeId,
 }
 
 /// Starts requesting an identity from sentry in the background. Returns `None` if mTLS is disabled.
@@ -30,7 +31,7 @@ pub(crate) fn start(
     flags: &Flags,
     client: Option<Client>,
 ) -> Result<Option<Security>> {
-    if !flags.tls_enabled && !flags.is_in_kubernetes() {
+    if !flags.has_mtls() {
         return Ok(None);
     }
     let file = flags.trust_anchors_file.as_ref();
@@ -43,8 +44,10 @@ pub(crate) fn start(
         .trust_domain
         .parse()
         .context("invalid --trust-domain")?;
+    let backups = Workload::new(trust_domain.clone(), Flags::namespace(), BACKUPS_APP_ID);
+    let backups = backups.spiffe_id().context("invalid NAMESPACE")?;
     let request = Request {
-        app_id: APP_ID,
+        app_id: SCHEDULER_APP_ID,
         namespace: Flags::namespace(),
         trust_domain,
         sentry_address: flags.sentry_address(),
@@ -54,7 +57,11 @@ pub(crate) fn start(
     };
     anchors.spawn(process);
     let identity = Provider::new(request, anchors.clone())?.spawn(process);
-    Ok(Some(Security { identity, anchors }))
+    Ok(Some(Security {
+        identity,
+        anchors,
+        backups,
+    }))
 }
 
 /// Connects to the gRPC server of another replica. The connection uses mTLS if `security` is set.
@@ -65,13 +72,17 @@ pub(crate) async fn connect_to_replica(
     address: &str,
     security: Option<&Security>,
 ) -> Result<Channel, Status> {
-    let tls = security.map(|Security { identity, anchors }| {
-        let own = identity
-            .current()
-            .ok_or_else(|| Status::unavailable("this replica has no certificate yet"))?;
-        let tls = tls::client(Some(identity), anchors, own.spiffe_id().clone());
-        tls.map_err(|error| Status::internal(error.to_string()))
-    });
+    let tls = security.map(
+        |Security {
+             identity, anchors, ..
+         }| {
+            let own = identity
+                .current()
+                .ok_or_else(|| Status::unavailable("this replica has no certificate yet"))?;
+            let tls = tls::client(Some(identity), anchors, own.spiffe_id().clone());
+            tls.map_err(|error| Status::internal(error.to_string()))
+        },
+    );
     let channel = channel(address, tls.transpose()?, CONNECT_TIMEOUT).await;
     channel.map_err(|_| Status::unavailable(format!("failed to connect to {address}")))
 }
@@ -89,5 +100,17 @@ impl Security {
         let is_replica = own.is_some_and(|own| caller == Some(own.spiffe_id()));
         let denied = || Status::permission_denied("only scheduler replicas may call this method");
         is_replica.then_some(()).ok_or_else(denied)
+    }
+
+    /// Checks that a request comes from the pod that takes the scheduled backups.
+    ///
+    /// # Errors
+    /// Fails with `PERMISSION_DENIED` if the caller has another SPIFFE ID.
+    pub(crate) fn authorize_backups<T>(&self, request: &tonic::Request<T>) -> Result<(), Status> {
+        let caller = request.extensions().get::<Peer>().and_then(Peer::spiffe_id);
+        let denied = || Status::permission_denied("only the backup pod may call this method");
+        (caller == Some(&self.backups))
+            .then_some(())
+            .ok_or_else(denied)
     }
 }

@@ -11,11 +11,13 @@ use trilby_identity::{
 };
 use trilby_net::CallLimit;
 use trilby_proto::{
+    backup::v1::exports_server::ExportsServer,
     replicas::v1::{backlogs_server::BacklogsServer, replicas_server::ReplicasServer},
     scheduler::v1::scheduler_server::SchedulerServer,
 };
 
 use crate::{
+    admin::Exporter,
     api::{Api, QUEUE_TIMEOUT},
     backlog::BacklogApi,
     flags::Flags,
@@ -38,6 +40,16 @@ const CONNECTION_WINDOW: u32 = 1024 * 1024;
 /// would delay the shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The services on the gRPC port.
+pub(crate) struct Services {
+    pub(crate) api: Api,
+    pub(crate) backlogs: BacklogApi,
+    /// Set if this replica runs an etcd member with mTLS.
+    pub(crate) replicas: Option<ReplicasServer<ReplicasApi>>,
+    /// Set if scheduled backups are enabled.
+    pub(crate) exporter: Option<Exporter>,
+}
+
 /// Binds the gRPC port. The listener uses mTLS if `security` is set.
 pub(crate) async fn listen(flags: &Flags, security: Option<&Security>) -> Result<Listener> {
     let tls = security.map(|security| {
@@ -58,9 +70,7 @@ pub(crate) async fn listen(flags: &Flags, security: Option<&Security>) -> Result
 /// seconds. The requests in progress of each namespace may take `request_bytes`.
 pub(crate) async fn serve(
     listener: Listener,
-    api: Api,
-    backlogs: BacklogApi,
-    replicas: Option<ReplicasServer<ReplicasApi>>,
+    services: Services,
     request_bytes: usize,
     stopping: CancellationToken,
 ) -> Result<()> {
@@ -70,9 +80,10 @@ pub(crate) async fn serve(
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
-        .add_service(SchedulerServer::new(api))
-        .add_service(BacklogsServer::new(backlogs))
-        .add_optional_service(replicas)
+        .add_service(SchedulerServer::new(services.api))
+        .add_service(BacklogsServer::new(services.backlogs))
+        .add_optional_service(services.replicas)
+        .add_optional_service(services.exporter.map(ExportsServer::new))
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
     let drain_timeout = async {
         stopping.cancelled().await;

@@ -1,32 +1,34 @@
 //! Starts the scheduler's tasks and connects them to each other.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use anyhow::{Context as _, Result};
-use tokio::{sync::mpsc::UnboundedReceiver, time::sleep};
+use anyhow::Result;
+use parking_lot::Mutex;
+use tokio::{
+    sync::{mpsc::UnboundedReceiver, watch},
+    time::sleep,
+};
 use tokio_util::sync::CancellationToken;
 use trilby_k8s::PodEvents;
 use trilby_runtime::{Process, Target};
-use trilby_scheduler_core::Write;
+use trilby_scheduler_core::{Usage, Write};
 
 use crate::{
     address,
+    admin::{self, Exporter},
     api::{Api, Budgets},
     backlog::{self, BacklogApi, Collector},
     dispatcher::{Dispatcher, DispatcherHandle},
-    etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
     flags::Flags,
     job_list,
-    job_store::JobStore,
-    jobs::{Hosts, Jobs},
-    membership::Membership,
     metrics::{Metrics, NamespaceUsage},
-    migration::Migration,
     namespaces,
-    peer_certificate::PeerCertificate,
-    replicas::{ReplicasApi, Topology},
     security::{self, Security},
-    server,
+    server::{self, Services},
+    store::{
+        Hosts, Store, Subscribers,
+        etcd::{self, Environment, Opened},
+    },
     writer::Writer,
 };
 
@@ -44,6 +46,8 @@ struct Scheduler {
     metrics: Metrics,
     pod_events: PodEvents,
     address: String,
+    /// The size of each namespace's jobs.
+    usage: Arc<Mutex<Usage>>,
 }
 
 /// Signals that put the shutdown steps in order. `written` is canceled when job progress has been
@@ -62,7 +66,11 @@ struct ShutdownTokens {
 /// or the store cannot be set up.
 pub async fn start(process: Process, flags: Flags) -> Result<()> {
     flags.check()?;
-    let targets = ["security-provider", "scheduler-server", etcd_target(&flags)];
+    let targets = [
+        "security-provider",
+        "scheduler-server",
+        etcd::health_target(&flags),
+    ];
     let [identified, serving, _] = targets.map(|name| process.health().target(name));
     let client = kubernetes(&process, &flags).await?;
     let security = security::start(&process, &flags, client.clone())?;
@@ -88,6 +96,7 @@ pub async fn start(process: Process, flags: Flags) -> Result<()> {
         client,
         security,
         metrics,
+        usage: Arc::default(),
     };
     scheduler.run(&serving).await
 }
@@ -106,14 +115,6 @@ async fn kubernetes(process: &Process, flags: &Flags) -> Result<Option<kube::Cli
 
 const NAMESPACES_TARGET: &str = "scheduler-controller";
 
-fn etcd_target(flags: &Flags) -> &'static str {
-    if flags.etcd.etcd_embed {
-        "scheduler-etcd-embed"
-    } else {
-        "scheduler-etcd-external"
-    }
-}
-
 /// Logs that the workers have started, in the same format as Dapr's scheduler. Tools look for this
 /// exact log line.
 fn report_workers(flags: &Flags) {
@@ -121,22 +122,6 @@ fn report_workers(flags: &Flags) {
     let id = serde_json::json!(flags.id);
     let count = flags.workers;
     eprintln!(r#"{{"level":"info","msg":"{message}","id":{id},"count":{count}}}"#);
-}
-
-/// Keeps this replica in the scheduler cluster until the process shuts down. Then redirects
-/// sidecars to the other replicas until `delay` has passed.
-async fn run_membership(
-    membership: Membership,
-    stops: ShutdownTokens,
-    delay: Duration,
-) -> Result<(), Infallible> {
-    membership.run(stops.written).await;
-    // In daprd, one call that cannot connect blocks all other calls for up to 30 s. Keep the port
-    // open and redirect calls to other replicas until every sidecar has received the new replica
-    // list. etcd also stays up, because the other replicas need it to reach a quorum.
-    sleep(delay).await;
-    stops.left.cancel();
-    Ok(())
 }
 
 // === impl Scheduler ===
@@ -148,140 +133,107 @@ impl Scheduler {
         }
         let stops = ShutdownTokens::default();
         let listener = server::listen(&self.flags, self.security.as_ref()).await?;
-        let security = self.security.as_ref();
-        let client = self.client.as_ref();
-        let topology = Topology::new(&self.process, &self.flags, security, client)?;
-        let etcd = self.start_etcd(&stops, topology.clone()).await?;
+        let opened = self.open_store(&stops).await?;
+        let store = opened.store;
+        let dispatcher = self.dispatch(&store, &stops)?;
+        let hosts = self.join(&store, &dispatcher, &stops);
+        self.follow_namespaces(&store);
+        let exporter = Exporter::new(store.clone(), self.usage.clone());
+        admin::start(
+            &self.process,
+            &self.flags,
+            &store,
+            exporter.clone(),
+            opened.recovery,
+        )
+        .await?;
+        let watching = admin::report_unfinished_restores(store.clone(), self.pod_events.clone());
+        self.spawn("restores", watching);
+
+        let security = self.security.clone().filter(|_| self.flags.serve_backups);
+        let services = Services {
+            backlogs: self.serve_backlogs(&dispatcher, hosts.clone())?,
+            api: self.api(store, dispatcher, hosts),
+            replicas: opened.replicas,
+            exporter: security.map(|security| exporter.only_for_backups(security)),
+        };
+        let request_bytes = self.flags.limits.limits().memory.requests;
+        let served = server::serve(listener, services, request_bytes, stops.left);
+        self.process.spawn("server", served);
+        serving.ready();
+        Ok(())
+    }
+
+    async fn open_store(&self, stops: &ShutdownTokens) -> Result<Opened> {
+        etcd::open(Environment {
+            process: &self.process,
+            flags: &self.flags,
+            client: self.client.as_ref(),
+            security: self.security.as_ref(),
+            pod_events: &self.pod_events,
+            address: &self.address,
+            usage: self.usage.clone(),
+            closing: stops.left.clone(),
+        })
+        .await
+    }
+
+    /// Starts the tasks that deliver jobs, store their progress and list them for the console.
+    fn dispatch(&self, store: &Store, stops: &ShutdownTokens) -> Result<DispatcherHandle> {
         let (dispatcher, handle, progress) = Dispatcher::new(
             self.flags.reminder_retry_time(),
             self.metrics.clone(),
             self.pod_events.clone(),
         );
         self.spawn("dispatcher", dispatcher.run());
+        let writer = Writer::new(store.clone(), &handle, self.flags.workers);
+        self.write(writer, progress, stops);
         if let Some(port) = self.flags.job_list_port {
             job_list::start(&self.process, port, handle.clone())?;
         }
-        let writer = Writer::new(etcd.clone(), &handle, self.flags.workers);
-        self.write(writer, progress, &stops);
-        let store = JobStore::new(etcd.clone(), self.maintain(&etcd), self.migrate(&etcd));
-
-        let jobs = self.join(&etcd, &handle, &stops);
-        let hosts = jobs.hosts();
-        let budgets = self.budgets(&jobs);
-        let backlogs = self.serve_backlogs(&handle, jobs.hosts())?;
-        let left = stops.left.clone();
-        self.process.spawn::<Infallible>("jobs", async move {
-            jobs.run(left).await;
-            Ok(())
-        });
-        self.follow_namespaces(&store);
-        let metrics = self.metrics.clone();
-        let stopping = self.process.stopping();
-        let replicas =
-            topology.map(|topology| ReplicasApi::server(etcd.clone(), topology, &self.flags));
-        let has_tls = self.security.is_some();
-        let api = Api::new(store, budgets, handle, hosts, has_tls, metrics, stopping);
-        let served = server::serve(
-            listener,
-            api,
-            backlogs,
-            replicas,
-            self.flags.limits.limits().memory.requests,
-            stops.left,
-        );
-        self.process.spawn("server", served);
-        serving.ready();
-        Ok(())
+        Ok(handle)
     }
 
-    /// Starts this replica's etcd or in-process store, or configures the external etcd. Returns a
-    /// client for it.
-    async fn start_etcd(
-        &self,
-        stops: &ShutdownTokens,
-        topology: Option<Topology>,
-    ) -> Result<Client> {
-        let flags = &self.flags.etcd;
-        let ready = self.process.health().target(etcd_target(&self.flags));
-        if !flags.etcd_embed {
-            ready.ready();
-            return etcd::external(flags);
-        }
-        if flags.etcd_in_process {
-            let store = InProcess::open(&self.flags).await?;
-            let client = store.client()?;
-            let running = store.run(ready, stops.left.clone());
-            self.process.spawn("store", running);
-            return Ok(client);
-        }
-        if let Some(security) = &self.security {
-            let directory = self.flags.identity_directory();
-            let certificate = PeerCertificate::new(security.clone(), directory).await;
-            let certificate = certificate.context("failed to write the etcd peer certificate")?;
-            let stopping = self.process.stopping();
-            self.process.spawn("peer-certificate", async move {
-                let followed = stopping.run_until_cancelled(certificate.follow()).await;
-                followed.transpose().map(drop)
-            });
-        }
-        let server = Server::new(&self.flags, topology)?;
-        let client = server.client();
-        let address = server.address();
-        self.process
-            .append_metrics(move || etcd::metrics(address.clone()));
-        let running = server.run(ready, self.pod_events.clone(), stops.left.clone());
-        self.process.spawn::<Infallible>("etcd", async move {
-            Box::pin(running).await;
-            Ok(())
-        });
-        Ok(client)
-    }
-
-    /// Starts the maintenance of this replica's etcd member, if it runs one.
-    fn maintain(&self, etcd: &Client) -> Option<Capacity> {
-        let flags = Some(&self.flags).filter(|flags| flags.etcd.has_members())?;
-        let has_space = self.process.health().target("scheduler-etcd-space");
-        let maintenance = Maintenance::new(etcd.clone(), flags, has_space, self.pod_events.clone());
-        let capacity = maintenance.capacity();
-        self.spawn("maintenance", maintenance.run());
-        Some(capacity)
-    }
-
-    fn migrate(&self, etcd: &Client) -> Option<Migration> {
-        let root = self.flags.etcd.etcd_migrate_from.clone()?;
-        let migration = Migration::new(etcd.clone());
-        self.spawn("migration", migration.clone().run(root));
-        Some(migration)
-    }
-
-    /// Joins the other replicas, and returns the task that watches this replica's share of the
-    /// jobs.
-    fn join(&self, etcd: &Client, dispatcher: &DispatcherHandle, stops: &ShutdownTokens) -> Jobs {
-        let membership = Membership::new(
-            &self.flags,
-            self.address.clone(),
-            etcd.clone(),
-            dispatcher,
-            self.process.health().clone(),
-            self.pod_events.clone(),
-        );
-        let jobs = Jobs::new(
-            etcd.clone(),
-            dispatcher,
-            membership.quorum(),
-            self.pod_events.clone(),
-        );
+    /// Keeps this replica in the scheduler cluster until the process shuts down. Then redirects
+    /// sidecars to the other replicas until the shutdown delay has passed.
+    fn join(&self, store: &Store, dispatcher: &DispatcherHandle, stops: &ShutdownTokens) -> Hosts {
+        let subscribers = Subscribers {
+            dispatcher: dispatcher.clone(),
+            hosts: watch::Sender::new(None),
+        };
+        let hosts = subscribers.hosts.subscribe();
+        let store = store.clone();
+        let stops = stops.clone();
         let delay = self.flags.process().shutdown_delay();
-        let membership = run_membership(membership, stops.clone(), delay);
-        self.process.spawn("membership", membership);
-        jobs
+        self.process.spawn::<Infallible>("membership", async move {
+            store.run(subscribers.clone(), stops.written).await;
+            // In daprd, one call that cannot connect blocks all other calls for up to 30 s. Keep the
+            // port open and redirect calls to other replicas until every sidecar has received the
+            // new replica list. etcd also stays up, because the others need it to reach a quorum.
+            sleep(delay).await;
+            stops.left.cancel();
+            Ok(())
+        });
+        hosts
+    }
+
+    fn api(&self, store: Store, dispatcher: DispatcherHandle, hosts: Hosts) -> Api {
+        Api::new(
+            store,
+            self.budgets(hosts.clone()),
+            dispatcher,
+            hosts,
+            self.security.is_some(),
+            self.metrics.clone(),
+            self.process.stopping(),
+        )
     }
 
     /// Returns the admission state for requests, and starts to report each namespace's usage.
-    fn budgets(&self, jobs: &Jobs) -> Budgets {
+    fn budgets(&self, hosts: Hosts) -> Budgets {
         let limits = self.flags.limits.limits();
         let collector = NamespaceUsage {
-            usage: jobs.usage(),
+            usage: self.usage.clone(),
             quota: limits.space,
         };
         self.process
@@ -290,8 +242,8 @@ impl Scheduler {
         Budgets::new(
             limits,
             has_mtls,
-            jobs.usage(),
-            jobs.hosts(),
+            self.usage.clone(),
+            hosts,
             self.pod_events.clone(),
         )
     }
@@ -307,7 +259,7 @@ impl Scheduler {
         Ok(BacklogApi::new(dispatcher, self.security.clone()))
     }
 
-    fn follow_namespaces(&self, store: &JobStore) {
+    fn follow_namespaces(&self, store: &Store) {
         let client = self.client.clone();
         if let Some(client) = client.filter(|_| self.flags.follow_namespaces) {
             let synced = self.process.health().target(NAMESPACES_TARGET);

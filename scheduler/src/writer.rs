@@ -1,9 +1,4 @@
-//! Writes the progress of jobs to etcd, with many writes per transaction.
-//!
-//! [`CommitQueue`] forms the batches. Each write is a nested transaction with its own conditions,
-//! so it succeeds or fails independently.
-
-mod progress;
+//! Stores the progress of jobs in batches, which [`CommitQueue`] forms.
 
 use std::time::Duration;
 
@@ -12,14 +7,13 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until},
 };
-use trilby_proto::etcd::{TxnRequest, TxnResponse};
 use trilby_runtime::Backoff;
 use trilby_scheduler_core::{
-    Event, Write,
+    Event, Write, WriteResult,
     commit_queue::{CommitQueue, MAX_WRITES},
 };
 
-use crate::{dispatcher::DispatcherHandle, etcd::Client};
+use crate::{dispatcher::DispatcherHandle, store::Store};
 
 /// Maximum number of concurrent transactions. A higher limit would put fewer jobs into each
 /// transaction.
@@ -30,7 +24,7 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_s
 /// The task that stores job progress and reports the results to the dispatcher.
 #[derive(Debug)]
 pub(crate) struct Writer {
-    etcd: Client,
+    store: Store,
     dispatcher: DispatcherHandle,
     max_transactions: usize,
 }
@@ -39,9 +33,9 @@ pub(crate) struct Writer {
 
 impl Writer {
     /// Creates a writer that stores the progress of about `workers` jobs concurrently.
-    pub(crate) fn new(etcd: Client, dispatcher: &DispatcherHandle, workers: u32) -> Self {
+    pub(crate) fn new(store: Store, dispatcher: &DispatcherHandle, workers: u32) -> Self {
         Self {
-            etcd,
+            store,
             dispatcher: dispatcher.source(),
             max_transactions: (workers as usize / MAX_WRITES).clamp(1, MAX_TRANSACTIONS),
         }
@@ -73,25 +67,19 @@ impl Writer {
     }
 
     async fn commit(&self, writes: Vec<Write>) {
-        let response = self.transact(&writes).await;
-        let revision = response.header.unwrap_or_default().revision;
-        for (write, response) in writes.into_iter().zip(response.responses) {
-            let result = progress::result(response, revision);
+        let results = self.advance(&writes).await;
+        for (write, result) in writes.into_iter().zip(results) {
             self.dispatcher.send(Event::Written { write, result }).await;
         }
     }
 
     /// Retries indefinitely, because a job cannot fire again until its progress is stored. Each
-    /// operation is conditional, so a delayed attempt has no effect.
-    async fn transact(&self, writes: &[Write]) -> TxnResponse {
+    /// write is conditional, so a delayed attempt has no effect.
+    async fn advance(&self, writes: &[Write]) -> Vec<WriteResult> {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         loop {
-            let transaction = TxnRequest {
-                success: writes.iter().map(progress::operation).collect(),
-                ..TxnRequest::default()
-            };
-            match self.etcd.transact(transaction).await {
-                Ok(response) => return response,
+            match self.store.advance(writes).await {
+                Ok(results) => return results,
                 Err(status) => tracing::error!(%status, "failed to store job progress; retrying"),
             }
             backoff.wait().await;

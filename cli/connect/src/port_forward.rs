@@ -13,6 +13,7 @@ use tokio::{
     io::AsyncWriteExt,
     net::{TcpListener, TcpStream},
 };
+use trilby_cli_support::{forward_port, is_ready};
 use trilby_model::shared::{
     INSTANCE, PORT_FORWARD_PORT,
     key::{API_TOKEN, GRPC_ENDPOINT, HTTP_ENDPOINT},
@@ -69,11 +70,7 @@ impl PortForward {
             .context("no pod of the shared instance is ready")?
             .name_any();
         let failed = || format!("failed to forward a port to pod {name}");
-        let forwarder = self.pods.portforward(&name, &[PORT_FORWARD_PORT]).await;
-        let stream = forwarder
-            .with_context(failed)?
-            .take_stream(PORT_FORWARD_PORT);
-        let mut stream = stream.with_context(failed)?;
+        let mut stream = forward_port(&self.pods, &name, PORT_FORWARD_PORT).await?;
         let preface = preface::of(&self.token);
         stream
             .write_all(preface.as_bytes())
@@ -145,14 +142,4 @@ async fn may_forward_ports(client: &Client, namespace: &str) -> Result<bool> {
     let review = api.create(&PostParams::default(), &review).await;
     let review = review.context("failed to check your permissions in the cluster")?;
     Ok(review.status.is_some_and(|status| status.allowed))
-}
-
-fn is_ready(pod: &Pod) -> bool {
-    let conditions = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.conditions.as_ref());
-    let mut conditions = conditions.into_iter().flatten();
-    pod.metadata.deletion_timestamp.is_none()
-        && conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }

@@ -1,7 +1,7 @@
 //! The arguments of `trilby rollout`.
 
-use clap::{Args, Subcommand, ValueEnum};
-use trilby_cli_support::KubeconfigFlags;
+use clap::{Args, Subcommand};
+use trilby_cli_support::{KubeconfigFlags, Output};
 
 /// The arguments of `trilby rollout`.
 #[derive(Debug, Args)]
@@ -38,10 +38,4 @@ pub(crate) enum Command {
     Resume,
     /// Return the updated workloads to the previous image
     Abort,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Output {
-    Text,
-    Json,
 }

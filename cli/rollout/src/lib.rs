@@ -2,7 +2,6 @@
 
 mod controller;
 mod flags;
-mod output;
 mod plan;
 mod read;
 mod status;
@@ -18,7 +17,6 @@ use trilby_crds::sidecar_rollout::{NAME, Phase, SidecarRollout};
 
 use flags::Command;
 pub use flags::Flags;
-use output::print;
 use read::{find, get};
 
 /// Runs a subcommand, and returns the exit code.
@@ -61,7 +59,7 @@ async fn control(
         )
         .await;
     let rollout = patched.context("failed to update the SidecarRollout")?;
-    print(flags, &rollout.spec, &format!("{effect}\n"))
+    flags.output.print(&rollout.spec, &format!("{effect}\n"))
 }
 
 #[expect(

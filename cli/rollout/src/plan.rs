@@ -8,7 +8,7 @@ use trilby_crds::sidecar_rollout::SidecarRollout;
 use trilby_k8s::{Object, list};
 use trilby_rollouts_core::{Cluster, Item, Plan, Settings, Source};
 
-use crate::{flags::Flags, output::print, text};
+use crate::{flags::Flags, text};
 
 /// The chart's default, which applies if rollouts are not enabled yet.
 const DEFAULT_WINDOW: &str = "always";
@@ -48,7 +48,7 @@ pub(crate) async fn show(
         status.as_ref().map_or("", |status| &status.last_namespace),
         trilby_runtime::now(),
     );
-    print(flags, &plan, &text::plan(image, &plan))
+    flags.output.print(&plan, &text::plan(image, &plan))
 }
 
 async fn read(client: &Client, namespace: &str) -> Result<Cluster> {

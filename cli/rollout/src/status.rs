@@ -9,12 +9,12 @@ use anyhow::Result;
 use indicatif::{ProgressBar, ProgressStyle};
 use kube::{Api, Client};
 use tokio::time::sleep;
+use trilby_cli_support::Output;
 use trilby_crds::sidecar_rollout::{Phase, SidecarRollout, SidecarRolloutStatus};
 
 use crate::{
     controller::{NOT_RUNNING, is_running, wait_until_running},
-    flags::{Flags, Output},
-    output::print,
+    flags::Flags,
     read::get,
     text,
 };
@@ -49,7 +49,7 @@ pub(crate) async fn show(
     }
     progress.finish_and_clear();
     let status = rollout.status.unwrap_or_default();
-    print(flags, &status, &text::status(&status))?;
+    flags.output.print(&status, &text::status(&status))?;
     Ok(needs_user(&status).into())
 }
 

@@ -8,6 +8,7 @@ use std::{
 use clap::Args;
 use trilby_config::GoDuration;
 use trilby_scheduler::LimitFlags;
+use trilby_scheduler_backup::admin;
 
 use crate::peers::{Peers, address};
 
@@ -53,6 +54,8 @@ pub(crate) struct Settings<'s> {
     pub(crate) unreachable_host_timeout: Option<GoDuration>,
     /// Overrides the scheduler's limits for each namespace.
     pub(crate) limits: Option<&'s LimitFlags>,
+    /// If true, `trilby scheduler` can reach the scheduler through a socket in the data directory.
+    pub(crate) has_admin_socket: bool,
 }
 
 /// Settings that control how sentry issues certificates.
@@ -152,6 +155,9 @@ impl Settings<'_> {
                 ),
             ],
         });
+        if self.has_admin_socket {
+            line.push(flag("--admin-socket", admin::socket(self.data)));
+        }
         let limits = self.limits.into_iter().flat_map(LimitFlags::arguments);
         line.extend(limits.map(OsString::from));
         line.extend(self.hold_flag());

@@ -4,3 +4,5 @@
 
 mod check;
 mod planted;
+#[cfg(target_os = "linux")]
+mod scheduler;

@@ -238,6 +238,11 @@ reasons! { findings {
          reminders and workflows are lost",
         "export the jobs, uninstall the release, delete old PVCs, and reinstall with \
          `dapr_scheduler.cluster.inMemoryStorage=false`; see docs/guides/scheduler-operations.md";
+    SchedulerNotBackedUp Warning
+        "the scheduler of a production installation has no scheduled backups. If its store is \
+         lost, all jobs and reminders are lost",
+        "set the Helm value `dapr_scheduler.backups.enabled=true`; see \
+         docs/guides/disaster-recovery.md";
     TenantLimitsDisabled Advice
         "many namespaces share the scheduler, and one of them can fill its store or delay the jobs \
          of the others",
@@ -1081,4 +1086,15 @@ reasons! { findings {
         "a scheduler replica has waited 2 minutes to join etcd, a new member has not caught up in \
          5 minutes, or a surplus member could not be removed",
         "follow the steps for unfinished scaling in docs/guides/scheduler-operations.md";
+    EtcdClusterRebuilt Info
+        "`trilby scheduler recover` rebuilt the etcd cluster from the data of one replica";
+    RestoreUnfinished Warning
+        "a restore of jobs began more than 10 minutes ago and has not finished. The jobs that it \
+         has stored do not fire",
+        "if `trilby scheduler restore` is no longer running, run it again with the same \
+         arguments, or run `trilby scheduler abort-restore`";
+    BackupFailed Warning
+        "a scheduled backup of the jobs failed, and is retried",
+        "fix the cause that the Event names. If the volume is full, enlarge it or reduce \
+         `dapr_scheduler.backups.keep`";
 }}

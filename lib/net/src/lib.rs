@@ -33,6 +33,8 @@ mod quota;
 mod response;
 mod socket;
 mod source;
+#[cfg(unix)]
+mod unix;
 mod waiting;
 
 pub use call_limit::{CallLimit, LimitedCalls};
@@ -45,3 +47,5 @@ pub use quota::{Quota, Share};
 pub use response::{hold, holding, streaming};
 pub use socket::{Call, Client, Socket};
 pub use source::SourceAddress;
+#[cfg(unix)]
+pub use unix::unix_incoming;

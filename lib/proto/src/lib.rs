@@ -40,6 +40,13 @@ pub mod replicas {
     }
 }
 
+/// The APIs for backups and disaster recovery of the scheduler.
+pub mod backup {
+    pub mod v1 {
+        include!("gen/trilby.backup.v1.rs");
+    }
+}
+
 /// The subset of etcd's v3 API that the scheduler uses.
 pub mod etcd {
     include!("gen/etcdserverpb.rs");

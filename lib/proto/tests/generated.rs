@@ -8,13 +8,14 @@ use std::{collections::BTreeMap, fs, path::Path};
 
 use expect_test::expect_file;
 
-const SOURCES: [&str; 7] = [
+const SOURCES: [&str; 8] = [
     "sentry.proto",
     "operator.proto",
     "placement.proto",
     "runtime.proto",
     "scheduler.proto",
     "replicas.proto",
+    "backup.proto",
     "etcd.proto",
 ];
 

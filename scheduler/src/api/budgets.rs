@@ -11,8 +11,8 @@ use trilby_scheduler_core::{Priority, RateLimiter, Usage, name::namespace_and_ta
 
 use crate::{
     events,
-    jobs::Hosts,
     limits::{Limits, quantity},
+    store::Hosts,
 };
 
 /// Number of bytes per job that do not count toward the write rate. The rate therefore never delays
@@ -45,8 +45,6 @@ pub(super) const LARGE_LIST_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum number of unfinished get requests per namespace. A request is unfinished until the
 /// client has read the response.
 const MAX_GETS: usize = 16;
-/// Maximum size of one page of a list or bulk delete, in bytes.
-const MAX_PAGE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// A reserved part of a namespace's budget. Dropping the permit releases the reservation.
 pub(super) type Permit = Share<String>;
@@ -149,12 +147,6 @@ impl Budgets {
     /// response is sent.
     pub(super) async fn large_list(&self, namespace: &str) -> Result<Permit, Rejection> {
         queue(&self.large_lists, tenant(namespace, self.has_mtls), 1).await
-    }
-
-    /// Returns the number of jobs per page for reading the jobs with this prefix.
-    pub(super) fn page_keys(&self, prefix: &str) -> usize {
-        let keys = MAX_PAGE_BYTES / self.usage.lock().largest(prefix);
-        keys.try_into().unwrap_or(usize::MAX)
     }
 
     /// Logs and publishes a rejection, waits for [`REJECTION_DELAY`], and returns the status for

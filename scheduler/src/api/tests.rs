@@ -20,6 +20,7 @@ use crate::{
     Flags,
     dispatcher::Dispatcher,
     etcd::{Client, Credentials},
+    store::etcd::EtcdStore,
 };
 
 const CALLER_ID: &str = "spiffe://elsewhere/ns/default/app";
@@ -89,7 +90,7 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let flags: Flags = trilby_config::args::parse_from(arguments).unwrap();
     let limits = flags.limits.limits();
     Api::new(
-        JobStore::new(etcd, None, None),
+        Arc::new(EtcdStore::for_tests(etcd)),
         Budgets::new(
             limits,
             true,

@@ -16,8 +16,8 @@ use trilby_scheduler_core::{
 use super::api::own_share;
 use crate::{
     dispatcher::DispatcherHandle,
-    jobs::Hosts,
     security::{Security, connect_to_replica},
+    store::Hosts,
 };
 
 /// A client of all replicas, including this one.

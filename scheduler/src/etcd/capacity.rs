@@ -11,7 +11,7 @@ use trilby_scheduler_core::{
     maintenance::{Estimate, Limits, Sample, padding},
 };
 
-use super::Client;
+use super::{Client, data_dir};
 use crate::flags::Flags;
 
 /// The quota that etcd applies if none is configured, in bytes (`DefaultQuotaBytes`).
@@ -54,7 +54,7 @@ impl Capacity {
         let estimate = Estimate::default();
         Self {
             etcd,
-            data_dir: flags.etcd.etcd_data_dir.clone(),
+            data_dir: data_dir::path(flags),
             state: Arc::new(Mutex::new(State { limits, estimate })),
             remeasured: Arc::new(Instant::now().into()),
             padding,
@@ -68,16 +68,25 @@ impl Capacity {
     /// # Errors
     /// Returns `RESOURCE_EXHAUSTED` if the member has reached the soft limit for `priority`.
     pub(crate) async fn admit(&self, bytes: usize, priority: Priority) -> Result<(), Status> {
-        if self.is_full(priority) {
-            self.remeasure().await;
-            if self.is_full(priority) {
-                return Err(Status::resource_exhausted(self.explanation()));
-            }
-        }
+        self.check(0, priority).await?;
         self.state.lock().estimate.admit(bytes as u64);
         for _ in 0..padding(bytes, self.bytes_per_log_entry) {
             // The queue is closed only while the process exits.
             let _ = self.padding.send(()).await;
+        }
+        Ok(())
+    }
+
+    /// Checks that the member stays below the soft limit for `priority` if it grows by `bytes`.
+    ///
+    /// # Errors
+    /// Returns `RESOURCE_EXHAUSTED` if it does not.
+    pub(crate) async fn check(&self, bytes: u64, priority: Priority) -> Result<(), Status> {
+        if !self.fits(bytes, priority) {
+            self.remeasure().await;
+            if !self.fits(bytes, priority) {
+                return Err(Status::resource_exhausted(self.explanation()));
+            }
         }
         Ok(())
     }
@@ -108,16 +117,18 @@ impl Capacity {
         };
         let volume = rustix::fs::statvfs(&self.data_dir).ok();
         let volume = volume.map(|volume| volume.f_blocks.saturating_mul(volume.f_frsize));
-        let mut state = self.state.lock();
         // Some file systems, such as ramfs, report a size of 0.
-        state.limits.volume = volume.filter(|size| *size > 0).unwrap_or(u64::MAX);
+        let volume = volume.filter(|size| *size > 0).unwrap_or(u64::MAX);
+        let volume = volume.saturating_sub(data_dir::set_aside_bytes(&self.data_dir));
+        let mut state = self.state.lock();
+        state.limits.volume = volume;
         state.estimate.measure(sample.used);
         Ok((sample, state.limits))
     }
 
-    fn is_full(&self, priority: Priority) -> bool {
+    fn fits(&self, bytes: u64, priority: Priority) -> bool {
         let state = self.state.lock();
-        state.estimate.used() >= state.limits.soft_limit(priority)
+        state.estimate.used().saturating_add(bytes) < state.limits.soft_limit(priority)
     }
 
     /// Measures the member immediately to detect freed space. Concurrent callers share one

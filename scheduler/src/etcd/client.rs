@@ -18,8 +18,8 @@ use tonic::{
     transport::{Channel, ClientTlsConfig, Endpoint},
 };
 use trilby_proto::etcd::{
-    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
-    kv_client::KvClient, maintenance_client::MaintenanceClient,
+    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, StatusRequest, TxnRequest,
+    TxnResponse, kv_client::KvClient, maintenance_client::MaintenanceClient,
 };
 use trilby_runtime::Backoff;
 use trilby_scheduler_store::Handle;
@@ -27,7 +27,7 @@ use trilby_scheduler_store::Handle;
 use super::{
     credentials::{Authenticated, Credentials},
     fence::Attempt,
-    request::{creation, end, is_created},
+    request::{creation, end, get, is_created, keys_read},
 };
 
 /// Timeout for etcd to start responding. Without a quorum, etcd itself times out after 7 s.
@@ -50,6 +50,9 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::fr
 /// Maximum size of the response to a read or a transaction, in bytes. If a page of keys exceeds
 /// this size, it is read in smaller pages.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
+/// HTTP/2 flow control window of a connection, in bytes. Each response that its reader has paused
+/// takes up to 2 MiB of it. If the window were used up, lease renewals would get no response.
+const CONNECTION_WINDOW: u32 = 1024 * 1024 * 1024;
 /// A key that does not exist. Reading it returns only the current revision.
 const REVISION_KEY: &str = "trilby/revision";
 
@@ -163,6 +166,16 @@ impl Client {
         Ok(response.await?.header.unwrap_or_default().revision)
     }
 
+    /// Returns the revision of the member that responds, which may be outdated. Makes one attempt,
+    /// and needs no quorum.
+    ///
+    /// # Errors
+    /// Returns an error if the member does not respond.
+    pub(crate) async fn member_revision(&self) -> Result<i64, Status> {
+        let status = self.maintenance().status(StatusRequest {}).await?;
+        Ok(status.into_inner().header.unwrap_or_default().revision)
+    }
+
     /// Returns the highest revision in any response so far. The current revision may be higher.
     pub(crate) fn last_seen_revision(&self) -> i64 {
         self.last_seen_revision.load(Ordering::Relaxed)
@@ -183,17 +196,41 @@ impl Client {
         Ok((response.kvs, response.header.unwrap_or_default().revision))
     }
 
-    /// Returns the keys from `first` to `last`, both inclusive.
+    /// Returns the keys from `first` to `last`, both inclusive, as they were at `revision`.
     ///
     /// # Errors
-    /// Returns an error if etcd rejects the request.
-    pub(crate) async fn between(&self, first: String, last: &str) -> Result<Vec<KeyValue>, Status> {
+    /// Returns `OUT_OF_RANGE` if the revision is compacted.
+    pub(crate) async fn between(
+        &self,
+        first: String,
+        last: String,
+        revision: i64,
+    ) -> Result<Vec<KeyValue>, Status> {
         let request = RangeRequest {
             key: first.into(),
-            range_end: [last.as_bytes(), &[0]].concat().into(),
+            range_end: (last + "\0").into(),
+            revision,
             ..RangeRequest::default()
         };
         Ok(self.range(request).await?.kvs)
+    }
+
+    /// Reads several keys at one revision. The result has one item for each key, in the same order.
+    ///
+    /// # Errors
+    /// Returns an error if etcd rejects the request, for example because it has too many keys.
+    pub(crate) async fn get_all(
+        &self,
+        keys: impl Iterator<Item = String>,
+    ) -> Result<Vec<Option<KeyValue>>, Status> {
+        let transaction = TxnRequest {
+            success: keys.map(get).collect(),
+            ..TxnRequest::default()
+        };
+        if transaction.success.is_empty() {
+            return Ok(Vec::new());
+        }
+        Ok(keys_read(self.transact(transaction).await?).collect())
     }
 
     /// Executes a transaction. The transaction must be idempotent, because a retry can apply it
@@ -329,6 +366,7 @@ fn endpoint(url: &str, tls: Option<ClientTlsConfig>) -> Result<Endpoint, tonic::
     let endpoint = Endpoint::from_shared(url)?
         .timeout(REQUEST_TIMEOUT)
         .connect_timeout(CONNECT_TIMEOUT)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true);
@@ -339,72 +377,4 @@ fn endpoint(url: &str, tls: Option<ClientTlsConfig>) -> Result<Endpoint, tonic::
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::atomic::{AtomicU32, Ordering};
-
-    use tokio::time::Instant;
-    use tonic::{Request, transport::Server};
-    use trilby_identity::Listener;
-    use trilby_proto::etcd::{
-        CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
-        PutResponse,
-        kv_server::{Kv, KvServer},
-    };
-
-    use super::*;
-
-    /// A fake etcd that never responds to the first transaction, as if the leader had failed.
-    #[derive(Default)]
-    struct Election(AtomicU32);
-
-    type RpcResult<T> = Result<Response<T>, Status>;
-
-    #[tonic::async_trait]
-    impl Kv for Election {
-        async fn range(&self, _: Request<RangeRequest>) -> RpcResult<RangeResponse> {
-            Err(Status::unimplemented("only transactions"))
-        }
-
-        async fn put(&self, _: Request<PutRequest>) -> RpcResult<PutResponse> {
-            Err(Status::unimplemented("only transactions"))
-        }
-
-        async fn delete_range(
-            &self,
-            _: Request<DeleteRangeRequest>,
-        ) -> RpcResult<DeleteRangeResponse> {
-            Err(Status::unimplemented("only transactions"))
-        }
-
-        async fn compact(&self, _: Request<CompactionRequest>) -> RpcResult<CompactionResponse> {
-            Err(Status::unimplemented("only transactions"))
-        }
-
-        async fn txn(&self, _: Request<TxnRequest>) -> RpcResult<TxnResponse> {
-            if self.0.fetch_add(1, Ordering::Relaxed) == 0 {
-                std::future::pending::<()>().await;
-            }
-            Ok(Response::new(TxnResponse::default()))
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn retries_lost_transaction_before_etcd_times_out() {
-        let listener = Listener::bind(&[([127, 0, 0, 1], 0).into()], None).await;
-        let listener = listener.unwrap();
-        let address = listener.address().unwrap().to_string();
-        let server = Server::builder()
-            .add_service(KvServer::new(Election::default()))
-            .serve_with_incoming(listener.incoming());
-        let client = Client::new(&[address], Credentials::default(), None).unwrap();
-        let start = Instant::now();
-        tokio::select! {
-            result = server => result.unwrap(),
-            done = client.apply(Vec::new()) => done.unwrap(),
-        }
-        assert!(
-            start.elapsed() < Duration::from_secs(7),
-            "the retry should happen within 7 s on the paused clock"
-        );
-    }
-}
+mod tests;

@@ -17,6 +17,12 @@ const LAYOUT: &str = "dapr-0.1";
 /// Name of the directory for `--etcd-in-process`. This directory is a sibling of etcd's data
 /// directory.
 pub(crate) const STORE: &str = "store";
+/// Suffix of the directory that keeps the data of a removed member.
+const REMOVED: &str = "removed";
+/// Suffix of the directory that keeps the data from before a recovery.
+const ORIGINAL: &str = "before-recovery";
+/// Suffix of the copy of the data on which a recovery works.
+const COPY: &str = "recovering";
 
 /// Returns the data directory of this replica's etcd. In Kubernetes, the chart gives each replica
 /// its own volume, so the path does not include the replica's ID.
@@ -67,12 +73,73 @@ pub(super) fn defragmented_bytes(data: &Path) -> u64 {
 /// # Errors
 /// Returns an error if the directory cannot be renamed or old files cannot be removed.
 pub(super) fn set_aside(data: &Path) -> io::Result<()> {
-    let aside = data.with_file_name(format!("{LAYOUT}-removed"));
-    if aside.try_exists()? {
-        fs::remove_dir_all(&aside)?;
-    }
-    fs::rename(data, aside)?;
+    replace(&sibling(data, REMOVED), data)?;
     unmark_new(data)
+}
+
+/// Returns the total size of the old data that is kept next to the data directory, in bytes.
+pub(super) fn set_aside_bytes(data: &Path) -> u64 {
+    let kept = [REMOVED, ORIGINAL].map(|suffix| size(&sibling(data, suffix)));
+    kept.into_iter().flatten().sum()
+}
+
+/// Returns the total size of the files in a directory and its subdirectories, in bytes.
+pub(super) fn size(directory: &Path) -> io::Result<u64> {
+    let sizes = fs::read_dir(directory)?.map(|entry| {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
+        if metadata.is_dir() {
+            return size(&entry.path());
+        }
+        Ok(metadata.len())
+    });
+    sizes.sum()
+}
+
+/// Returns the directory in which a recovery works on a copy of the data.
+pub(super) fn recovery_copy(data: &Path) -> PathBuf {
+    sibling(data, COPY)
+}
+
+/// Makes the [`recovery_copy`] the data directory, and keeps the original data next to it. Returns
+/// the new path of the original.
+///
+/// # Errors
+/// Returns an error if a directory cannot be renamed.
+pub(super) fn adopt_recovery_copy(data: &Path) -> io::Result<PathBuf> {
+    let original = sibling(data, ORIGINAL);
+    replace(&original, data)?;
+    replace(data, &recovery_copy(data))?;
+    Ok(original)
+}
+
+/// Cleans up after a recovery that failed or was interrupted. The copy is complete if the original
+/// was already renamed, and is deleted otherwise.
+///
+/// # Errors
+/// Returns an error if the copy cannot be renamed or deleted.
+pub(super) fn settle_recovery(data: &Path) -> io::Result<()> {
+    let copy = recovery_copy(data);
+    if !copy.try_exists()? {
+        Ok(())
+    } else if data.try_exists()? {
+        fs::remove_dir_all(copy)
+    } else {
+        replace(data, &copy)
+    }
+}
+
+/// Renames the directory `source` to `target` durably. Deletes an existing `target` first.
+fn replace(target: &Path, source: &Path) -> io::Result<()> {
+    if target.try_exists()? {
+        fs::remove_dir_all(target)?;
+    }
+    fs::rename(source, target)?;
+    File::open(target.parent().ok_or(io::ErrorKind::InvalidInput)?)?.sync_all()
+}
+
+fn sibling(data: &Path, suffix: &str) -> PathBuf {
+    data.with_file_name(format!("{LAYOUT}-{suffix}"))
 }
 
 /// Records that the data belongs to a new cluster with these members. A cluster is new until it has
@@ -105,7 +172,7 @@ pub(super) fn unmark_new(data: &Path) -> io::Result<()> {
 }
 
 fn new_mark(data: &Path) -> PathBuf {
-    data.with_file_name(format!("{LAYOUT}-new"))
+    sibling(data, "new")
 }
 
 /// Returns true if nothing was ever committed to this data directory. Either the directory has no
@@ -114,6 +181,10 @@ fn new_mark(data: &Path) -> PathBuf {
 /// # Errors
 /// Returns an error if the directory cannot be read.
 pub(crate) fn is_new(data: &Path) -> io::Result<bool> {
+    // The data directory is briefly missing at the end of a recovery.
+    if recovery_copy(data).try_exists()? {
+        return Ok(false);
+    }
     Ok(is_empty(data)? || new_mark(data).try_exists()?)
 }
 
@@ -128,6 +199,8 @@ pub(super) fn is_empty(data: &Path) -> io::Result<bool> {
 
 #[cfg(test)]
 mod tests {
+    use rstest::rstest;
+
     use super::*;
 
     #[test]
@@ -144,6 +217,33 @@ mod tests {
             unmark_new(&data).unwrap();
             assert!(!is_new(&data).unwrap() && !has_different_members(&data, "a,b,c"));
         }
+    }
+
+    #[rstest]
+    #[case::while_copying(false, "original")]
+    #[case::between_the_renames(true, "copy")]
+    fn an_interrupted_recovery_leaves_one_complete_directory(
+        #[case] is_renamed: bool,
+        #[case] expected: &str,
+    ) {
+        let root = tempfile::tempdir().unwrap();
+        let data = root.path().join(LAYOUT);
+        let original = if is_renamed {
+            sibling(&data, ORIGINAL)
+        } else {
+            data.clone()
+        };
+        for (directory, text) in [(&original, "original"), (&recovery_copy(&data), "copy")] {
+            fs::create_dir_all(directory.join("member/wal")).unwrap();
+            fs::write(directory.join("file"), text).unwrap();
+        }
+        assert!(!is_new(&data).unwrap());
+
+        settle_recovery(&data).unwrap();
+        let text = |directory: &Path| fs::read_to_string(directory.join("file")).unwrap();
+        assert_eq!(text(&data), expected);
+        assert_eq!(text(&original), "original");
+        assert!(!recovery_copy(&data).exists());
     }
 
     #[test]

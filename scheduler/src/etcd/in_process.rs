@@ -1,6 +1,6 @@
 //! Runs the in-process store of a single-replica scheduler and serves it through etcd's API.
 
-use std::{convert::Infallible, future::pending, io};
+use std::{convert::Infallible, future::pending, io, net::Ipv4Addr, path::Path};
 
 use anyhow::{Context, Result, ensure};
 use tokio::{net::UnixListener, sync::watch};
@@ -43,9 +43,9 @@ impl InProcess {
             .and_then(|exists| Ok(exists || data_dir::is_empty(&etcd)?));
         ensure!(
             is_free.with_context(|| format!("failed to read {}", directory.display()))?,
-            "{} contains jobs stored by etcd: start once without --etcd-in-process and run `dapr \
-             scheduler export`, then remove that directory, restart with --etcd-in-process and \
-             import the jobs",
+            "{} contains jobs stored by etcd: start once without --etcd-in-process and back up \
+             the jobs, then remove that directory, restart with --etcd-in-process and restore the \
+             jobs",
             etcd.display()
         );
         let quota = flags.etcd.etcd_space_quota.units().unwrap_or(i64::MAX);
@@ -94,6 +94,24 @@ impl InProcess {
     }
 }
 
+/// Opens the in-process store in `directory` and runs `work` with a client for it.
+pub(crate) async fn with_store<F: Future>(
+    directory: &Path,
+    work: impl FnOnce(Client) -> F,
+) -> Result<F::Output> {
+    let store = Store::open(directory, u64::MAX)?;
+    let listener = Listener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()], None).await?;
+    let address = listener.address()?.to_string();
+    let client = Client::in_process(store.handle(), address)?;
+    let done = CancellationToken::new();
+    let worked = async {
+        let _done = done.drop_guard_ref();
+        Ok(work(client).await)
+    };
+    let ((), output) = tokio::try_join!(serve(store, listener, done.clone()), worked)?;
+    Ok(output)
+}
+
 /// Binds the Unix socket or TCP port that the flags select. Returns the listener and its address.
 async fn listen(flags: &EtcdFlags) -> Result<(ApiListener, String)> {
     let Some(path) = &flags.etcd_client_socket else {
@@ -101,9 +119,7 @@ async fn listen(flags: &EtcdFlags) -> Result<(ApiListener, String)> {
         let address = listener.address()?.to_string();
         return Ok((ApiListener::Tcp(listener), address));
     };
-    let listener = socket::prepare(path).and_then(|()| UnixListener::bind(path));
-    let listener = listener.with_context(|| format!("failed to listen on {}", path.display()))?;
-    Ok((ApiListener::Unix(listener), socket::url(path)))
+    Ok((ApiListener::Unix(socket::listen(path)?), socket::url(path)))
 }
 
 /// Listens on the port where the `dapr scheduler` command expects etcd. If that port is in use,

@@ -1,6 +1,5 @@
 //! Reads all keys that have a given prefix, one page at a time.
 
-use bytes::Bytes;
 use tonic::{Code, Status};
 use trilby_proto::etcd::{KeyValue, RangeRequest, RangeResponse};
 use trilby_scheduler_core::pagination::{PageSummary, Paginator};
@@ -24,8 +23,6 @@ pub(crate) struct Page {
     pub(crate) keys: Vec<KeyValue>,
     /// The revision at which the page was read.
     pub(crate) revision: i64,
-    /// The exclusive end of the key range covered by this page and all earlier pages.
-    pub(crate) end: Bytes,
 }
 
 // === impl Pages ===
@@ -46,15 +43,14 @@ impl Pages {
     /// limit.
     pub(crate) async fn next(&mut self) -> Result<Option<Page>, Status> {
         while let Some(request) = self.paginator.request() {
-            let end = Bytes::from(request.end);
             let response = self.etcd.range(RangeRequest {
                 key: request.start.into(),
-                range_end: end.clone(),
+                range_end: request.end.into(),
                 limit: request.limit.try_into().unwrap_or(i64::MAX),
                 ..RangeRequest::default()
             });
             match response.await {
-                Ok(response) => return Ok(Some(self.advance(response, end))),
+                Ok(response) => return Ok(Some(self.advance(response))),
                 Err(status) if is_too_large(&status) && self.paginator.shrink() => {}
                 Err(status) => return Err(status),
             }
@@ -62,7 +58,7 @@ impl Pages {
         Ok(None)
     }
 
-    fn advance(&mut self, response: RangeResponse, range_end: Bytes) -> Page {
+    fn advance(&mut self, response: RangeResponse) -> Page {
         let keys = response.kvs;
         let bounds = keys.first().zip(keys.last()).filter(|_| response.more);
         let sizes = keys.iter().map(|found| found.key.len() + found.value.len());
@@ -71,11 +67,9 @@ impl Pages {
             count: response.count.try_into().unwrap_or_default(),
             largest: sizes.max().unwrap_or_default(),
         });
-        let next = self.paginator.request();
         Page {
             keys,
             revision: response.header.unwrap_or_default().revision,
-            end: next.map_or(range_end, |request| request.start.into()),
         }
     }
 }

@@ -108,10 +108,16 @@ pub(crate) fn end(prefix: &str) -> Bytes {
 /// Returns the key read by the first operation of a transaction. Returns `None` if that operation
 /// is not a read or found no key.
 pub(crate) fn first_key(response: TxnResponse) -> Option<KeyValue> {
-    match response.responses.into_iter().next()?.response? {
+    keys_read(response).next()?
+}
+
+/// Returns the key read by each operation of a transaction, as [`first_key`] does for the first.
+pub(crate) fn keys_read(response: TxnResponse) -> impl Iterator<Item = Option<KeyValue>> {
+    let responses = response.responses.into_iter();
+    responses.map(|operation| match operation.response? {
         Response::ResponseRange(range) => range.kvs.into_iter().next(),
         _ => None,
-    }
+    })
 }
 
 /// Returns the response to a [`nested`] transaction.

@@ -1,16 +1,9 @@
 //! Runs this replica's etcd process and restarts it when it exits.
 
-use std::{
-    env, io,
-    path::PathBuf,
-    process::{ExitStatus, Stdio},
-    slice,
-    time::Duration,
-};
+use std::{io, path::PathBuf, process::ExitStatus, slice, sync::Arc, time::Duration};
 
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
-    process::{Child, Command},
+    process::Child,
     time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
@@ -21,7 +14,10 @@ use trilby_runtime::{Backoff, Target};
 use super::{
     Client, ClusterError, Credentials,
     arguments::{arguments, own_address},
-    data_dir, launcher, log, members, socket,
+    data_dir, log, members,
+    program::{Missing, Program, stop},
+    rebuild::Rebuilds,
+    socket,
 };
 use crate::{
     events,
@@ -29,13 +25,6 @@ use crate::{
     replicas::{Scaler, Topology},
 };
 
-/// Paths to try if the etcd binary is not in the scheduler's own directory. `PATH` is not used
-/// because it may be unset. The `trilby-etcd` package installs etcd at the first path.
-const PATHS: [&str; 3] = [
-    "/usr/lib/trilby/etcd",
-    "/usr/local/bin/etcd",
-    "/usr/bin/etcd",
-];
 /// Minimum and maximum backoff between restarts of etcd. The values match Dapr's.
 const RESTART_INTERVALS: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(10)];
 /// Interval between status checks while etcd is starting.
@@ -47,22 +36,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const LIVENESS_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long a shutdown waits to learn whether the local etcd member was removed from the cluster.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long etcd may take to exit after SIGTERM before it is killed.
-const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An error that prevents etcd from starting.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub(crate) enum ServerError {
     /// The etcd binary was not found.
-    #[error(
-        "failed to find the etcd binary next to {own} or at {PATHS:?}; install the trilby-etcd \
-         package"
-    )]
-    Missing {
-        /// The path of the scheduler's binary.
-        own: String,
-    },
+    #[error(transparent)]
+    Missing(#[from] Missing),
     /// `--etcd-initial-cluster` is invalid.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
@@ -74,8 +55,8 @@ pub(crate) enum ServerError {
 /// The configuration and supervisor of this replica's etcd process.
 #[derive(Debug)]
 pub(crate) struct Server {
-    program: PathBuf,
-    arguments: Vec<String>,
+    program: Program,
+    rebuilds: Arc<Rebuilds>,
     /// The comma-separated entries of `--etcd-initial-cluster`.
     members: String,
     root: PathBuf,
@@ -110,8 +91,8 @@ impl Server {
         let address = own_address(&flags.etcd);
         let identity = topology.as_ref().map(|_| flags.identity_directory());
         Ok(Self {
-            program: program()?,
-            arguments: arguments(flags, &data, identity.as_deref())?,
+            program: Program::find(arguments(flags, &data, identity.as_deref())?)?,
+            rebuilds: Arc::new(Rebuilds::new(flags)),
             members: flags.etcd.etcd_initial_cluster.join(","),
             root: flags.etcd.etcd_data_dir.clone(),
             data,
@@ -125,6 +106,11 @@ impl Server {
     /// Returns a client for this etcd.
     pub(crate) fn client(&self) -> Client {
         self.client.clone()
+    }
+
+    /// Returns the handle through which a recovery asks this supervisor to rebuild the cluster.
+    pub(crate) fn rebuilds(&self) -> Arc<Rebuilds> {
+        self.rebuilds.clone()
     }
 
     /// Returns etcd's client address: host:port or the URL of a Unix socket.
@@ -169,6 +155,11 @@ impl Server {
             if stopping.is_cancelled() {
                 return;
             }
+            if let Some(rebuild) = self.rebuilds.take() {
+                let rebuilding = rebuild.run(&self.program, &self.data, &pod_events);
+                stopping.run_until_cancelled(rebuilding).await;
+                continue;
+            }
             let wait = backoff.next_wait();
             let exit = describe(exit);
             // Dapr's integration suite looks for this line.
@@ -185,6 +176,7 @@ impl Server {
         shutdown: &Shutdown,
     ) -> io::Result<ExitStatus> {
         let stopping = &shutdown.drained;
+        data_dir::settle_recovery(&self.data)?;
         if data_dir::has_different_members(&self.data, &self.members)
             && !data_dir::is_empty(&self.data)?
         {
@@ -214,7 +206,7 @@ impl Server {
         exit
     }
 
-    /// Reports etcd's health until etcd exits, hangs or is stopped by the shutdown.
+    /// Reports etcd's health until etcd exits, hangs, or is stopped by the shutdown or a recovery.
     async fn monitor(
         &self,
         mut child: Child,
@@ -229,6 +221,7 @@ impl Server {
         tokio::select! {
             status = child.wait() => return status,
             Err(error) = reporting => return Err(error),
+            () = self.rebuilds.requested() => return stop(child).await,
             () = shutdown.drained.cancelled() => {}
         }
         self.shut_down(child).await
@@ -269,25 +262,11 @@ impl Server {
     }
 
     fn start(&self, existing: Option<Vec<String>>) -> io::Result<Child> {
-        // If a flag is repeated, etcd uses the last value.
         let joining = existing.map(|members| {
             let members = format!("--initial-cluster={}", members.join(","));
             [members, "--initial-cluster-state=existing".to_owned()]
         });
-        let mut command = Command::from(launcher::command(&self.program));
-        command
-            .args(&self.arguments)
-            .args(joining.into_iter().flatten())
-            // etcd would read environment variables as flags.
-            .env_clear()
-            // By default the heap grows to twice the live data, which includes the Raft log.
-            .env("GOGC", "30")
-            .env("GOMAXPROCS", half_of_cores().to_string())
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true);
-        command.spawn()
+        self.program.start(joining.into_iter().flatten())
     }
 
     /// Reports `ready` as healthy while etcd responds and has no alarm. After the first response,
@@ -348,39 +327,6 @@ impl Server {
             sleep(interval).await;
         }
     }
-}
-
-/// Returns half the number of CPU cores. etcd and the scheduler each use this many cores.
-///
-/// The two processes share one container. If each used all cores, much of their CPU time would go
-/// into waking idle threads (docs/adr/0018).
-pub(crate) fn half_of_cores() -> usize {
-    trilby_runtime::cores().div_ceil(2)
-}
-
-fn program() -> Result<PathBuf, ServerError> {
-    let own = env::current_exe().unwrap_or_default();
-    let beside = own.with_file_name("etcd");
-    let mut known = [beside].into_iter().chain(PATHS.map(PathBuf::from));
-    known
-        .find(|path| path.is_file())
-        .ok_or_else(|| ServerError::Missing {
-            own: own.display().to_string(),
-        })
-}
-
-/// Sends SIGTERM so that etcd shuts down gracefully, and kills it after [`STOP_TIMEOUT`].
-async fn stop(mut child: Child) -> io::Result<ExitStatus> {
-    let id = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-    if let Some(id) = id {
-        kill_process(id, Signal::TERM)?;
-    }
-    if let Ok(exit) = timeout(STOP_TIMEOUT, child.wait()).await {
-        return exit;
-    }
-    tracing::warn!("etcd did not exit in time; killing it");
-    child.kill().await?;
-    child.wait().await
 }
 
 fn describe(exit: io::Result<ExitStatus>) -> String {

@@ -1,6 +1,6 @@
-//! The Unix socket of `--etcd-client-socket`.
+//! The Unix sockets of `--etcd-client-socket` and `--admin-socket`.
 //!
-//! etcd's API has no authentication. Every local user can connect to a loopback port, but only the
+//! Neither API has authentication. Every local user can connect to a loopback port, but only the
 //! owner can reach a socket in a directory with mode 0700.
 
 use std::{
@@ -10,7 +10,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use tokio::net::UnixListener;
 
 /// The URL scheme that etcd and tonic use for Unix sockets.
 pub(super) const SCHEME: &str = "unix://";
@@ -37,6 +38,15 @@ pub(crate) fn parse(text: &str) -> Result<PathBuf> {
 /// Returns the URL of the socket.
 pub(super) fn url(path: &Path) -> String {
     format!("{SCHEME}{}", path.display())
+}
+
+/// Listens on a socket that only this user can reach.
+///
+/// # Errors
+/// Returns an error if [`prepare`] fails or the socket cannot be bound.
+pub(crate) fn listen(path: &Path) -> Result<UnixListener> {
+    let listener = prepare(path).and_then(|()| UnixListener::bind(path));
+    listener.with_context(|| format!("failed to listen on {}", path.display()))
 }
 
 /// Creates the directory of the socket with mode 0700, and removes the socket that an earlier

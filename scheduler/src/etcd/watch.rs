@@ -1,7 +1,8 @@
-//! A stream of the changes to the keys with a prefix.
+//! A stream of the changes to a range of keys.
 
 use std::convert::Infallible;
 
+use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream, stream::BoxStream};
 use tokio::sync::oneshot;
 use tonic::Status;
@@ -10,7 +11,7 @@ use trilby_proto::etcd::{
     watch_request::RequestUnion,
 };
 
-use super::{Client, request::end};
+use super::Client;
 
 /// Maximum size of a watch response, in bytes. It is effectively unlimited, because one response
 /// contains all changes of a revision.
@@ -23,17 +24,23 @@ const BATCH_SIZE: usize = 100;
 pub(crate) struct Watch {
     etcd: Client,
     responses: BoxStream<'static, Result<WatchResponse, Status>>,
+    compacted: Option<i64>,
 }
 
 // === impl Watch ===
 
 impl Watch {
-    /// Watches the keys that start with `prefix`. The watch reports only changes that are newer
-    /// than revision `after`.
-    pub(crate) async fn open(etcd: &Client, prefix: &str, after: i64) -> Result<Self, Status> {
+    /// Watches the keys from `start` up to but not including `end`. The watch reports only changes
+    /// that are newer than revision `after`.
+    pub(crate) async fn open(
+        etcd: &Client,
+        start: &str,
+        end: Bytes,
+        after: i64,
+    ) -> Result<Self, Status> {
         let create = WatchCreateRequest {
-            key: prefix.to_owned().into(),
-            range_end: end(prefix),
+            key: start.to_owned().into(),
+            range_end: end,
             start_revision: after + 1,
             progress_notify: true,
             ..WatchCreateRequest::default()
@@ -42,12 +49,21 @@ impl Watch {
             Some(store) => store.watch(create).map(Ok).boxed(),
             None => open_stream(etcd, create).await?,
         };
-        let etcd = etcd.clone();
-        Ok(Self { etcd, responses })
+        Ok(Self {
+            etcd: etcd.clone(),
+            responses,
+            compacted: None,
+        })
+    }
+
+    /// Returns the revision at which etcd's history begins, if the watch failed because it needed
+    /// older revisions.
+    pub(crate) fn compacted(&self) -> Option<i64> {
+        self.compacted
     }
 
     /// Waits for at least one change, and returns it together with other changes that have already
-    /// arrived.
+    /// arrived. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Vec<Event>, Status> {
         let mut changes = self.receive().await?;
         changes.append(&mut self.ready()?);
@@ -55,7 +71,7 @@ impl Watch {
     }
 
     /// Returns a batch of the changes that have already arrived, without waiting.
-    pub(crate) fn ready(&mut self) -> Result<Vec<Event>, Status> {
+    fn ready(&mut self) -> Result<Vec<Event>, Status> {
         let mut changes = Vec::new();
         while changes.len() < BATCH_SIZE
             && let Some(received) = self.receive().now_or_never()
@@ -72,7 +88,10 @@ impl Watch {
             if response.canceled {
                 let reason = match response.compact_revision {
                     0 => response.cancel_reason,
-                    revision => format!("the history before revision {revision} was compacted"),
+                    revision => {
+                        self.compacted = Some(revision);
+                        format!("the history before revision {revision} was compacted")
+                    }
                 };
                 return Err(Status::aborted(reason));
             }

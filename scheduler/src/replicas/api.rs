@@ -4,11 +4,12 @@ use std::path::PathBuf;
 
 use tonic::{Request, Response, Status};
 use trilby_proto::replicas::v1::{
-    JoinRequest, JoinResponse, ListPeersRequest, ListPeersResponse,
+    InspectRequest, InspectResponse, JoinRequest, JoinResponse, ListPeersRequest,
+    ListPeersResponse,
     replicas_server::{Replicas, ReplicasServer},
 };
 
-use super::Topology;
+use super::{Recovery, Topology};
 use crate::{
     etcd::{Client, Members, data_dir},
     flags::Flags,
@@ -18,6 +19,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct ReplicasApi {
     topology: Topology,
+    recovery: Recovery,
     members: Members,
     data_dir: PathBuf,
 }
@@ -26,9 +28,15 @@ pub(crate) struct ReplicasApi {
 
 impl ReplicasApi {
     /// Creates the gRPC service. `etcd` is the client for this replica's etcd member.
-    pub(crate) fn server(etcd: Client, topology: Topology, flags: &Flags) -> ReplicasServer<Self> {
+    pub(crate) fn server(
+        etcd: Client,
+        topology: Topology,
+        recovery: Recovery,
+        flags: &Flags,
+    ) -> ReplicasServer<Self> {
         ReplicasServer::new(Self {
             members: Members::new(etcd, topology.events.clone()),
+            recovery,
             topology,
             data_dir: data_dir::path(flags),
         })
@@ -81,6 +89,14 @@ impl Replicas for ReplicasApi {
         self.topology.security.authorize_replica(&request)?;
         let peers = self.topology.entries();
         Ok(Response::new(ListPeersResponse { peers }))
+    }
+
+    async fn inspect(
+        &self,
+        request: Request<InspectRequest>,
+    ) -> Result<Response<InspectResponse>, Status> {
+        self.topology.security.authorize_replica(&request)?;
+        self.recovery.inspect().await.map(Response::new)
     }
 }
 

@@ -49,7 +49,10 @@ impl Topology {
                 Verdict::Wait(reasons) => reasons,
             };
             if reported.elapsed() > REPORT_FAILURE_AFTER {
-                let note = format!("failed to join the etcd cluster; retrying: {reasons}");
+                let note = format!(
+                    "failed to join the etcd cluster; retrying: {reasons}; if most replicas have \
+                     lost their data, run `trilby scheduler recover`"
+                );
                 report_failure(&self.events, note);
                 reported = Instant::now();
             } else if reasons != logged {

@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, io, time::Duration};
 
-use futures::{Stream, stream};
+use futures::Stream;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::UnixListener,
@@ -12,7 +12,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 use trilby_identity::Listener;
-use trilby_net::CallLimit;
+use trilby_net::{CallLimit, unix_incoming};
 use trilby_proto::etcd::{
     kv_server::KvServer, lease_server::LeaseServer, maintenance_server::MaintenanceServer,
     watch_server::WatchServer,
@@ -74,15 +74,7 @@ pub async fn serve_unix(
     listener: UnixListener,
     stopping: CancellationToken,
 ) -> Result<(), ServeError> {
-    let incoming = stream::unfold(listener, |listener| async {
-        let accepted = listener.accept().await;
-        if accepted.is_err() {
-            // Errors such as EMFILE repeat immediately.
-            sleep(INTERVAL).await;
-        }
-        Some((accepted.map(|(stream, _)| stream), listener))
-    });
-    serve_incoming(store, incoming, stopping).await
+    serve_incoming(store, unix_incoming(listener), stopping).await
 }
 
 async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static>(

@@ -6,9 +6,10 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use trilby_cli_support::forward_port;
 use trilby_console_core::LoopbackPort;
 use trilby_model::shared::{PORT_FORWARD_PORT, preface};
-use trilby_runtime::{BoxError, chain};
+use trilby_runtime::BoxError;
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -30,15 +31,7 @@ impl Loopback {
             return Ok(Box::new(stream));
         };
         let pods = Api::<Pod>::namespaced(self.0.clone(), namespace);
-        let mut forwarder = pods.portforward(pod, &[target.port]).await.map_err(|error| {
-            format!(
-                "failed to forward a port to pod {namespace}/{pod}, which requires the permissions \
-                 to get and create pods/portforward: {}",
-                chain(&error)
-            )
-        })?;
-        let stream = forwarder.take_stream(target.port);
-        let mut stream = stream.ok_or("the API server opened no stream")?;
+        let mut stream = forward_port(&pods, pod, target.port).await?;
         if target.port == PORT_FORWARD_PORT {
             // Only this process can use the connection, so its requests need no token.
             stream.write_all(preface::of("").as_bytes()).await?;

@@ -145,6 +145,7 @@ impl Config {
             peers,
             unreachable_host_timeout: self.unreachable_host_timeout,
             limits: Some(&self.limits),
+            has_admin_socket: true,
         }
     }
 }

@@ -26,6 +26,21 @@ pub struct ListPeersResponse {
     #[prost(string, repeated, tag = "1")]
     pub peers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectResponse {
+    /// True if the responder's volume holds the data of an etcd member.
+    #[prost(bool, tag = "1")]
+    pub has_data: bool,
+    /// True if the responder's etcd member is part of a quorum.
+    #[prost(bool, tag = "2")]
+    pub has_quorum: bool,
+    /// The latest revision in the responder's data. Absent if its etcd does not respond, which is the
+    /// case if etcd has not had a quorum since it started.
+    #[prost(int64, optional, tag = "3")]
+    pub revision: ::core::option::Option<i64>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetShareRequest {
     #[prost(string, tag = "1")]
@@ -186,6 +201,31 @@ pub mod replicas_client {
                 .insert(GrpcMethod::new("trilby.scheduler.v1.Replicas", "ListPeers"));
             self.inner.unary(req, path, codec).await
         }
+        /// Called before a recovery, to learn which replicas still have data.
+        pub async fn inspect(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InspectResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/trilby.scheduler.v1.Replicas/Inspect",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("trilby.scheduler.v1.Replicas", "Inspect"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -214,6 +254,11 @@ pub mod replicas_server {
             tonic::Response<super::ListPeersResponse>,
             tonic::Status,
         >;
+        /// Called before a recovery, to learn which replicas still have data.
+        async fn inspect(
+            &self,
+            request: tonic::Request<super::InspectRequest>,
+        ) -> std::result::Result<tonic::Response<super::InspectResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct ReplicasServer<T> {
@@ -364,6 +409,49 @@ pub mod replicas_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListPeersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/trilby.scheduler.v1.Replicas/Inspect" => {
+                    #[allow(non_camel_case_types)]
+                    struct InspectSvc<T: Replicas>(pub Arc<T>);
+                    impl<T: Replicas> tonic::server::UnaryService<super::InspectRequest>
+                    for InspectSvc<T> {
+                        type Response = super::InspectResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Replicas>::inspect(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InspectSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -22,7 +22,14 @@ pub const LEGACY_AUDIENCE: &str = "dapr.io/sentry";
 const CONTROL_PLANE: &str = "dapr.io/control-plane";
 const APP_ID: &str = "dapr.io/app-id";
 const CONFIGURATION: &str = "dapr.io/config";
-const SERVICES: [&str; 5] = ["operator", "placement", "injector", "sentry", "scheduler"];
+const SERVICES: [&str; 6] = [
+    "operator",
+    "placement",
+    "injector",
+    "sentry",
+    "scheduler",
+    "scheduler-backups",
+];
 
 /// The key of the pod UID in a `TokenReview` response. The key is in the `extra` field of the user
 /// info, and identifies the pod that the token is bound to.

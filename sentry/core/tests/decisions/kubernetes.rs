@@ -149,6 +149,7 @@ fn jwt(payload: &Value) -> String {
 #[case::injector("dapr-injector", "dapr-system", &[("control-plane", "injector")], "cluster.local")]
 #[case::sentry("dapr-sentry", "dapr-system", &[("control-plane", "sentry")], "cluster.local")]
 #[case::scheduler("dapr-scheduler", "dapr-system", &[("control-plane", "scheduler"), ("config", "ignored")], "cluster.local")]
+#[case::backups("dapr-scheduler-backups", "dapr-system", &[("control-plane", "scheduler-backups")], "cluster.local")]
 #[case::other_namespace("dapr-operator", "ns", &[("control-plane", "operator")],
     "control plane service in namespace 'ns' is not allowed")]
 #[case::unknown("dapr-dashboard", "dapr-system", &[("control-plane", "dashboard")],

@@ -5,8 +5,8 @@ use std::{
     fs,
     future::pending,
     io,
-    net::Ipv4Addr,
     path::{Path, PathBuf},
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -18,21 +18,14 @@ use anyhow::Result;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
 use tonic::Status;
-use trilby_identity::Listener;
-use trilby_proto::etcd::{KeyValue, TxnRequest, compare::TargetUnion};
 use trilby_runtime::chain;
-use trilby_scheduler_core::name::JOBS;
-use trilby_scheduler_store::{Store, serve};
+use trilby_scheduler_core::StoredJob;
 
+use super::{keys::job_key, read, restore::creation};
 use crate::{
-    etcd::{
-        Client, Lease, Pages,
-        data_dir::STORE,
-        request::{delete, expect, put},
-    },
-    jobs::counter_key,
+    etcd::{Client, Lease, data_dir::STORE, request::delete, with_store},
+    store::exported,
 };
 
 /// Number of jobs migrated concurrently. If the process crashes, up to this many jobs may be
@@ -51,7 +44,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Runs this replica's job migration, and tracks the migrations of other replicas. Clones share
 /// their state.
 #[derive(Clone, Debug)]
-pub(crate) struct Migration {
+pub(super) struct Migration {
     etcd: Client,
     /// True until this replica's first migration attempt has finished. The flag covers the period
     /// before the replica has announced the migration in etcd.
@@ -61,14 +54,14 @@ pub(crate) struct Migration {
 // === impl Migration ===
 
 impl Migration {
-    pub(crate) fn new(etcd: Client) -> Self {
+    pub(super) fn new(etcd: Client) -> Self {
         let is_pending = Arc::new(AtomicBool::new(true));
         Self { etcd, is_pending }
     }
 
     /// Migrates the jobs of all in-process stores under `root`, and then removes those stores.
     /// `root` is the former `--etcd-data-dir`. Retries until the migration succeeds.
-    pub(crate) async fn run(self, root: PathBuf) -> Infallible {
+    pub(super) async fn run(self, root: PathBuf) -> Infallible {
         loop {
             let moved = move_stores(&root, &self.etcd).await;
             // A file that cannot be read must not block deletes forever.
@@ -93,7 +86,7 @@ impl Migration {
     ///
     /// # Errors
     /// Returns `UNAVAILABLE` if the migration does not finish within [`DELETE_TIMEOUT`].
-    pub(crate) async fn finished(&self) -> Result<(), Status> {
+    pub(super) async fn finished(&self) -> Result<(), Status> {
         let finished = timeout(DELETE_TIMEOUT, async {
             while self.is_pending.load(Ordering::Relaxed)
                 || !self.etcd.snapshot(ANNOUNCEMENTS).await?.0.is_empty()
@@ -138,28 +131,10 @@ async fn move_store(directory: &Path, etcd: &Client) -> Result<()> {
     moved.await?
 }
 
-/// Opens the in-process store in `directory` and runs `work` with a client for it.
-pub(crate) async fn with_store<F: Future>(
-    directory: &Path,
-    work: impl FnOnce(Client) -> F,
-) -> Result<F::Output> {
-    let store = Store::open(directory, u64::MAX)?;
-    let listener = Listener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()], None).await?;
-    let address = listener.address()?.to_string();
-    let client = Client::in_process(store.handle(), address)?;
-    let done = CancellationToken::new();
-    let worked = async {
-        let _done = done.drop_guard_ref();
-        Ok(work(client).await)
-    };
-    let ((), output) = tokio::try_join!(serve(store, listener, done.clone()), worked)?;
-    Ok(output)
-}
-
 async fn move_jobs(source: &Client, etcd: &Client) -> Result<(), Status> {
-    let mut pages = Pages::new(source, JOBS, PAGE_KEYS);
-    while let Some(page) = pages.next().await? {
-        let jobs = stream::iter(page.keys).map(Ok);
+    let mut pages = pin!(read::pages(source.clone(), "", PAGE_KEYS));
+    while let Some(page) = pages.try_next().await? {
+        let jobs = stream::iter(page).map(Ok);
         jobs.try_for_each_concurrent(CONCURRENCY, |job| move_job(job, source, etcd))
             .await?;
     }
@@ -168,15 +143,8 @@ async fn move_jobs(source: &Client, etcd: &Client) -> Result<(), Status> {
 
 /// Moves a job and its counter to etcd. If the app has already scheduled a job with the same name
 /// in etcd, the job in etcd is kept.
-async fn move_job(job: KeyValue, source: &Client, etcd: &Client) -> Result<(), Status> {
-    let counter = source.get(counter_key(&job)).await?;
-    let key = job.key.clone();
-    let both = [job].into_iter().chain(counter);
-    let transaction = TxnRequest {
-        compare: vec![expect(key.clone(), TargetUnion::CreateRevision(0))],
-        success: both.map(|entry| put(entry.key, entry.value, 0)).collect(),
-        failure: Vec::new(),
-    };
-    etcd.transact(transaction).await?;
+async fn move_job(job: StoredJob, source: &Client, etcd: &Client) -> Result<(), Status> {
+    let key = job_key(&job.name);
+    etcd.transact(creation(exported(job))).await?;
     source.apply(vec![delete(key)]).await
 }

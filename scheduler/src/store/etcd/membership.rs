@@ -20,11 +20,10 @@ use trilby_scheduler_core::{
 };
 
 use crate::{
-    Flags,
     dispatcher::DispatcherHandle,
     etcd::{
         Client, Lease, Watch, fence,
-        request::{expect, put_despite_alarm},
+        request::{end, expect, put_despite_alarm},
     },
     events,
 };
@@ -39,19 +38,26 @@ const TAKEOVER_DELAY: Duration = Duration::from_secs(2);
 /// Interval between checks for stalled tasks in this process.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The task that maintains this replica's membership in the scheduler cluster.
-#[derive(Debug)]
-pub(crate) struct Membership {
-    id: String,
+/// This process as a member of the scheduler cluster.
+#[derive(Clone, Debug)]
+pub(super) struct Member {
+    pub(super) id: String,
     /// True if this replica ID is known to be unique among running processes. This is the case if
     /// this process runs the replica's store.
-    is_unique: bool,
-    address: String,
+    pub(super) is_unique: bool,
+    /// The address at which the replica's gRPC server is reachable.
+    pub(super) address: String,
+    pub(super) health: Health,
+    pub(super) pod_events: PodEvents,
+}
+
+/// The task that maintains this replica's membership in the scheduler cluster.
+#[derive(Debug)]
+pub(super) struct Membership {
+    member: Member,
     etcd: Client,
     dispatcher: DispatcherHandle,
     quorum: watch::Sender<Option<Quorum>>,
-    health: Health,
-    pod_events: PodEvents,
 }
 
 /// The reason why a replica has to rejoin the cluster.
@@ -73,44 +79,47 @@ impl From<Status> for Failure {
     }
 }
 
+// === impl Member ===
+
+#[cfg(test)]
+impl Member {
+    pub(super) fn for_tests() -> Self {
+        Self {
+            id: "scheduler".to_owned(),
+            is_unique: true,
+            address: "localhost:50006".to_owned(),
+            health: Health::default(),
+            pod_events: PodEvents::default(),
+        }
+    }
+}
+
 // === impl Membership ===
 
 impl Membership {
-    /// Creates the task for a replica whose gRPC server is reachable at `address`.
-    pub(crate) fn new(
-        flags: &Flags,
-        address: String,
-        etcd: Client,
-        dispatcher: &DispatcherHandle,
-        health: Health,
-        pod_events: PodEvents,
-    ) -> Self {
+    pub(super) fn new(member: &Member, etcd: &Client, dispatcher: &DispatcherHandle) -> Self {
         Self {
-            id: flags.id.clone(),
-            is_unique: flags.etcd.etcd_embed,
-            address,
-            etcd,
+            member: member.clone(),
+            etcd: etcd.clone(),
             dispatcher: dispatcher.source(),
             quorum: watch::Sender::new(None),
-            health,
-            pod_events,
         }
     }
 
     /// Returns a receiver of the current quorum, which is `None` while the replicas do not agree.
-    pub(crate) fn quorum(&self) -> watch::Receiver<Option<Quorum>> {
+    pub(super) fn quorum(&self) -> watch::Receiver<Option<Quorum>> {
         self.quorum.subscribe()
     }
 
     /// Keeps this replica in the cluster until `stopping` is canceled, then leaves. Rejoins after
     /// any failure.
-    pub(crate) async fn run(self, stopping: CancellationToken) {
+    pub(super) async fn run(self, stopping: CancellationToken) {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         while !stopping.is_cancelled() {
             let started = Instant::now();
             if let Err(failure) = self.join(&stopping).await {
                 self.stop_firing();
-                events::membership_lost(&self.pod_events, &chain(&failure));
+                events::membership_lost(&self.member.pod_events, &chain(&failure));
                 if started.elapsed() > RETRY_INTERVALS[1] {
                     backoff.reset();
                 }
@@ -135,7 +144,7 @@ impl Membership {
             () = lease.lost(renewed) => return Err(Failure::Lease),
             result = self.participate(lease.id(), stopping) => result,
             () = self.wait_for_liveness(false) => {
-                Err(Failure::Stalled(self.health.stalled().join(", ")))
+                Err(Failure::Stalled(self.member.health.stalled().join(", ")))
             }
         };
         self.stop_firing();
@@ -146,23 +155,23 @@ impl Membership {
     /// Waits until the result of the process's liveness check equals `is_live`. A replica that
     /// fails this check must not hold a lease, because it would own jobs without firing them.
     async fn wait_for_liveness(&self, is_live: bool) {
-        while self.health.is_live() != is_live {
+        while self.member.health.is_live() != is_live {
             sleep(LIVENESS_INTERVAL).await;
         }
     }
 
     async fn participate(&self, lease: i64, stopping: &CancellationToken) -> Result<(), Failure> {
-        let replica = Replica::new(&self.id, rand::random(), self.address.clone());
+        let replica = Replica::new(&self.member.id, rand::random(), self.member.address.clone());
         let running = stopping.run_until_cancelled(self.run_membership(&replica, lease));
         running.await.transpose().map(drop)
     }
 
     async fn run_membership(&self, replica: &Replica, lease: i64) -> Result<Infallible, Failure> {
-        if self.is_unique {
+        if self.member.is_unique {
             self.revoke_predecessor(replica).await?;
         }
         let (mut keys, revision) = leadership_keys(&self.etcd).await?;
-        let mut changes = Watch::open(&self.etcd, LEADERSHIP, revision).await?;
+        let mut changes = Watch::open(&self.etcd, LEADERSHIP, end(LEADERSHIP), revision).await?;
         loop {
             self.take_step(replica, lease, replica.next_step(&keys)?)
                 .await?;
@@ -249,20 +258,16 @@ mod tests {
     use crate::{dispatcher::Dispatcher, etcd::with_test_store, metrics::Metrics};
 
     fn membership(etcd: &Client, health: &Health) -> Membership {
-        let flags: Flags = trilby_config::args::parse_from(["scheduler".into()]).unwrap();
         let (_, dispatcher, _) = Dispatcher::new(
             SignedDuration::ZERO,
             Metrics::default(),
             PodEvents::default(),
         );
-        Membership::new(
-            &flags,
-            "localhost:50006".to_owned(),
-            etcd.clone(),
-            &dispatcher,
-            health.clone(),
-            PodEvents::default(),
-        )
+        let member = Member {
+            health: health.clone(),
+            ..Member::for_tests()
+        };
+        Membership::new(&member, etcd, &dispatcher)
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! Reads, writes and deletes jobs in etcd.
+//! The job store on etcd, with the same keys and values as Dapr's scheduler.
 //!
 //! A transaction that times out is sent again. However, the first attempt may have been applied, or
 //! may still be applied later. Every transaction here is therefore conditional on a revision, so
@@ -7,24 +7,44 @@
 //! Each job is written in its own transaction, because Dapr's scheduler identifies a job by its
 //! revision (docs/adr/0018).
 
+mod feed;
+mod keys;
+mod membership;
+mod migration;
+mod open;
+mod prefetch;
+mod progress;
+mod read;
+mod restore;
+
+use std::sync::Arc;
+
 use bytes::Bytes;
+use futures::{StreamExt, stream::BoxStream};
+use parking_lot::Mutex;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
-use trilby_proto::etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion};
+use trilby_proto::{
+    backup::v1::Job as ExportedJob,
+    etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion},
+};
 use trilby_scheduler_core::{
-    Priority,
-    commit_queue::FINISH_DELAY,
-    name::{COUNTERS, JOBS},
-    usage::LARGE_JOB,
+    Priority, Restore, StoredJob, Usage, Write, WriteResult, commit_queue::FINISH_DELAY,
+    name::JOBS, usage::LARGE_JOB,
 };
 
-use crate::{
-    etcd::{
-        Capacity, Client, Pages,
-        request::{delete, expect, first_key, get, nested, put, unmodified_since},
-    },
-    jobs::counter_key,
+pub(crate) use self::open::{Environment, Opened, health_target, open};
+use self::{
+    feed::Feed,
+    keys::{counter_key, job_key, name},
+    membership::{Member, Membership},
     migration::Migration,
+};
+use super::{Import, JobStore, Mark, Subscribers};
+use crate::etcd::{
+    Capacity, Client, Pages,
+    request::{delete, expect, first_key, get, nested, put, unmodified_since},
 };
 
 /// Maximum number of jobs deleted per transaction. An external etcd allows 128 operations by
@@ -32,59 +52,30 @@ use crate::{
 const MAX_DELETES: usize = 100;
 /// Number of conflicts with concurrent writes after which a write fails.
 const MAX_CONFLICTS: usize = 5;
+/// Maximum size of one page of a list or bulk delete, in bytes.
+const MAX_PAGE_BYTES: u64 = 32 * 1024 * 1024;
 
-/// Provides access to the stored jobs. All job names are composed names, which include the
-/// namespace and target. Methods fail with the status that etcd returned.
-#[derive(Clone, Debug)]
-pub(crate) struct JobStore {
+/// A [`JobStore`] that uses an etcd cluster, or the in-process store through etcd's API. Methods
+/// fail with the status that etcd returned.
+#[derive(Debug)]
+pub(crate) struct EtcdStore {
     etcd: Client,
+    member: Member,
+    /// The size of the stored jobs. [`JobStore::run`] keeps it up to date.
+    usage: Arc<Mutex<Usage>>,
     /// Set if this replica runs an etcd member.
     capacity: Option<Capacity>,
     /// The migration of jobs from an in-process store to etcd, if one is configured.
     migration: Option<Migration>,
 }
 
-// === impl JobStore ===
+// === impl EtcdStore ===
 
-impl JobStore {
-    pub(crate) fn new(
-        etcd: Client,
-        capacity: Option<Capacity>,
-        migration: Option<Migration>,
-    ) -> Self {
-        Self {
-            etcd,
-            capacity,
-            migration,
-        }
-    }
-
-    /// Returns the current revision of the store.
-    pub(crate) async fn revision(&self) -> Result<i64, Status> {
-        self.etcd.revision().await
-    }
-
-    /// Returns the record of a job, if it exists.
-    pub(crate) async fn get(&self, name: &str) -> Result<Option<Bytes>, Status> {
-        let found = self.etcd.get(format!("{JOBS}{name}")).await?;
-        Ok(found.map(|found| found.value))
-    }
-
-    /// Starts a paginated read of the jobs whose names start with `prefix`.
-    pub(crate) fn list(&self, prefix: &str, page_keys: usize) -> Pages {
-        Pages::new(&self.etcd, &format!("{JOBS}{prefix}"), page_keys)
-    }
-
-    /// Stores a job unless a job with that name exists. Returns true if the job was stored.
-    pub(crate) async fn create(
-        &self,
-        name: &str,
-        record: Vec<u8>,
-        priority: Priority,
-    ) -> Result<bool, Status> {
+#[tonic::async_trait]
+impl JobStore for EtcdStore {
+    async fn create(&self, name: &str, record: Bytes, priority: Priority) -> Result<bool, Status> {
         self.admit(&record, priority).await?;
-        let record = Bytes::from(record);
-        let create = || self.etcd.create(format!("{JOBS}{name}"), record.clone(), 0);
+        let create = || self.etcd.create(job_key(name), record.clone(), 0);
         if create().await? {
             return Ok(true);
         }
@@ -93,39 +84,37 @@ impl JobStore {
         create().await
     }
 
-    /// Stores a job. If the job replaces an existing job, also deletes the old job's counter.
-    pub(crate) async fn overwrite(
-        &self,
-        name: &str,
-        record: Vec<u8>,
-        priority: Priority,
-    ) -> Result<(), Status> {
+    async fn replace(&self, name: &str, record: Bytes, priority: Priority) -> Result<(), Status> {
         self.admit(&record, priority).await?;
-        self.replace(name, Some(record.into())).await
+        self.write(name, Some(record)).await
     }
 
-    /// Deletes a job and its counter, if they exist.
-    pub(crate) async fn delete(&self, name: &str) -> Result<(), Status> {
-        self.wait_for_migration().await?;
-        self.replace(name, None).await
+    async fn get(&self, name: &str) -> Result<Option<Bytes>, Status> {
+        let found = self.etcd.get(job_key(name)).await?;
+        Ok(found.map(|found| found.value))
     }
 
-    /// Deletes the jobs whose names start with `prefix`, and returns the number of deleted jobs.
-    ///
-    /// Jobs written after revision `up_to` are kept. If `up_to` is `None`, jobs written after the
-    /// start of this call are kept. Each page is deleted in its own transaction, so that a large
-    /// delete cannot block etcd.
-    pub(crate) async fn delete_all(
-        &self,
-        prefix: &str,
-        page_keys: usize,
-        mut up_to: Option<i64>,
-    ) -> Result<usize, Status> {
+    async fn delete(&self, name: &str) -> Result<(), Status> {
         self.wait_for_migration().await?;
-        let mut pages = self.list(prefix, page_keys.min(MAX_DELETES));
+        self.write(name, None).await
+    }
+
+    fn list(&self, prefix: &str) -> BoxStream<'static, Result<Vec<StoredJob>, Status>> {
+        read::pages(self.etcd.clone(), prefix, self.page_keys(prefix)).boxed()
+    }
+
+    async fn mark(&self) -> Result<Mark, Status> {
+        self.etcd.revision().await.map(Mark)
+    }
+
+    /// Each page is deleted in its own transaction, so that a large delete cannot block etcd.
+    async fn delete_prefix(&self, prefix: &str, mut up_to: Option<Mark>) -> Result<usize, Status> {
+        self.wait_for_migration().await?;
+        let page_keys = self.page_keys(prefix).min(MAX_DELETES);
+        let mut pages = Pages::new(&self.etcd, &job_key(prefix), page_keys);
         let mut deleted = 0;
         while let Some(page) = pages.next().await? {
-            let up_to = *up_to.get_or_insert(page.revision);
+            let Mark(up_to) = *up_to.get_or_insert(Mark(page.revision));
             let jobs = page.keys.into_iter();
             let old = jobs.filter(|job| job.mod_revision <= up_to);
             let operations: Vec<_> = old.map(delete_unless_modified).collect();
@@ -137,11 +126,67 @@ impl JobStore {
         Ok(deleted)
     }
 
+    async fn advance(&self, writes: &[Write]) -> Result<Vec<WriteResult>, Status> {
+        progress::store(&self.etcd, writes).await
+    }
+
+    async fn check_space(&self, bytes: u64) -> Result<(), Status> {
+        match &self.capacity {
+            Some(capacity) => capacity.check(bytes, Priority::NewWork).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn restore(&self) -> Result<Option<Restore>, Status> {
+        let (restore, _) = restore::read(&self.etcd).await?;
+        Ok(restore)
+    }
+
+    async fn swap_restore(
+        &self,
+        current: Option<&Restore>,
+        next: Option<&Restore>,
+    ) -> Result<bool, Status> {
+        restore::swap(&self.etcd, current, next).await
+    }
+
+    async fn import(&self, restore: &Restore, job: ExportedJob) -> Result<Import, Status> {
+        self.admit(&job.record, Priority::NewWork).await?;
+        restore::import(&self.etcd, restore, job).await
+    }
+
+    async fn run(&self, subscribers: Subscribers, stopping: CancellationToken) {
+        let membership = Membership::new(&self.member, &self.etcd, &subscribers.dispatcher);
+        let feed = Feed {
+            etcd: self.etcd.clone(),
+            dispatcher: subscribers.dispatcher.source(),
+            hosts: subscribers.hosts,
+            usage: self.usage.clone(),
+            pod_events: self.member.pod_events.clone(),
+        };
+        // Both run in one task, so the feed cannot report a quorum that the replica has just left.
+        tokio::join!(feed.run(membership.quorum()), membership.run(stopping));
+    }
+}
+
+impl EtcdStore {
+    /// Returns a store for a single replica that runs no etcd member.
+    #[cfg(test)]
+    pub(crate) fn for_tests(etcd: Client) -> Self {
+        Self {
+            etcd,
+            member: Member::for_tests(),
+            usage: Arc::default(),
+            capacity: None,
+            migration: None,
+        }
+    }
+
     /// Writes or deletes a job, unless its key was modified after this call began.
     ///
     /// The first attempt is conditional on the last revision that this replica has seen. That
     /// revision is usually recent enough, so no extra read is needed.
-    async fn replace(&self, name: &str, record: Option<Bytes>) -> Result<(), Status> {
+    async fn write(&self, name: &str, record: Option<Bytes>) -> Result<(), Status> {
         // A conflict would send a large record through Raft twice, so read the current revision
         // first.
         let mut is_current = record
@@ -182,6 +227,12 @@ impl JobStore {
         )))
     }
 
+    /// Returns the number of jobs per page for reading the jobs with this prefix.
+    fn page_keys(&self, prefix: &str) -> usize {
+        let keys = MAX_PAGE_BYTES / self.usage.lock().largest(prefix);
+        keys.try_into().unwrap_or(usize::MAX)
+    }
+
     async fn admit(&self, record: &[u8], priority: Priority) -> Result<(), Status> {
         match &self.capacity {
             Some(capacity) => capacity.admit(record.len(), priority).await,
@@ -201,20 +252,20 @@ impl JobStore {
 /// deletes the job's counter. If the job was modified after `revision`, the transaction only reads
 /// the job.
 fn replacement(name: &str, record: Option<Bytes>, revision: i64) -> TxnRequest {
-    let key = Bytes::from(format!("{JOBS}{name}"));
+    let key = Bytes::from(job_key(name));
     let job = match record {
         Some(record) => put(key.clone(), record, 0),
         None => delete(key.clone()),
     };
     TxnRequest {
         compare: vec![unmodified_since(key.clone(), revision)],
-        success: vec![job, delete(format!("{COUNTERS}{name}"))],
+        success: vec![job, delete(counter_key(name))],
         failure: vec![get(key)],
     }
 }
 
 fn delete_unless_modified(job: KeyValue) -> RequestOp {
-    let counter = delete(counter_key(&job));
+    let counter = delete(counter_key(name(&job, JOBS)));
     nested(TxnRequest {
         compare: vec![expect(
             job.key.clone(),
@@ -240,12 +291,12 @@ mod tests {
         #[case] record: Option<&'static str>,
     ) {
         with_test_store(async |etcd| {
-            let store = JobStore::new(etcd.clone(), None, None);
-            let revision = store.revision().await.unwrap();
+            let store = EtcdStore::for_tests(etcd.clone());
+            let revision = etcd.revision().await.unwrap();
             let transaction = replacement("a", record.map(Bytes::from), revision);
             assert!(etcd.transact(transaction.clone()).await.unwrap().succeeded);
             store
-                .overwrite("a", "second".into(), Priority::NewWork)
+                .replace("a", "second".into(), Priority::NewWork)
                 .await
                 .unwrap();
 

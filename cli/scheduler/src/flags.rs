@@ -1,0 +1,115 @@
+//! The arguments of `trilby scheduler`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+use trilby_cli_support::{KubeconfigFlags, Output};
+
+/// The arguments of `trilby scheduler`.
+#[derive(Debug, Args)]
+pub struct Flags {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+    /// Namespace of the control plane
+    #[arg(long, short, global = true, default_value = "dapr-system")]
+    pub(crate) namespace: String,
+    /// Use the `trilby server` on this host instead of Kubernetes. The value is its data directory,
+    /// usually /var/lib/trilby
+    #[arg(long, global = true, value_name = "FOLDER",
+          conflicts_with_all = ["namespace", "context", "kubeconfig"])]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// Output format
+    #[arg(long, short, global = true, value_enum, default_value_t = Output::Text)]
+    pub(crate) output: Output,
+    #[command(flatten)]
+    pub(crate) cluster: KubeconfigFlags,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Write all jobs and reminders, with their progress, to a file
+    ///
+    /// Jobs keep firing during a backup. The file contains the data of all jobs, and is not
+    /// encrypted.
+    Backup(BackupFlags),
+    /// Store the jobs and reminders of a backup
+    ///
+    /// The restored jobs begin to fire when all of them are stored, and then deliver every tick that
+    /// was due since the backup. Other jobs keep firing. If the command is interrupted, run it again.
+    Restore(RestoreFlags),
+    /// Delete the jobs that an unfinished restore has stored
+    AbortRestore {
+        /// Count the jobs, but delete nothing
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Rebuild the scheduler from one replica after most replicas have lost their volumes
+    ///
+    /// Start the other replicas with empty volumes first. The command works on a copy of the
+    /// surviving replica's data, and keeps the original.
+    Recover(RecoverFlags),
+    /// List the scheduled backups (Kubernetes only)
+    ListBackups,
+    /// Copy a scheduled backup to a local file (Kubernetes only)
+    Download {
+        /// Name of the backup, as shown by `list-backups`
+        name: String,
+        /// File to create [default: the name of the backup]
+        file: Option<PathBuf>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupFlags {
+    /// File to create
+    pub(crate) file: PathBuf,
+    /// Read all jobs and show the size of the backup, but create no file
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreFlags {
+    /// Backup to restore
+    pub(crate) file: PathBuf,
+    /// Restore only the jobs of this namespace; can be repeated [default: all namespaces]
+    #[arg(
+        long = "only-namespace",
+        value_name = "NAMESPACE",
+        value_delimiter = ','
+    )]
+    pub(crate) namespaces: Vec<String>,
+    /// Restore into namespaces that already have jobs. Existing jobs are kept. Jobs that finished or
+    /// were deleted after the backup come back
+    #[arg(long)]
+    pub(crate) merge: bool,
+    /// Choose what happens to the activities that were running when the backup was taken; required
+    /// if the backup has any
+    #[arg(long, value_enum, value_name = "CHOICE")]
+    pub(crate) workflow_steps: Option<WorkflowSteps>,
+    /// Verify the file and check the scheduler, but change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum WorkflowSteps {
+    /// Run them again. Use this if the workflows have not advanced since the backup
+    Restore,
+    /// Leave them out. Use this if apps kept running after the backup
+    Skip,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RecoverFlags {
+    /// Keep the data of this replica [default: the replica that has the newest data]
+    #[arg(long, value_name = "REPLICA")]
+    pub(crate) from: Option<String>,
+    /// Confirm that the data of these unreachable replicas is destroyed (comma-separated). If they
+    /// are in fact running, jobs fire twice and their newer jobs are lost
+    #[arg(long, value_name = "REPLICAS", value_delimiter = ',')]
+    pub(crate) lost: Vec<String>,
+    /// Show which replica's data would be kept, but change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}

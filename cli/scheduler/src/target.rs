@@ -1,0 +1,108 @@
+//! Connects to the admin endpoint of a scheduler replica or of the backup service.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use anyhow::{Context, Result, bail};
+use hyper_util::rt::TokioIo;
+use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, ResourceExt, api::ListParams};
+use tonic::transport::{Channel, Endpoint};
+use trilby_cli_support::{forward_port, is_ready};
+use trilby_scheduler_backup::admin;
+
+use crate::flags::Flags;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The control plane that a command applies to.
+pub(crate) enum Target {
+    /// The pods in the namespace of a control plane.
+    Kubernetes(Api<Pod>),
+    /// The data directory of a `trilby server` on this host.
+    Server(PathBuf),
+}
+
+// === impl Target ===
+
+impl Target {
+    pub(crate) async fn new(flags: &Flags) -> Result<Self> {
+        if let Some(data_dir) = &flags.data_dir {
+            return Ok(Self::Server(data_dir.clone()));
+        }
+        let client = flags.cluster.client().await;
+        let client =
+            client.context("failed to select a cluster; for `trilby server`, use --data-dir")?;
+        Ok(Self::Kubernetes(Api::namespaced(client, &flags.namespace)))
+    }
+
+    /// Connects to any scheduler replica.
+    pub(crate) async fn scheduler(&self) -> Result<Channel> {
+        match self {
+            Self::Kubernetes(pods) => {
+                let remedy = "select the control plane's namespace with --namespace";
+                connect_to_app(pods, "dapr-scheduler-server", remedy).await
+            }
+            Self::Server(data_dir) => connect_to_server(data_dir).await,
+        }
+    }
+
+    /// Connects to a scheduler replica other than the one that [`Self::scheduler`] has reached.
+    pub(crate) async fn other_replica(&self, id: &str) -> Result<Channel> {
+        match self {
+            Self::Kubernetes(pods) => connect_to_pod(pods, id).await,
+            Self::Server(_) => bail!("{id} has the data to keep; run this command on that host"),
+        }
+    }
+
+    /// Connects to the service that takes the scheduled backups.
+    pub(crate) async fn backups(&self) -> Result<Channel> {
+        let Self::Kubernetes(pods) = self else {
+            bail!("only the Helm chart takes scheduled backups; use `trilby scheduler backup`");
+        };
+        let remedy = "check --namespace, and the Helm value dapr_scheduler.backups.enabled";
+        connect_to_app(pods, "dapr-scheduler-backups", remedy).await
+    }
+}
+
+/// Connects to a running pod with the label `app`, and prefers one that is ready.
+async fn connect_to_app(pods: &Api<Pod>, app: &str, remedy: &str) -> Result<Channel> {
+    let namespace = pods.namespace().unwrap_or_default();
+    let running = ListParams::default()
+        .labels(&format!("app={app}"))
+        .fields("status.phase=Running");
+    let running = pods.list(&running).await;
+    let running = running.with_context(|| format!("failed to list the pods in {namespace}"))?;
+    let pod = running.iter().max_by_key(|pod| is_ready(pod));
+    let pod =
+        pod.with_context(|| format!("no pod of {app} is running in {namespace}; {remedy}"))?;
+    connect_to_pod(pods, &pod.name_any()).await
+}
+
+async fn connect_to_pod(pods: &Api<Pod>, pod: &str) -> Result<Channel> {
+    let stream = tokio::time::timeout(CONNECT_TIMEOUT, forward_port(pods, pod, admin::PORT)).await;
+    let mut stream = Some(stream.with_context(|| format!("failed to connect to pod {pod}"))??);
+    // The commands do not continue after a lost connection, so the channel never reconnects.
+    let connector = tower::service_fn(move |_| {
+        let stream = stream.take().map(TokioIo::new);
+        async move { stream.context("the forwarded port was closed") }
+    });
+    let channel = Endpoint::from_static("http://localhost");
+    let channel = channel.connect_with_connector(connector).await;
+    channel.with_context(|| format!("failed to connect to pod {pod}"))
+}
+
+async fn connect_to_server(data_dir: &Path) -> Result<Channel> {
+    let socket = std::path::absolute(admin::socket(data_dir))?;
+    let endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()))?;
+    let channel = endpoint.connect_timeout(CONNECT_TIMEOUT).connect().await;
+    channel.with_context(|| {
+        format!(
+            "failed to connect to {}; check that `trilby server` runs with this data directory, \
+             and run this command as root or as the server's user",
+            socket.display()
+        )
+    })
+}

@@ -1,0 +1,73 @@
+//! Reads all jobs from the scheduler and writes them to a backup file.
+
+use anyhow::{Context, Result};
+use jiff::Timestamp;
+use tonic::transport::Channel;
+use trilby_proto::backup::v1::{ExportRequest, exports_client::ExportsClient};
+
+use crate::{MAX_MESSAGE_BYTES, NewFile, format::Encoder, rpc::response};
+
+/// The size of a backup so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    /// The number of jobs.
+    pub jobs: u64,
+    /// The size of the file.
+    pub bytes: u64,
+    /// An estimate of the final number of jobs, or 0 if there is none.
+    pub expected_jobs: u64,
+}
+
+/// Writes a backup that begins at `time` to `file`. Calls `report` after each batch of jobs.
+///
+/// # Errors
+/// Fails if the scheduler fails or the file cannot be written. No file is left in that case.
+pub async fn save(
+    scheduler: Channel,
+    time: Timestamp,
+    mut file: NewFile,
+    report: impl FnMut(Counts),
+) -> Result<Counts> {
+    let counts = export(scheduler, time, Some(&mut file), report).await?;
+    file.commit().await?;
+    Ok(counts)
+}
+
+/// Returns the size that a backup would have, and writes nothing.
+///
+/// # Errors
+/// Fails if the scheduler fails.
+pub async fn count(scheduler: Channel, report: impl FnMut(Counts)) -> Result<Counts> {
+    export(scheduler, Timestamp::UNIX_EPOCH, None, report).await
+}
+
+async fn export(
+    scheduler: Channel,
+    time: Timestamp,
+    mut file: Option<&mut NewFile>,
+    mut report: impl FnMut(Counts),
+) -> Result<Counts> {
+    const FAILURE: &str = "failed to read the jobs from the scheduler";
+    let mut client = ExportsClient::new(scheduler).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let batches = response(client.export(ExportRequest {})).await;
+    let mut batches = batches.context(FAILURE)?.into_inner();
+    let mut counts = Counts::default();
+    let (mut encoder, header) = Encoder::new(time);
+    counts.bytes += write(&mut file, &header).await?;
+    while let Some(batch) = response(batches.message()).await.context(FAILURE)? {
+        counts.bytes += write(&mut file, &encoder.encode(&batch.jobs)?).await?;
+        counts.jobs += batch.jobs.len() as u64;
+        counts.expected_jobs = batch.expected_jobs;
+        report(counts);
+    }
+    counts.bytes += write(&mut file, &encoder.finish()).await?;
+    Ok(counts)
+}
+
+/// Appends to the file if there is one, and returns the number of bytes.
+async fn write(file: &mut Option<&mut NewFile>, bytes: &[u8]) -> Result<u64> {
+    if let Some(file) = file {
+        file.write(bytes).await?;
+    }
+    Ok(bytes.len() as u64)
+}

@@ -1,0 +1,48 @@
+//! The endpoint through which `trilby scheduler` backs up, restores and recovers jobs.
+//!
+//! The endpoint has no authentication of its own. In a pod it listens on the loopback interface, so
+//! the API server authorizes each client that forwards the port. On a host it listens on a Unix
+//! socket that only the scheduler's user can open.
+
+mod deadline;
+mod exports;
+mod restores;
+
+use anyhow::Result;
+use tonic::service::Routes;
+use trilby_net::unix_incoming;
+use trilby_proto::backup::v1::{
+    exports_server::ExportsServer, recoveries_server::RecoveriesServer,
+    restores_server::RestoresServer,
+};
+use trilby_runtime::Process;
+use trilby_scheduler_backup::{MAX_MESSAGE_BYTES, admin};
+
+use self::restores::Restorer;
+pub(crate) use self::{exports::Exporter, restores::report_unfinished_restores};
+use crate::{etcd::socket, flags::Flags, replicas::Recovery, store::Store};
+
+/// Starts the endpoint that the flags select, if any.
+///
+/// # Errors
+/// Returns an error if the port or the socket cannot be bound.
+pub(crate) async fn start(
+    process: &Process,
+    flags: &Flags,
+    store: &Store,
+    exporter: Exporter,
+    recovery: Option<Recovery>,
+) -> Result<()> {
+    let restores = RestoresServer::new(Restorer::new(store.clone()));
+    let mut routes = Routes::new(restores.max_decoding_message_size(MAX_MESSAGE_BYTES))
+        .add_service(ExportsServer::new(exporter));
+    if let Some(recovery) = recovery {
+        routes = routes.add_service(RecoveriesServer::new(recovery));
+    }
+    if let Some(port) = flags.admin_port {
+        admin::serve(process, admin::listen(port).await?, routes);
+    } else if let Some(path) = &flags.admin_socket {
+        admin::serve(process, unix_incoming(socket::listen(path)?), routes);
+    }
+    Ok(())
+}

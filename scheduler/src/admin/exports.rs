@@ -1,0 +1,72 @@
+//! Streams all jobs to a client that writes a backup.
+
+use std::sync::Arc;
+
+use async_stream::try_stream;
+use futures::{StreamExt, TryStreamExt, stream::BoxStream};
+use parking_lot::Mutex;
+use tonic::{Request, Response, Status};
+use trilby_proto::backup::v1::{ExportRequest, ExportResponse, exports_server::Exports};
+use trilby_scheduler_backup::batches;
+use trilby_scheduler_core::Usage;
+
+use super::deadline::in_time;
+use crate::{
+    security::Security,
+    store::{Store, exported},
+};
+
+/// Implementation of the `Exports` gRPC service.
+#[derive(Clone, Debug)]
+pub(crate) struct Exporter {
+    store: Store,
+    usage: Arc<Mutex<Usage>>,
+    /// Set if callers must be authorized by their SPIFFE ID.
+    security: Option<Security>,
+}
+
+// === impl Exporter ===
+
+impl Exporter {
+    /// Creates the service for the admin endpoint, on which every caller is an administrator.
+    pub(crate) fn new(store: Store, usage: Arc<Mutex<Usage>>) -> Self {
+        Self {
+            store,
+            usage,
+            security: None,
+        }
+    }
+
+    /// Restricts the service to the pod that takes the scheduled backups.
+    pub(crate) fn only_for_backups(self, security: Security) -> Self {
+        Self {
+            security: Some(security),
+            ..self
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl Exports for Exporter {
+    type ExportStream = BoxStream<'static, Result<ExportResponse, Status>>;
+
+    async fn export(
+        &self,
+        request: Request<ExportRequest>,
+    ) -> Result<Response<Self::ExportStream>, Status> {
+        if let Some(security) = &self.security {
+            security.authorize_backups(&request)?;
+        }
+        tracing::info!("exporting all jobs for a backup");
+        let expected_jobs = self.usage.lock().jobs() as u64;
+        let mut stored = self.store.list("");
+        let responses = try_stream! {
+            while let Some(jobs) = in_time(stored.try_next()).await? {
+                for jobs in batches(jobs.into_iter().map(exported)) {
+                    yield ExportResponse { jobs, expected_jobs };
+                }
+            }
+        };
+        Ok(Response::new(responses.boxed()))
+    }
+}

@@ -1,0 +1,124 @@
+//! The interface between the scheduler and the database that stores its jobs.
+//!
+//! Every store must pass the tests in `store/contract.rs`.
+
+#[cfg(test)]
+mod contract;
+pub(crate) mod etcd;
+
+use std::{fmt::Debug, sync::Arc};
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use trilby_proto::backup::v1::Job as ExportedJob;
+use trilby_scheduler_core::{Priority, Restore, StoredJob, Write, WriteResult};
+
+use crate::dispatcher::DispatcherHandle;
+
+/// The job store of this process.
+pub(crate) type Store = Arc<dyn JobStore>;
+
+/// The replica addresses to advertise to sidecars, or `None` while there is no quorum. After this
+/// replica has left, the list contains only the other replicas.
+pub(crate) type Hosts = watch::Receiver<Option<Vec<String>>>;
+
+/// A position in the sequence of all writes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Mark(i64);
+
+/// The receivers of what [`JobStore::run`] reports.
+#[derive(Clone, Debug)]
+pub(crate) struct Subscribers {
+    /// Receives this replica's lease and partition, its jobs, and their changes.
+    pub(crate) dispatcher: DispatcherHandle,
+    /// The sender of the [`Hosts`].
+    pub(crate) hosts: watch::Sender<Option<Vec<String>>>,
+}
+
+/// The result of [`JobStore::import`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Import {
+    /// The job is stored, by this call or by an earlier call of the same restore.
+    Stored,
+    /// Nothing was stored, because another job has the same name.
+    NameTaken,
+    /// Nothing was stored, because the restore has finished or was aborted.
+    RestoreEnded,
+}
+
+/// A durable store of jobs and their progress.
+///
+/// All names are composed names, which include the namespace and the target. Records and progress
+/// use Dapr's encoding ([`trilby_scheduler_core::record`]). Every store guarantees the following:
+///
+/// - A write is durable when its method returns, and is visible to all replicas.
+/// - A late or repeated write neither undoes a newer write nor recreates a finished job.
+/// - Methods wait while the store is unavailable, so each caller must set its own deadline.
+/// - Methods that add data fail with `RESOURCE_EXHAUSTED` if the store is full.
+#[tonic::async_trait]
+pub(crate) trait JobStore: Debug + Send + Sync {
+    /// Stores a job unless a job with that name exists. Returns true if the job was stored.
+    async fn create(&self, name: &str, record: Bytes, priority: Priority) -> Result<bool, Status>;
+
+    /// Stores a job. If the job replaces another one, discards that job's progress.
+    async fn replace(&self, name: &str, record: Bytes, priority: Priority) -> Result<(), Status>;
+
+    /// Returns the record of a job, if it exists.
+    async fn get(&self, name: &str) -> Result<Option<Bytes>, Status>;
+
+    /// Deletes a job and its progress, if they exist.
+    async fn delete(&self, name: &str) -> Result<(), Status>;
+
+    /// Returns the jobs whose names start with `prefix`, in the order of their names.
+    ///
+    /// The jobs come in batches of a bounded size, which may be empty. Each job comes with the
+    /// progress that it had when it was read. A job that exists the whole time is returned once.
+    fn list(&self, prefix: &str) -> BoxStream<'static, Result<Vec<StoredJob>, Status>>;
+
+    /// Returns the position after all completed writes.
+    async fn mark(&self) -> Result<Mark, Status>;
+
+    /// Deletes the jobs whose names start with `prefix`, and returns their number.
+    ///
+    /// Jobs written after `up_to` are kept. Its default is the start of this call.
+    async fn delete_prefix(&self, prefix: &str, up_to: Option<Mark>) -> Result<usize, Status>;
+
+    /// Stores the progress of jobs or finishes them, and returns one result for each write.
+    ///
+    /// `writes` must be for different jobs, and there must be at most
+    /// [`MAX_WRITES`](trilby_scheduler_core::commit_queue::MAX_WRITES).
+    async fn advance(&self, writes: &[Write]) -> Result<Vec<WriteResult>, Status>;
+
+    /// Fails with `RESOURCE_EXHAUSTED` if the store is known to have no room for `bytes` of jobs.
+    async fn check_space(&self, bytes: u64) -> Result<(), Status>;
+
+    /// Returns the unfinished restore, if there is one.
+    async fn restore(&self) -> Result<Option<Restore>, Status>;
+
+    /// Sets the unfinished restore to `next` if it is `current`. Returns true if it is now `next`.
+    async fn swap_restore(
+        &self,
+        current: Option<&Restore>,
+        next: Option<&Restore>,
+    ) -> Result<bool, Status>;
+
+    /// Stores a job and its progress as a part of the unfinished `restore`. The job does not fire
+    /// while that restore is unfinished.
+    async fn import(&self, restore: &Restore, job: ExportedJob) -> Result<Import, Status>;
+
+    /// Takes part in firing jobs until `stopping` is canceled, and then hands this replica's jobs
+    /// over to the other replicas. Retries after every failure.
+    async fn run(&self, subscribers: Subscribers, stopping: CancellationToken);
+}
+
+/// Converts a job to the form that backups contain and that [`JobStore::import`] accepts.
+pub(crate) fn exported(job: StoredJob) -> ExportedJob {
+    ExportedJob {
+        name: job.name,
+        record: job.value,
+        progress: job.counter.map(|counter| counter.value).unwrap_or_default(),
+    }
+}

@@ -1,0 +1,150 @@
+//! The tests of [`JobStore::run`](crate::store::JobStore::run), with a real dispatcher.
+
+use jiff::SignedDuration;
+use prost::Message;
+use prost_types::Any;
+use rstest::rstest;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use trilby_k8s::PodEvents;
+use trilby_proto::backup::v1::Job as ExportedJob;
+use trilby_runtime::now;
+use trilby_scheduler_core::{
+    JobMetadata,
+    Priority::NewWork,
+    Spec, Subscription,
+    record::{Counter, Job, JobTargetMetadata, Target, TargetJob},
+};
+
+use super::{backend::Backend, restore};
+use crate::{
+    dispatcher::{Dispatcher, JobStream},
+    metrics::Metrics,
+    store::{Store, Subscribers},
+};
+
+const PARTITION_ID: u64 = 7;
+const DAY: SignedDuration = SignedDuration::from_hours(24);
+
+/// Returns a daily job whose first tick was `days` ago.
+fn daily(name: &str, days: i32) -> ExportedJob {
+    let metadata = JobMetadata {
+        app_id: "app".into(),
+        namespace: "ns".into(),
+        target: Some(JobTargetMetadata {
+            target: Some(Target::Job(TargetJob {})),
+        }),
+        concurrency_key: None,
+    };
+    let spec = Spec {
+        due_time: Some("0s".into()),
+        schedule: Some("@every 24h".into()),
+        metadata: Any::from_msg(&metadata).ok(),
+        ..Spec::default()
+    };
+    let job = Job::new(spec, now() - DAY * days, PARTITION_ID).unwrap();
+    ExportedJob {
+        name: format!("app||ns||app||{name}"),
+        record: job.encode_to_vec(),
+        progress: Vec::new(),
+    }
+}
+
+async fn create(store: &Store, name: &str) {
+    let job = daily(name, 0);
+    let created = store.create(&job.name, job.record.into(), NewWork).await;
+    assert!(created.unwrap());
+}
+
+/// Runs a replica on `store`, and passes the stream of the app's due jobs to `test`.
+async fn with_replica(store: &Store, test: impl AsyncFnOnce(JobStream)) {
+    let (dispatcher, handle, _writes) = Dispatcher::new(
+        SignedDuration::ZERO,
+        Metrics::default(),
+        PodEvents::default(),
+    );
+    let stream = handle.open(Subscription {
+        namespace: "ns".into(),
+        app_id: "app".into(),
+        ..Subscription::default()
+    });
+    let subscribers = Subscribers {
+        dispatcher: handle,
+        hosts: watch::Sender::new(None),
+    };
+    let stopping = CancellationToken::new();
+    let tested = async {
+        test(stream).await;
+        stopping.cancel();
+    };
+    tokio::select! {
+        _ = async { tokio::join!(store.run(subscribers, stopping.clone()), tested) } => {}
+        never = dispatcher.run() => match never {},
+    }
+}
+
+async fn next(stream: &JobStream) -> String {
+    let (_, trigger) = stream.next().await.unwrap();
+    trigger.delivery().unwrap().name
+}
+
+#[rstest]
+#[tokio::test]
+async fn stored_and_new_jobs_fire(#[values(Backend::Etcd, Backend::InProcess)] backend: Backend) {
+    backend
+        .test(async |store| {
+            create(&store, "stored").await;
+            with_replica(&store, async |stream| {
+                assert_eq!(next(&stream).await, "stored");
+                create(&store, "new").await;
+                assert_eq!(next(&stream).await, "new");
+            })
+            .await;
+        })
+        .await;
+}
+
+/// Each restored job has been due for longer than the new job that fires during the restore. It
+/// would therefore fire first if it were not held.
+#[rstest]
+#[tokio::test]
+async fn restored_jobs_fire_only_after_the_restore_and_continue_from_their_progress(
+    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+) {
+    backend
+        .test(async |store| {
+            let restore = restore(1);
+            let last_tick = now() - DAY * 2;
+            let progress = Counter {
+                job_partition_id: PARTITION_ID,
+                count: 4,
+                last_trigger: Some(std::time::SystemTime::from(last_tick).into()),
+                attempts: 0,
+            };
+            let import = async |name| {
+                let progress = progress.encode_to_vec();
+                let job = ExportedJob {
+                    progress,
+                    ..daily(name, 5)
+                };
+                store.import(&restore, job).await.unwrap();
+            };
+            store.swap_restore(None, Some(&restore)).await.unwrap();
+            import("loaded").await;
+            create(&store, "stored").await;
+            with_replica(&store, async |stream| {
+                assert_eq!(next(&stream).await, "stored");
+                import("watched").await;
+                create(&store, "new").await;
+                assert_eq!(next(&stream).await, "new");
+
+                store.swap_restore(Some(&restore), None).await.unwrap();
+                for _ in ["loaded", "watched"] {
+                    let (_, trigger) = stream.next().await.unwrap();
+                    assert_eq!(trigger.due, last_tick + DAY);
+                }
+            })
+            .await;
+        })
+        .await;
+}

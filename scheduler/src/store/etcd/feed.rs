@@ -1,0 +1,203 @@
+//! Reports the stored jobs and their changes to the dispatcher.
+
+use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+
+use futures::StreamExt;
+use parking_lot::Mutex;
+use tokio::{sync::watch, time::sleep};
+use tonic::Status;
+use trilby_k8s::PodEvents;
+use trilby_proto::etcd::{Event as Change, KeyValue, event::EventType};
+use trilby_scheduler_core::{
+    Event, Load, Partition, Quorum, StoredJob, Usage,
+    name::{JOBS, RESTORE},
+    record::{has_schedule, partition_id},
+    usage::size,
+};
+
+use super::{
+    keys::{counter_key, name, stored_job},
+    prefetch, read, restore,
+};
+use crate::{
+    dispatcher::DispatcherHandle,
+    etcd::{Client, Watch, request::end},
+    events,
+};
+
+/// Delay after a failure before all jobs are reloaded.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of keys read per transaction. An external etcd allows 128 operations by default.
+const BATCH_SIZE: usize = 100;
+/// Maximum number of keys per page when loading all jobs.
+const PAGE_KEYS: usize = 1000;
+
+/// The task that loads and watches the jobs while the replicas have a quorum.
+#[derive(Debug)]
+pub(super) struct Feed {
+    pub(super) etcd: Client,
+    pub(super) dispatcher: DispatcherHandle,
+    /// The addresses are published before the jobs are loaded, so that loading blocks no request.
+    pub(super) hosts: watch::Sender<Option<Vec<String>>>,
+    pub(super) usage: Arc<Mutex<Usage>>,
+    pub(super) pod_events: PodEvents,
+}
+
+/// Passes the jobs of one partition to the dispatcher, and counts the jobs of all partitions.
+#[derive(Clone, Copy)]
+struct Reporter<'f> {
+    feed: &'f Feed,
+    own: Partition,
+    usage: &'f Mutex<Usage>,
+}
+
+// === impl Feed ===
+
+impl Feed {
+    /// Runs until the sender of `quorums` is dropped, which means that this replica has left the
+    /// cluster. Then advertises only the other replicas to sidecars.
+    pub(super) async fn run(self, mut quorums: watch::Receiver<Option<Quorum>>) {
+        let mut others = Vec::new();
+        while let Some(quorum) = wait_for_quorum(&mut quorums).await {
+            others = quorum.others();
+            tokio::select! {
+                // Check for a quorum change first, so that no job fires under an outdated quorum.
+                biased;
+                _ = quorums.changed() => {}
+                Err(status) = self.follow(quorum) => {
+                    // Without the watch, the dispatcher would fire jobs that have been deleted.
+                    self.dispatcher.send(Event::QuorumLost).await;
+                    events::jobs_load_failed(&self.pod_events, status.message());
+                    sleep(RETRY_INTERVAL).await;
+                }
+            }
+            self.hosts.send_replace(None);
+        }
+        if !others.is_empty() {
+            self.hosts.send_replace(Some(others));
+        }
+    }
+
+    async fn follow(&self, quorum: Quorum) -> Result<Infallible, Status> {
+        let hosts = quorum.hosts.clone();
+        let reporter = Reporter {
+            feed: self,
+            own: quorum.partition,
+            usage: &self.usage,
+        };
+        self.dispatcher.send(Event::Quorum(quorum)).await;
+        let (restore, revision) = restore::read(&self.etcd).await?;
+        let restore = restore.map(|restore| restore.id);
+        self.dispatcher.send(Event::Restore(restore)).await;
+        let mut watch = Watch::open(&self.etcd, JOBS, end(RESTORE), revision).await?;
+        self.hosts.send_replace(Some(hosts));
+
+        // The quotas apply to the previous usage until the new one is complete.
+        let usage = Mutex::default();
+        let loader = Reporter {
+            usage: &usage,
+            ..reporter
+        };
+        loader.load(&mut watch, revision).await?;
+        *self.usage.lock() = usage.into_inner();
+        self.dispatcher.send(Event::Loaded).await;
+        loop {
+            reporter.apply(watch.next().await?).await?;
+        }
+    }
+}
+
+async fn wait_for_quorum(quorums: &mut watch::Receiver<Option<Quorum>>) -> Option<Quorum> {
+    quorums.wait_for(Option::is_some).await.ok()?.clone()
+}
+
+// === impl Reporter ===
+
+impl Reporter<'_> {
+    /// Reports the jobs that existed at `revision`. Meanwhile, also reports the changes from `watch`,
+    /// so that a new job does not wait for the load.
+    async fn load(self, watch: &mut Watch, revision: i64) -> Result<(), Status> {
+        let etcd = &self.feed.etcd;
+        let mut load = Load::new(revision);
+        let mut pages = pin!(read::pages(etcd.clone(), "", PAGE_KEYS));
+        let mut prefetched = pin!(prefetch::recently_fired(etcd, revision).fuse());
+        loop {
+            let jobs = tokio::select! {
+                changes = watch.next() => {
+                    let changes = changes?;
+                    for changed in changes.iter().filter_map(|change| change.kv.as_ref()) {
+                        load.changed(name(changed, JOBS));
+                    }
+                    self.apply(changes).await?;
+                    continue;
+                }
+                Some(jobs) = prefetched.next() => load.prefetched(jobs),
+                page = pages.next() => match page {
+                    Some(page) => load.page(page?),
+                    None => return Ok(()),
+                },
+            };
+            for job in jobs {
+                self.put(job).await;
+            }
+        }
+    }
+
+    async fn apply(self, changes: Vec<Change>) -> Result<(), Status> {
+        for changes in changes.chunks(BATCH_SIZE) {
+            let repeating = changes
+                .iter()
+                .filter_map(|change| self.needs_counter(change));
+            let keys = repeating.map(|job| counter_key(name(job, JOBS)));
+            let mut counters = self.feed.etcd.get_all(keys).await?.into_iter();
+            for change in changes {
+                let counter = self.needs_counter(change).and_then(|_| counters.next());
+                self.apply_one(change, counter.flatten()).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the job that `change` writes, if it repeats and this replica owns it. Even a newly
+    /// written job can have a counter, if the job was imported.
+    ///
+    /// One-time jobs are skipped, because their counters hold only failed attempts. Workflows use
+    /// only one-time jobs, so they are not delayed by reading counters.
+    fn needs_counter(self, change: &Change) -> Option<&KeyValue> {
+        change.kv.as_ref().filter(|job| {
+            let is_own = partition_id(&job.value).is_ok_and(|id| self.own.owns(id));
+            job.key.starts_with(JOBS.as_bytes()) && is_own && has_schedule(&job.value)
+        })
+    }
+
+    async fn apply_one(self, change: &Change, counter: Option<KeyValue>) {
+        let changed = change.kv.clone().unwrap_or_default();
+        let is_put = change.r#type() == EventType::Put;
+        if changed.key == RESTORE {
+            let restore = restore::decode(&changed).filter(|_| is_put);
+            let event = Event::Restore(restore.map(|restore| restore.id));
+            self.feed.dispatcher.send(event).await;
+        } else if !changed.key.starts_with(JOBS.as_bytes()) {
+            // The leadership keys sort between the jobs and the restore.
+        } else if is_put {
+            self.put(stored_job(changed, counter)).await;
+        } else {
+            let name = name(&changed, JOBS).to_owned();
+            self.usage.lock().delete(&name);
+            self.feed.dispatcher.send(Event::Deleted { name }).await;
+        }
+    }
+
+    async fn put(self, job: StoredJob) {
+        self.usage
+            .lock()
+            .put(&job.name, size(&job.name, &job.value));
+        // Report a job of another replica as deleted, because this replica may have owned it before.
+        let event = if partition_id(&job.value).is_ok_and(|id| !self.own.owns(id)) {
+            Event::Deleted { name: job.name }
+        } else {
+            Event::Put(job)
+        };
+        self.feed.dispatcher.send(event).await;
+    }
+}
