@@ -63,7 +63,7 @@ enum Command {
     Compare,
     /// Run hours of changes and traffic to detect leaks, busy loops and failed calls
     Soak(soak::Soak),
-    /// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
+    /// Test real replicas with faults or a hostile tenant, or measure them with a million jobs
     Chaos(chaos::Chaos),
     /// Run coverage-guided fuzzing on the code that reads untrusted input
     Fuzz(fuzz::Fuzz),

@@ -1,4 +1,4 @@
-//! The faults and attacks that can be selected on the command line.
+//! The faults, attacks and benchmark steps that can be selected on the command line.
 
 /// A kind of fault that affects one process or one network link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -80,4 +80,23 @@ impl Attack {
             Self::Flood => "flood",
         }
     }
+}
+
+/// A step of the scale benchmark. The steps run in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Step {
+    /// Restore a generated backup into one replica, and save its volume for the other steps
+    Restore,
+    /// Restart one replica
+    Restart,
+    /// Take a backup from one replica
+    Backup,
+    /// Restart one replica of Dapr's scheduler
+    DaprRestart,
+    /// Restart three replicas, one at a time
+    RollingUpdate,
+    /// Destroy two of three replicas and their volumes, and recover
+    Recover,
+    /// Restart three replicas of Dapr's scheduler, one at a time
+    DaprRollingUpdate,
 }

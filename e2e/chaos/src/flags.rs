@@ -3,10 +3,10 @@
 use std::{path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result};
-use clap::Parser;
+use clap::{Args, Parser};
 use trilby_testbed::{Node, Setup};
 
-use crate::catalog::{Attack, Kind};
+use crate::catalog::{Attack, Kind, Step};
 
 /// The actor state store. daprd does not host actors without one.
 const STATE_STORE: &str = "\
@@ -22,8 +22,10 @@ spec:
 const HOLD_FLAG: &str = "--unreachable-host-timeout=2m";
 /// The scheduler's flags for the hostile-tenant run. The small quota fills within seconds.
 const LIMIT_FLAGS: [&str; 2] = ["--tenant-limits", "--namespace-space-quota=64Mi"];
+/// The chart's shutdown delay. The chart's other flags for etcd equal the scheduler's defaults.
+const SHUTDOWN_DELAY_FLAG: &str = "--shutdown-delay-duration=3s";
 
-/// Inject faults into real replicas, or run a hostile tenant, and check the recorded history
+/// Test real replicas with faults or a hostile tenant, or measure them with a million jobs
 #[derive(Debug, Parser)]
 #[command(name = "chaos")]
 pub(crate) struct Flags {
@@ -49,9 +51,9 @@ pub(crate) struct Flags {
     /// Run only these attacks, comma-separated [default: all]
     #[arg(long, value_delimiter = ',', requires = "hostile_tenant")]
     pub(crate) attacks: Vec<Attack>,
-    /// Test the sentry, scheduler and placement programs in this directory
+    /// Test the sentry, scheduler, placement and trilby programs in this directory
     #[arg(long, value_name = "DIR", default_value = "target/release")]
-    programs: PathBuf,
+    pub(crate) programs: PathBuf,
     /// Use the daprd and scheduler/etcd binaries in this directory
     #[arg(long, value_name = "DIR", default_value = ".cache/bin")]
     tools: PathBuf,
@@ -64,6 +66,35 @@ pub(crate) struct Flags {
     /// Pass an additional flag to each placement replica; can be repeated
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
     placement_flag: Vec<String>,
+    #[command(flatten)]
+    pub(crate) scale: ScaleFlags,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Scale benchmark")]
+pub(crate) struct ScaleFlags {
+    /// Measure restarts, backups and a recovery with many jobs instead of injecting faults
+    #[arg(long = "scale", id = "scale", conflicts_with_all = [
+        "minutes", "once", "seed", "faults", "fault_seconds", "hostile_tenant", "placement_flag"])]
+    pub(crate) is_selected: bool,
+    /// Store this many jobs
+    #[arg(long, default_value_t = 1_000_000, requires = "scale")]
+    pub(crate) jobs: u64,
+    /// Run only these steps, comma-separated. Without `restore`, use the volume that an earlier run
+    /// has saved [default: all]
+    #[arg(long, value_delimiter = ',', requires = "scale")]
+    pub(crate) steps: Vec<Step>,
+    /// Wait at most this many minutes for a start, a restart, a rolling update or a command
+    #[arg(long, default_value_t = 7, requires = "scale")]
+    pub(crate) timeout_minutes: u16,
+    /// Compare with the binaries of Dapr's control plane in this directory
+    #[arg(
+        long,
+        value_name = "DIR",
+        default_value = ".cache/bin/original",
+        requires = "scale"
+    )]
+    pub(crate) dapr: PathBuf,
 }
 
 impl Flags {
@@ -78,6 +109,9 @@ impl Flags {
         };
         if self.hostile_tenant {
             setup.scheduler_flags = LIMIT_FLAGS.map(Into::into).into();
+        } else if self.scale.is_selected {
+            setup.scheduler_flags.push(SHUTDOWN_DELAY_FLAG.into());
+            setup.has_admin_sockets = true;
         } else {
             setup.placements = Node::PLACEMENTS.into();
             setup.placement_flags.push(HOLD_FLAG.into());

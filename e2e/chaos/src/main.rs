@@ -6,6 +6,8 @@
 //!   faults, or a hostile tenant --------------------+--> History --> check --> Report
 //! ```
 //!
+//! With `--scale`, the program runs a benchmark on the same testbed instead (docs/testing/scale.md).
+//!
 //! The test runs in its own PID, mount and network namespaces, so it leaves nothing behind.
 
 mod catalog;
@@ -14,6 +16,7 @@ mod faults;
 mod flags;
 mod history;
 mod hostile;
+mod scale;
 mod workload;
 
 use std::{convert::Infallible, process::ExitCode, time::Duration};
@@ -21,7 +24,7 @@ use std::{convert::Infallible, process::ExitCode, time::Duration};
 use anyhow::Result;
 use clap::Parser;
 use tokio::time::sleep;
-use trilby_testbed::{Testbed, sandboxed};
+use trilby_testbed::{Setup, Testbed, sandboxed};
 
 use crate::{
     flags::Flags,
@@ -37,25 +40,38 @@ async fn main() -> Result<ExitCode> {
     sandboxed(run(&Flags::parse())).await
 }
 
-/// Runs the selected test and saves its history. Returns true if the test passed.
+/// Runs the selected test. Returns true if the test passed.
 async fn run(flags: &Flags) -> Result<bool> {
     println!("logs and history: {}", flags.output.display());
-    let testbed = Testbed::create(flags.setup())?;
-    let history = History::new()?;
-    let test = async {
+    if flags.scale.is_selected {
+        return scale::run(flags).await;
+    }
+    on_testbed(flags.setup(), async |testbed, history| {
         if flags.hostile_tenant {
-            hostile::run(flags, &testbed, &history).await
+            hostile::run(flags, testbed, history).await
         } else {
-            faults::run(flags, &testbed, &history).await
+            faults::run(flags, testbed, history).await
         }
-    };
-    let passed = tokio::select! {
+    })
+    .await
+}
+
+/// Runs `test` on a new testbed, and saves its history. Meanwhile, serves the apps and restarts the
+/// processes that exit.
+async fn on_testbed<T>(
+    setup: Setup,
+    test: impl AsyncFnOnce(&Testbed, &History) -> Result<T>,
+) -> Result<T> {
+    let history_file = setup.output.join("history.txt");
+    let testbed = Testbed::create(setup)?;
+    let history = History::new()?;
+    let result = tokio::select! {
         Err(error) = supervise(&testbed, &history) => Err(error),
         Err(error) = workload::serve_apps(&history) => Err(error),
-        passed = test => passed,
+        result = test(&testbed, &history) => result,
     };
-    history.save(&flags.output.join("history.txt"))?;
-    passed
+    history.save(&history_file)?;
+    result
 }
 
 async fn supervise(testbed: &Testbed, history: &History) -> Result<Infallible> {

@@ -2,6 +2,7 @@
 
 mod apps;
 pub(crate) mod etcd;
+pub(crate) mod steady;
 
 use std::time::Duration;
 
@@ -49,6 +50,10 @@ pub(crate) struct Workload {
 struct Client {
     http: Http,
     history: History,
+}
+
+fn repeating_job(index: u64) -> String {
+    format!("repeating-{index}")
 }
 
 // === impl Workload ===
@@ -140,7 +145,7 @@ impl Client {
                 first: Duration::from_secs(self.history.now().as_secs() + delay),
                 period: Some(period),
             };
-            self.schedule(Node::Sidecar(0), format!("repeating-{index}"), ticks)
+            self.schedule(Node::Sidecar(0), repeating_job(index), ticks)
                 .await?;
         }
         Ok(())

@@ -49,6 +49,13 @@ impl Http {
         self.send(Method::POST, url, body.to_string()).await
     }
 
+    /// Sends a DELETE request.
+    pub async fn delete(&self, url: &str) -> Result<()> {
+        self.send(Method::DELETE, url, String::new())
+            .await
+            .map(drop)
+    }
+
     async fn send(&self, method: Method, url: &str, body: String) -> Result<String> {
         let request = Request::builder().method(method).uri(url);
         let request = request.header(CONTENT_TYPE, "application/json");

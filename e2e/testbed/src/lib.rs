@@ -18,7 +18,7 @@ mod testbed;
 
 pub use http::Http;
 pub use member::{Member, signal};
-pub use names::{CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN};
+pub use names::{APP_ID, APP_NAMESPACE, CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN};
 pub use node::{Node, port};
 pub use sandbox::sandboxed;
 pub use testbed::{DEADLINE, Setup, Testbed, command_lines::JOB_PREFIX, eventually};

@@ -4,6 +4,7 @@ use std::{
     fs::File,
     path::Path,
     process::{Child, Command, Stdio},
+    time::Duration,
 };
 
 use anyhow::{Context, Result};
@@ -11,6 +12,11 @@ use rustix::{
     io::Errno,
     process::{Pid, Signal, kill_process},
 };
+use tokio::time::{Instant, sleep};
+
+/// Time between SIGTERM and SIGKILL. This is the default of Kubernetes.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A process that can be restarted with the same command. Dropping this value kills the process.
 #[derive(Debug)]
@@ -47,6 +53,23 @@ impl Member {
             child.wait()?;
         }
         Ok(())
+    }
+
+    /// Stops the process as a kubelet does. The process stays down until [`Member::restart`].
+    pub(crate) fn terminate(&mut self) -> impl Future<Output = Result<()>> + use<> {
+        let child = self.child.take();
+        async move {
+            let mut child = child.context("the process was killed")?;
+            signal(child.id(), Signal::TERM)?;
+            let deadline = Instant::now() + GRACE_PERIOD;
+            while child.try_wait()?.is_none() {
+                if Instant::now() > deadline {
+                    child.kill()?;
+                }
+                sleep(EXIT_POLL_INTERVAL).await;
+            }
+            Ok(())
+        }
     }
 
     /// Starts the process again after [`Member::kill`].

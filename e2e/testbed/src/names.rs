@@ -6,6 +6,10 @@ use crate::node::Node;
 pub const CONTROL_PLANE_NAMESPACE: &str = "dapr-system";
 /// The trust domain of the control plane.
 pub const TRUST_DOMAIN: &str = "cluster.local";
+/// The namespace of the sidecars.
+pub const APP_NAMESPACE: &str = "shop";
+/// The app ID of the sidecars.
+pub const APP_ID: &str = "checkout";
 
 /// Returns the ID of a replica. Dapr's scheduler derives its DNS name from its ID.
 pub(crate) fn id(node: Node) -> String {

@@ -30,6 +30,10 @@ pub struct Setup {
     pub tools: PathBuf,
     /// The directory for logs and data. The files of the previous run are replaced.
     pub output: PathBuf,
+    /// If true, the scheduler has one replica instead of three.
+    pub has_single_scheduler: bool,
+    /// If true, each scheduler serves the API of `trilby scheduler`. See [`Testbed::admin_directory`].
+    pub has_admin_sockets: bool,
     /// Additional flags for each scheduler.
     pub scheduler_flags: Vec<String>,
     /// Additional flags for each placement replica.
@@ -94,13 +98,35 @@ impl Testbed {
 
     /// Starts the nodes and waits until they are ready.
     pub async fn start(&self, nodes: &[Node]) -> Result<()> {
+        self.launch(nodes)?;
+        eventually(async || self.check_ready(nodes).await).await
+    }
+
+    /// Starts the nodes without waiting for them.
+    pub fn launch(&self, nodes: &[Node]) -> Result<()> {
         for &node in nodes {
             network::attach(node)?;
             let command = command_lines::command(node, self)?;
             let member = Member::start(command, &self.log(&node.to_string()))?;
             self.members.lock().insert(node, member);
         }
-        eventually(async || self.check_ready(nodes).await).await
+        Ok(())
+    }
+
+    /// Sends SIGTERM to a node's process and waits until it exits. Sends SIGKILL after 30 seconds.
+    /// The process stays down until [`Member::restart`].
+    pub async fn terminate(&self, node: Node) -> Result<()> {
+        let exit = self.member(node)?.terminate();
+        exit.await
+    }
+
+    /// Returns the configured scheduler replicas.
+    pub fn schedulers(&self) -> &'static [Node] {
+        if self.setup.has_single_scheduler {
+            &[Node::Scheduler(0)]
+        } else {
+            &Node::SCHEDULERS
+        }
     }
 
     /// Returns the nodes that were started.
@@ -150,6 +176,11 @@ impl Testbed {
     /// Returns the directory in which a node stores its data.
     pub fn volume(&self, node: Node) -> PathBuf {
         self.work.join(format!("{node}-data"))
+    }
+
+    /// Returns the `--data-dir` with which `trilby scheduler` reaches a scheduler replica.
+    pub fn admin_directory(&self, node: Node) -> PathBuf {
+        self.work.join(node.to_string())
     }
 
     /// Returns the path of the trust anchors file, which sentry writes when it starts.

@@ -9,8 +9,9 @@ use prost::Message;
 use tokio::time::sleep;
 use tonic::transport::{Channel, Endpoint};
 use trilby_proto::etcd::{
-    KeyValue, RangeRequest, WatchCreateRequest, WatchRequest, event::EventType,
-    kv_client::KvClient, watch_client::WatchClient, watch_request::RequestUnion,
+    KeyValue, RangeRequest, StatusRequest, WatchCreateRequest, WatchRequest, event::EventType,
+    kv_client::KvClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
+    watch_request::RequestUnion,
 };
 use trilby_testbed::{JOB_PREFIX, Node, port};
 
@@ -89,6 +90,14 @@ pub(crate) async fn check_membership(scheduler: Node) -> Result<()> {
         "only {replicas} replicas are registered to own jobs"
     );
     Ok(())
+}
+
+/// Returns true if the etcd of the node `scheduler` is the Raft leader.
+pub(crate) async fn is_leader(scheduler: Node) -> Result<bool> {
+    let mut client = MaintenanceClient::new(connect(scheduler).await?);
+    let status = client.status(StatusRequest {}).await?.into_inner();
+    let member = status.header.map(|header| header.member_id);
+    Ok(member == Some(status.leader))
 }
 
 async fn connect(scheduler: Node) -> Result<Channel> {

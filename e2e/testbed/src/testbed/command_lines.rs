@@ -6,15 +6,12 @@ use anyhow::{Context, Result};
 
 use super::Testbed;
 use crate::{
-    names::{CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN, dns_name, id},
+    names::{APP_ID, APP_NAMESPACE, CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN, dns_name, id},
     node::{Node, port},
 };
 
 /// The prefix that etcd keys add to the names of the sidecars' jobs.
 pub const JOB_PREFIX: &str = "app||shop||checkout||";
-
-const APP_NAMESPACE: &str = "shop";
-const APP_ID: &str = "checkout";
 
 /// Writes the files that the command lines refer to.
 pub(crate) fn write_configuration(testbed: &Testbed) -> Result<()> {
@@ -62,16 +59,20 @@ fn sentry(testbed: &Testbed) -> Vec<String> {
 }
 
 fn scheduler(node: Node, testbed: &Testbed) -> Vec<String> {
-    let peers = list(&Node::SCHEDULERS, |peer| {
+    let peers = list(testbed.schedulers(), |peer| {
         format!("{}=https://{}:2380", id(peer), dns_name(peer))
     });
-    let own = vec![
+    let mut own = vec![
         format!("--etcd-initial-cluster={peers}"),
         format!("--etcd-data-dir={}", testbed.volume(node).display()),
         format!("--identity-directory-write={node}-tls"),
         // The test watches the stored counters.
         "--etcd-client-listen-address=0.0.0.0".into(),
     ];
+    if testbed.setup.has_admin_sockets {
+        let socket = testbed.admin_directory(node).join("run/admin.sock");
+        own.push(format!("--admin-socket={}", socket.display()));
+    }
     let extra = testbed.setup.scheduler_flags.clone();
     [replica(node, testbed), own, extra].concat()
 }
@@ -97,7 +98,7 @@ fn replica(node: Node, testbed: &Testbed) -> Vec<String> {
 }
 
 fn sidecar(node: Node, testbed: &Testbed) -> Vec<String> {
-    let schedulers = list(&Node::SCHEDULERS, |node| node.address(port::SCHEDULER));
+    let schedulers = list(testbed.schedulers(), |node| node.address(port::SCHEDULER));
     let placements = list(&testbed.setup.placements, |node| {
         node.address(port::PLACEMENT)
     });

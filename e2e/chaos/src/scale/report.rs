@@ -1,0 +1,46 @@
+//! Prints each figure as soon as it is known.
+
+use std::{fmt::Display, time::Duration};
+
+use super::figures::Figures;
+
+pub(super) fn figure(name: &str, value: impl Display) {
+    println!("  {name:56} {value}");
+}
+
+/// Prints a duration. `None` means that the event did not happen.
+pub(super) fn time(name: &str, time: impl Into<Option<Duration>>) {
+    figure(name, seconds(time.into()));
+}
+
+/// Prints the delays and the longest gap.
+pub(super) fn delays(period: &str, figures: &Figures) {
+    let [median, p99, max] = [50, 99, 100].map(|percentile| seconds(figures.delay(percentile)));
+    let delays = format!("p50 {median}, p99 {p99}, max {max}");
+    figure(&format!("delay of jobs {period}"), delays);
+    let name = format!("longest gap of a one-second job {period}");
+    if figures.open_gap > figures.longest_gap {
+        figure(
+            &name,
+            format!("more than {}", seconds(Some(figures.open_gap))),
+        );
+    } else {
+        time(&name, figures.longest_gap);
+    }
+}
+
+/// Prints how long after the start of the period, `since`, jobs fired again.
+pub(super) fn resumption(event: &str, since: Duration, figures: &Figures) {
+    let elapsed = |time: Option<Duration>| time.map(|time| time.saturating_sub(since));
+    let name = format!("from {event} until a new job fired");
+    time(&name, elapsed(figures.first_new_job));
+    let name = format!("from {event} until all one-second jobs fired");
+    time(&name, elapsed(figures.all_fired));
+}
+
+fn seconds(time: Option<Duration>) -> String {
+    time.map_or_else(
+        || "never".to_owned(),
+        |time| format!("{:.3} s", time.as_secs_f64()),
+    )
+}
