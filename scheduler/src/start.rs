@@ -195,7 +195,7 @@ impl Scheduler {
     }
 
     /// Keeps this replica in the scheduler cluster until the process shuts down. Then redirects
-    /// sidecars to the other replicas until the shutdown delay has passed.
+    /// sidecars to the other replicas, if any, until the shutdown delay has passed.
     fn join(&self, store: &Store, dispatcher: &DispatcherHandle, stops: &ShutdownTokens) -> Hosts {
         let subscribers = Subscribers {
             dispatcher: dispatcher.clone(),
@@ -210,7 +210,10 @@ impl Scheduler {
             // In daprd, one call that cannot connect blocks all other calls for up to 30 s. Keep the
             // port open and redirect calls to other replicas until every sidecar has received the
             // new replica list. etcd also stays up, because the others need it to reach a quorum.
-            sleep(delay).await;
+            let has_others = subscribers.hosts.borrow().is_some();
+            if has_others {
+                sleep(delay).await;
+            }
             stops.left.cancel();
             Ok(())
         });

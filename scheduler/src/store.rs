@@ -25,6 +25,10 @@ pub(crate) type Store = Arc<dyn JobStore>;
 /// replica has left, the list contains only the other replicas.
 pub(crate) type Hosts = watch::Receiver<Option<Vec<String>>>;
 
+/// Jobs in the order of their names. Each batch has a bounded size and may be empty. A job that
+/// exists while the whole stream is read appears exactly once.
+pub(crate) type Batches = BoxStream<'static, Result<Vec<StoredJob>, Status>>;
+
 /// A position in the sequence of all writes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark(i64);
@@ -72,11 +76,11 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// Deletes a job and its progress, if they exist.
     async fn delete(&self, name: &str) -> Result<(), Status>;
 
-    /// Returns the jobs whose names start with `prefix`, in the order of their names.
-    ///
-    /// The jobs come in batches of a bounded size, which may be empty. Each job comes with the
-    /// progress that it had when it was read. A job that exists the whole time is returned once.
-    fn list(&self, prefix: &str) -> BoxStream<'static, Result<Vec<StoredJob>, Status>>;
+    /// Returns the jobs whose names start with `prefix`, without their progress.
+    fn list(&self, prefix: &str) -> Batches;
+
+    /// Returns all jobs. Each job comes with the progress that it had when it was read.
+    fn export(&self) -> Batches;
 
     /// Returns the position after all completed writes.
     async fn mark(&self) -> Result<Mark, Status>;

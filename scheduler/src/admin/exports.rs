@@ -59,7 +59,7 @@ impl Exports for Exporter {
         }
         tracing::info!("exporting all jobs for a backup");
         let expected_jobs = self.usage.lock().jobs() as u64;
-        let mut stored = self.store.list("");
+        let mut stored = self.store.export();
         let responses = try_stream! {
             while let Some(jobs) = in_time(stored.try_next()).await? {
                 for jobs in batches(jobs.into_iter().map(exported)) {

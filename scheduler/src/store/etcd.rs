@@ -20,7 +20,7 @@ mod restore;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{StreamExt, stream::BoxStream};
+use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -30,8 +30,8 @@ use trilby_proto::{
     etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion},
 };
 use trilby_scheduler_core::{
-    Priority, Restore, StoredJob, Usage, Write, WriteResult, commit_queue::FINISH_DELAY,
-    name::JOBS, usage::LARGE_JOB,
+    Priority, Restore, Usage, Write, WriteResult, commit_queue::FINISH_DELAY, name::JOBS,
+    usage::LARGE_JOB,
 };
 
 pub(crate) use self::open::{Environment, Opened, health_target, open};
@@ -41,7 +41,7 @@ use self::{
     membership::{Member, Membership},
     migration::Migration,
 };
-use super::{Import, JobStore, Mark, Subscribers};
+use super::{Batches, Import, JobStore, Mark, Subscribers};
 use crate::etcd::{
     Capacity, Client, Pages,
     request::{delete, expect, first_key, get, nested, put, unmodified_since},
@@ -99,8 +99,12 @@ impl JobStore for EtcdStore {
         self.write(name, None).await
     }
 
-    fn list(&self, prefix: &str) -> BoxStream<'static, Result<Vec<StoredJob>, Status>> {
-        read::pages(self.etcd.clone(), prefix, self.page_keys(prefix)).boxed()
+    fn list(&self, prefix: &str) -> Batches {
+        read::without_progress(&self.etcd, prefix, self.page_keys(prefix)).boxed()
+    }
+
+    fn export(&self) -> Batches {
+        read::all(self.etcd.clone(), self.page_keys("")).boxed()
     }
 
     async fn mark(&self) -> Result<Mark, Status> {

@@ -119,8 +119,8 @@ impl Reporter<'_> {
     async fn load(self, watch: &mut Watch, revision: i64) -> Result<(), Status> {
         let etcd = &self.feed.etcd;
         let mut load = Load::new(revision);
-        let mut pages = pin!(read::pages(etcd.clone(), "", PAGE_KEYS));
-        let mut prefetched = pin!(prefetch::recently_fired(etcd, revision).fuse());
+        let mut pages = pin!(read::all(etcd.clone(), PAGE_KEYS));
+        let mut prefetched = pin!(prefetch::frequent_jobs(etcd, revision).fuse());
         loop {
             let jobs = tokio::select! {
                 changes = watch.next() => {

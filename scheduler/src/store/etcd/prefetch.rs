@@ -1,10 +1,14 @@
-//! Reads the jobs that fired most recently, ahead of the other jobs.
+//! Reads the jobs that fire often, ahead of the other jobs.
 //!
 //! etcd has no index on due times, and loading a million jobs in the order of their names takes many
 //! seconds. The jobs that would miss ticks in that time are those that fire often. Their counters
-//! appear in etcd's recent history.
+//! appear more than once in etcd's recent history.
 
-use std::{collections::HashSet, time::Duration};
+use std::{
+    collections::HashMap,
+    hash::{BuildHasher, RandomState},
+    time::Duration,
+};
 
 use async_stream::try_stream;
 use futures::{Stream, StreamExt, future::ready};
@@ -26,9 +30,19 @@ const REVISIONS: i64 = 10_000;
 /// Number of jobs after which the prefetch ends. Reading pages is faster than reading more names.
 const MAX_JOBS: usize = 20_000;
 
-/// Returns the jobs whose progress was stored shortly before `revision`. The stream may never end.
-/// It ends early after an error, because the pages contain the same jobs.
-pub(super) fn recently_fired(etcd: &Client, revision: i64) -> impl Stream<Item = Vec<StoredJob>> {
+/// Counts how often each job's counter appears in the history.
+#[derive(Default)]
+struct Tally {
+    /// Keyed by a hash of the name, because the history can name a million jobs.
+    writes: HashMap<u64, u32>,
+    hasher: RandomState,
+    /// The number of jobs that have appeared at least twice.
+    frequent: usize,
+}
+
+/// Returns the jobs whose progress was stored repeatedly shortly before `revision`. The stream may
+/// never end. It ends early after an error, because the pages contain the same jobs.
+pub(super) fn frequent_jobs(etcd: &Client, revision: i64) -> impl Stream<Item = Vec<StoredJob>> {
     read_history(etcd, revision).filter_map(|jobs| {
         let jobs = jobs.inspect_err(|status| tracing::debug!(%status, "failed to prefetch jobs"));
         ready(jobs.ok())
@@ -39,18 +53,16 @@ fn read_history(etcd: &Client, until: i64) -> impl Stream<Item = Result<Vec<Stor
     try_stream! {
         sleep(DELAY).await;
         let (mut watch, mut changes) = open(etcd, (until - REVISIONS).max(0)).await?;
-        let mut seen = HashSet::new();
+        let mut tally = Tally::default();
         loop {
             let counters = changes.iter().filter_map(|change| change.kv.as_ref());
             let is_complete = counters.clone().any(|counter| counter.mod_revision >= until);
             let names = counters.map(|counter| name(counter, COUNTERS));
-            let names: Vec<_> = names
-                .filter(|name| seen.len() < MAX_JOBS && seen.insert((*name).to_owned()))
-                .collect();
+            let names: Vec<_> = names.filter(|name| tally.becomes_frequent(name)).collect();
             for names in names.chunks(MAX_NAMES) {
                 yield read::named(etcd, names).await?;
             }
-            if is_complete || seen.len() >= MAX_JOBS {
+            if is_complete || tally.frequent >= MAX_JOBS {
                 break;
             }
             changes = watch.next().await?;
@@ -73,6 +85,19 @@ async fn open(etcd: &Client, after: i64) -> Result<(Watch, Vec<Event>), Status> 
     Ok((watch, changes))
 }
 
+// === impl Tally ===
+
+impl Tally {
+    /// Counts a write, and returns true if it is the job's second one.
+    fn becomes_frequent(&mut self, name: &str) -> bool {
+        let writes = self.writes.entry(self.hasher.hash_one(name)).or_default();
+        *writes += 1;
+        let is_second = *writes == 2 && self.frequent < MAX_JOBS;
+        self.frequent += usize::from(is_second);
+        is_second
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,13 +107,15 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn reads_only_the_jobs_that_have_fired() {
+    async fn reads_only_the_jobs_that_have_fired_repeatedly() {
         with_test_store(async |etcd| {
-            for key in [job_key("idle"), job_key("busy"), counter_key("busy")] {
+            let jobs = ["idle", "rare", "busy"].map(job_key);
+            let counters = ["busy", "rare", "busy", "busy"].map(counter_key);
+            for key in jobs.into_iter().chain(counters) {
                 etcd.apply(vec![put(key, "value", 0)]).await.unwrap();
             }
             let revision = etcd.revision().await.unwrap();
-            let jobs = recently_fired(&etcd, revision).concat().await;
+            let jobs = frequent_jobs(&etcd, revision).concat().await;
             let jobs: Vec<_> = jobs
                 .iter()
                 .map(|job| (&*job.name, job.counter.is_some()))

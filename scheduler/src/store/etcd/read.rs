@@ -20,13 +20,27 @@ use crate::etcd::{Client, Page, Pages};
 /// response.
 pub(super) const MAX_NAMES: usize = 12;
 
-/// Reads the jobs whose names start with `prefix`, at most `page_keys` at a time.
-pub(super) fn pages(
-    etcd: Client,
+/// Reads the jobs whose names start with `prefix` without their counters, at most `page_keys` at a
+/// time.
+pub(super) fn without_progress(
+    etcd: &Client,
     prefix: &str,
     page_keys: usize,
 ) -> impl Stream<Item = Result<Vec<StoredJob>, Status>> + use<> {
-    let mut pages = Pages::new(&etcd, &job_key(prefix), page_keys);
+    let mut pages = Pages::new(etcd, &job_key(prefix), page_keys);
+    try_stream! {
+        while let Some(page) = pages.next().await? {
+            yield page.keys.into_iter().map(|job| stored_job(job, None)).collect();
+        }
+    }
+}
+
+/// Reads all jobs, at most `page_keys` at a time.
+pub(super) fn all(
+    etcd: Client,
+    page_keys: usize,
+) -> impl Stream<Item = Result<Vec<StoredJob>, Status>> {
+    let mut pages = Pages::new(&etcd, JOBS, page_keys);
     try_stream! {
         while let Some(page) = pages.next().await? {
             yield with_counters(&etcd, page).await?;
