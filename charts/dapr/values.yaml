@@ -250,17 +250,16 @@ global:
     watchdogCanPatchPodLabels: false
 
   # Extra volumes for the control plane pods, as one list per service. The keys are `sentry`,
-  # `placement`, `operator`, `injector`, `scheduler` and `sharedInstances`.
+  # `placement`, `operator`, `injector`, `scheduler`, `schedulerBackups` and `sharedInstances`.
   extraVolumes: {}
   # Extra volume mounts for the main container of the control plane pods, as one list per service.
-  # The keys are `sentry`, `placement`, `operator`, `injector`, `scheduler` and `sharedInstances`.
+  # The keys are the same as in `global.extraVolumes`.
   extraVolumeMounts: {}
   # Extra containers for the control plane pods, as one list per service. They are placed after the
-  # main container. The keys are `sentry`, `placement`, `operator`, `injector`, `scheduler` and
-  # `sharedInstances`.
+  # main container. The keys are the same as in `global.extraVolumes`.
   extraContainers: {}
-  # Init containers for the control plane pods, as one list per service. The keys are `sentry`,
-  # `placement`, `operator`, `injector`, `scheduler` and `sharedInstances`.
+  # Init containers for the control plane pods, as one list per service. The keys are the same as in
+  # `global.extraVolumes`.
   initContainers: {}
 
 # Service accounts and RBAC permissions of the control plane.
@@ -730,9 +729,30 @@ dapr_scheduler:
     # change on an existing StatefulSet, so keep the current value when you upgrade.
     storageSize: 16Gi
     # Store jobs in memory, up to `storageSize`, instead of on persistent volumes. All jobs are lost
-    # if a majority of the scheduler pods is deleted at the same time. Kubernetes does not allow
-    # this to change on an existing StatefulSet.
+    # if all scheduler pods are deleted at the same time. Kubernetes does not allow this to change
+    # on an existing StatefulSet.
     inMemoryStorage: false
+  backups:
+    # Back up all jobs and reminders to a separate volume at regular intervals. Changing this value
+    # restarts the scheduler. See docs/guides/disaster-recovery.md.
+    enabled: false
+    # Time between two scheduled backups.
+    interval: 1h
+    # Number of scheduled backups to keep. The last backup before a large loss of jobs is also kept,
+    # for 30 days.
+    keep: 24
+    # Size of the volume for the backups. The volume is kept when backups are disabled or the
+    # release is uninstalled.
+    storageSize: 16Gi
+    # StorageClass of the volume for the backups. If empty, the cluster's default class is used.
+    # Kubernetes does not allow this to change on an existing PersistentVolumeClaim.
+    storageClassName: ""
+    # Name of an existing PersistentVolumeClaim for the backups. If set, the chart creates none.
+    existingClaim: ""
+    # Resource requests and limits of the container that takes the backups.
+    resources: {}
+    # Annotations for the service account of the backup pod, such as a cloud identity for uploads.
+    serviceAccount: {annotations: {}}
   # Maximum size of the scheduler's etcd database, such as `8Gi`. The default is effectively
   # unlimited.
   etcdSpaceQuota: 9.2E
@@ -810,8 +830,8 @@ dapr_scheduler:
   # Annotations for the scheduler's two Services.
   service: {annotations: {}}
   # Create a PrometheusRule (Prometheus Operator) that alerts when the scheduler is down or has no
-  # quorum, its store is almost full, or jobs are not delivered. Set `labels` to match the rule
-  # selector of your Prometheus.
+  # quorum, its store is almost full, jobs are not delivered, or a backup is overdue. Set `labels`
+  # to match the rule selector of your Prometheus.
   alerts: {enabled: false, labels: {}}
   # Timing and thresholds of the scheduler's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}

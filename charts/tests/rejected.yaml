@@ -88,3 +88,7 @@
 - values:
     global: {ha: {replicaCount: three}}
   error: "/global/ha/replicaCount"
+
+- values:
+    dapr_scheduler: {backups: {keep: 0}}
+  error: "/dapr_scheduler/backups/keep"

@@ -175,6 +175,16 @@ dapr_scheduler:
     labels: ["object",{}]
   backlog:
     enabled: ["boolean",false]
+  backups:
+    enabled: ["boolean",false]
+    existingClaim: ["other",""]
+    interval: ["other","1h"]
+    keep: ["integer",24]
+    resources: ["object",{}]
+    serviceAccount:
+      annotations: ["object",{}]
+    storageClassName: ["other",""]
+    storageSize: ["other","16Gi"]
   cluster:
     etcdDataDirPath: ["other","/var/run/data/dapr-scheduler"]
     inMemoryStorage: ["boolean",false]
@@ -436,6 +446,7 @@ global:
     operator: ["array",[]]
     placement: ["array",[]]
     scheduler: ["array",[]]
+    schedulerBackups: ["array",[]]
     sentry: ["array",[]]
     sharedInstances: ["array",[]]
   extraVolumeMounts:
@@ -443,6 +454,7 @@ global:
     operator: ["array",[]]
     placement: ["array",[]]
     scheduler: ["array",[]]
+    schedulerBackups: ["array",[]]
     sentry: ["array",[]]
     sharedInstances: ["array",[]]
   extraVolumes:
@@ -450,6 +462,7 @@ global:
     operator: ["array",[]]
     placement: ["array",[]]
     scheduler: ["array",[]]
+    schedulerBackups: ["array",[]]
     sentry: ["array",[]]
     sharedInstances: ["array",[]]
   grafana:
@@ -471,6 +484,7 @@ global:
     operator: ["array",[]]
     placement: ["array",[]]
     scheduler: ["array",[]]
+    schedulerBackups: ["array",[]]
     sentry: ["array",[]]
     sharedInstances: ["array",[]]
   ipFamilies: ["array",[]]

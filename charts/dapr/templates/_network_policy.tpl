@@ -1,5 +1,5 @@
 {{- /* Renders the NetworkPolicy of one service. Takes a dict with root, app, and an optional list
-of ports for each kind of client: sidecars, controlPlane, webhook, replicas, monitoring and
+of ports for each kind of client: sidecars, controlPlane, webhook, replicas, backups, monitoring and
 public. */}}
 {{- define "trilby.networkPolicy" -}}
 {{- $global := .root.Values.global }}
@@ -8,7 +8,8 @@ public. */}}
 {{- $metrics := ternary (list $global.prometheus.port) list $global.prometheus.enabled }}
 {{- $console := dict "podSelector" (dict "matchLabels" (dict "app" "dapr-dashboard")) }}
 {{- $replicas := dict "podSelector" (dict "matchLabels" (dict "app" .app)) }}
-{{- $services := list "dapr-operator" "dapr-sidecar-injector" "dapr-placement-server" "dapr-scheduler-server" }}
+{{- $backups := dict "podSelector" (dict "matchLabels" (dict "app" "dapr-scheduler-backups")) }}
+{{- $services := list "dapr-operator" "dapr-sidecar-injector" "dapr-placement-server" "dapr-scheduler-server" "dapr-scheduler-backups" }}
 {{- $controlPlane := dict "podSelector" (dict "matchExpressions" (list (dict "key" "app" "operator" "In" "values" $services))) }}
 {{- $apiServer := $policy.apiServer }}
 {{- $monitoring := $policy.monitoring }}
@@ -16,6 +17,7 @@ public. */}}
   (dict "ports" .sidecars "from" $policy.sidecars)
   (dict "ports" .controlPlane "from" (list $controlPlane))
   (dict "ports" .replicas "from" (list $replicas))
+  (dict "ports" .backups "from" (list $backups))
   (dict "ports" .webhook "from" $apiServer "open" true)
   (dict "ports" .public "open" true)
   (dict "ports" .monitoring "from" $monitoring)

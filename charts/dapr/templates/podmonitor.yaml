@@ -15,7 +15,7 @@ spec:
     matchExpressions:
       - key: app
         operator: In
-        values: [dapr-operator, dapr-sentry, dapr-sidecar-injector, dapr-placement-server, dapr-scheduler-server, dapr-shared-instances, dapr-sidecar-rollouts]
+        values: [dapr-operator, dapr-sentry, dapr-sidecar-injector, dapr-placement-server, dapr-scheduler-server, dapr-scheduler-backups, dapr-shared-instances, dapr-sidecar-rollouts]
   # Dapr's dashboard and the DaprServiceDown alert select services by this label.
   podTargetLabels: [app]
   podMetricsEndpoints:

@@ -1534,6 +1534,7 @@ spec:
             - --sentry-address=dapr-sentry.dapr-system.svc.cluster.local:443
             - --mode=kubernetes
             - --job-list-port=50007
+            - --admin-port=50009
             - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
             - --unreachable-host-timeout=0s

@@ -36,7 +36,8 @@ use trilby_cluster::output;
 
 /// Values that enable all workloads and their disruption budgets.
 const ALL_WORKLOADS: &str = "global.ha.enabled=true,global.sharedInstances.enabled=true,\
-    global.sidecarRollouts.enabled=true,dapr_sidecar_injector.shutdownDelaySeconds=25";
+    global.sidecarRollouts.enabled=true,dapr_sidecar_injector.shutdownDelaySeconds=25,\
+    dapr_scheduler.backups.enabled=true";
 
 fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

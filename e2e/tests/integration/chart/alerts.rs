@@ -12,7 +12,7 @@ use crate::chart::{objects, of_kind, renderings::templates, workspace};
 const UNIT_TESTS: &str = include_str!("alerts.test.yaml");
 
 /// Values that enable every alert of the chart.
-const ALL_ALERTS: [&str; 10] = [
+const ALL_ALERTS: [&str; 11] = [
     "global.prometheus.appAlerts.enabled=true",
     "global.sharedInstances.enabled=true",
     "global.sidecarRollouts.enabled=true",
@@ -21,6 +21,7 @@ const ALL_ALERTS: [&str; 10] = [
     "dapr_placement.alerts.enabled=true",
     "dapr_rollouts.alerts.enabled=true",
     "dapr_scheduler.alerts.enabled=true",
+    "dapr_scheduler.backups.enabled=true",
     "dapr_sentry.alerts.enabled=true",
     "dapr_sidecar_injector.alerts.enabled=true",
 ];

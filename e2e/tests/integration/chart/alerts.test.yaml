@@ -353,3 +353,33 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: shop, app_id: cart, component: broker, topic: orders}
             exp_annotations: {summary: "50% of the deliveries of topic orders to shop/cart are failing"}
+
+  - name: backups stop after the second one
+    interval: 1m
+    input_series:
+      - series: 'trilby_scheduler_backup_timestamp_seconds{namespace="dapr-system", pod="a"}'
+        values: 60x60 3660x150
+      - series: 'trilby_scheduler_backup_interval_seconds{namespace="dapr-system", pod="a"}'
+        values: 3600x211
+    alert_rule_test:
+      - {alertname: DaprSchedulerBackupOverdue, eval_time: 190m, exp_alerts: []}
+      - alertname: DaprSchedulerBackupOverdue
+        eval_time: 200m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: dapr-system}
+            exp_annotations: {summary: "The Dapr scheduler has no recent backup"}
+
+  - name: the backup pod disappears
+    interval: 1m
+    input_series:
+      - series: 'trilby_scheduler_backup_timestamp_seconds{namespace="dapr-system", pod="a"}'
+        values: 60x20 stale
+      - series: 'trilby_scheduler_backup_interval_seconds{namespace="dapr-system", pod="a"}'
+        values: 3600x20 stale
+    alert_rule_test:
+      - {alertname: DaprSchedulerBackupOverdue, eval_time: 30m, exp_alerts: []}
+      - alertname: DaprSchedulerBackupOverdue
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: dapr-system}
+            exp_annotations: {summary: "The Dapr scheduler has no recent backup"}

@@ -1,5 +1,6 @@
 //! States the effects of the values files in `charts/tests/accepted`.
 
+mod backups;
 mod full;
 mod rendering;
 

@@ -38,7 +38,7 @@ fn renders_no_policies_by_default() {
 }
 
 #[rstest]
-#[case("global.sharedInstances.enabled=true")]
+#[case("global.sharedInstances.enabled=true,dapr_scheduler.backups.enabled=true")]
 #[case(
     "global.scheduler.enabled=false,global.actors.enabled=false,dapr_sidecar_injector.enabled=false"
 )]
@@ -127,4 +127,20 @@ fn an_empty_list_of_peers_closes_a_port() {
             .unwrap()
             .contains(&json!("dapr-operator"))
     );
+}
+
+#[test]
+fn backups_reach_sentry_and_the_scheduler_without_being_listed_as_sidecars() {
+    let values = r#"{"global": {"networkPolicy": {"enabled": true, "sidecars": []}},
+        "dapr_scheduler": {"backups": {"enabled": true}}}"#;
+    let objects = parsed(&render(&["--set-json", values]).unwrap());
+    let backups = "dapr-scheduler-backups";
+    let scheduler = "dapr-scheduler-server";
+    assert_eq!(
+        peers(&objects, scheduler, 50006),
+        [pods(scheduler), pods(backups)]
+    );
+    let sentry = &peers(&objects, "dapr-sentry", 50001)[0];
+    let control_plane = sentry["podSelector"]["matchExpressions"][0]["values"].as_array();
+    assert!(control_plane.unwrap().contains(&json!(backups)));
 }

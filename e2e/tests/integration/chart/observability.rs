@@ -7,7 +7,7 @@ use rstest::rstest;
 use serde_json::Value;
 use trilby_cluster::DaprModule;
 
-use crate::chart::{objects, of_kind, workspace};
+use crate::chart::{ALL_WORKLOADS, named, objects, of_kind, workloads, workspace};
 
 fn text(file: &str) -> String {
     fs::read_to_string(workspace().join(file)).unwrap()
@@ -59,6 +59,7 @@ fn listed(section: &str) -> Vec<(String, bool)> {
 #[case("operator", "operator/src/metrics.rs")]
 #[case("injector", "injector/src/metrics.rs")]
 #[case("placement", "placement/src/metrics.rs")]
+#[case("scheduler backups", "scheduler/backup/src/service/metrics.rs")]
 #[case("proxy", "shared-instances/proxy/src/metrics.rs")]
 #[case("rollouts", "rollouts/src/metrics.rs")]
 fn metrics_reference_matches_the_code(#[case] section: &str, #[case] file: &str) {
@@ -86,6 +87,7 @@ fn all_listed() -> BTreeSet<String> {
         "injector",
         "placement",
         "scheduler",
+        "scheduler backups",
         "proxy",
         "rollouts",
         "etcd",
@@ -171,6 +173,17 @@ fn pod_monitors_scrape_existing_ports(#[case] values: &[&str], #[case] instances
     }
 }
 
+#[test]
+fn every_workload_of_the_control_plane_is_scraped() {
+    let objects = objects(&[ALL_WORKLOADS, "global.prometheus.podMonitor.enabled=true"]);
+    let selector = &named(&objects, "PodMonitor", "dapr-control-plane")["spec"]["selector"];
+    let scraped = selector["matchExpressions"][0]["values"].as_array();
+    for workload in workloads(&objects) {
+        let app = &workload["spec"]["template"]["metadata"]["labels"]["app"];
+        assert!(scraped.unwrap().contains(app), "{app}");
+    }
+}
+
 #[rstest]
 #[case::disabled("global.prometheus.podMonitor.sidecars=false")]
 #[case::revision("global.revision=next")]
@@ -214,7 +227,7 @@ fn dapr_dashboard_uses_metrics_that_trilby_exports() {
 #[test]
 fn a_stalled_service_fails_its_liveness_probe_within_30_seconds() {
     let objects = objects(&["global.sharedInstances.enabled=true"]);
-    let workloads = crate::chart::workloads(&objects);
+    let workloads = workloads(&objects);
     assert_eq!(workloads.len(), 6);
     for workload in workloads {
         let name = &workload["metadata"]["name"];

@@ -4,11 +4,12 @@ use serde_json::json;
 
 use crate::chart::{ALL_WORKLOADS, named, objects};
 
-const SERVICES: [&str; 7] = [
+const SERVICES: [&str; 8] = [
     "dapr_operator",
     "dapr_placement",
     "dapr_rollouts",
     "dapr_scheduler",
+    "dapr_scheduler.backups",
     "dapr_sentry",
     "dapr_shared",
     "dapr_sidecar_injector",

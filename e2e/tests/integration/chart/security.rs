@@ -41,6 +41,7 @@ fn list_of_optional_permissions_is_up_to_date() {
         "global.sharedInstances.enabled=true",
         "global.sidecarRollouts.enabled=true",
         "dapr_sidecar_injector.shutdownDelaySeconds=25",
+        "dapr_scheduler.backups.enabled=true",
     ]);
     let added = all.iter().filter(|object| !default.contains(object));
     let list: String = added.flat_map(permissions).collect();

@@ -50,6 +50,18 @@ spec:
             summary: {{ `"The jobs of namespace {{ $labels.job_namespace }} take {{ $value | humanizePercentage }} of its quota"` }}
             description: If tenant limits are enabled, the scheduler rejects the namespace's new jobs, reminders and workflows at the quota. Delete jobs or increase the quota.
             {{ include "trilby.runbook" "DaprNamespaceJobsNearQuota" }}
+        {{- if .Values.backups.enabled }}
+        {{- $backups := printf "{namespace=%q}" .Release.Namespace }}
+        # With `absent`, the alert also fires if the pod that takes the backups does not run.
+        - alert: DaprSchedulerBackupOverdue
+          expr: absent(time() - trilby_scheduler_backup_timestamp_seconds{{ $backups }} < 2 * trilby_scheduler_backup_interval_seconds{{ $backups }})
+          for: 15m
+          labels: {severity: warning, namespace: {{ quote .Release.Namespace }}}
+          annotations:
+            summary: The Dapr scheduler has no recent backup
+            description: The newest backup is older than twice the interval, or the backup pod is not running. Check the status, Events and logs of the Deployment dapr-scheduler-backups.
+            {{ include "trilby.runbook" "DaprSchedulerBackupOverdue" }}
+        {{- end }}
 {{- end }}
 
 {{- /* Returns the requested size of a replica's volume in bytes, as a PromQL expression. */}}

@@ -72,6 +72,11 @@ spec:
             {{- if .Values.backlog.enabled }}
             - --backlog-port=50008
             {{- end }}
+            {{- /* The port listens on loopback, so only port forwarding reaches it. */}}
+            - --admin-port=50009
+            {{- if .Values.backups.enabled }}
+            - --serve-backups
+            {{- end }}
             - --etcd-stateful-set=dapr-scheduler-server
             {{- /* Namespaces are cluster-scoped, so a Role cannot let the scheduler watch them. */}}
             {{- if .Values.global.rbac.namespaced }}
