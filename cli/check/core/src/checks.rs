@@ -91,6 +91,7 @@ rules! {
         checks [Deployments, StatefulSets] needs [DisruptionBudgets];
     availability::pod_specs finds [NoResourceRequests, NoPriorityClass, SchedulerInMemory]
         checks [Deployments, StatefulSets] needs [];
+    availability::backups finds [SchedulerNotBackedUp] checks [StatefulSets] needs [];
     availability::volume_sizes finds [SchedulerVolumeSmall] checks [SchedulerClaims] needs [];
     availability::storage_classes finds [StorageClassNotFound, SchedulerVolumeNotExpandable]
         checks [SchedulerClaims] needs [StorageClasses, StatefulSets];

@@ -6,16 +6,16 @@ use serde_json::Value;
 use trilby_config::Quantity;
 use trilby_diagnostics::Reason::{
     DrainBlocked, NoDisruptionBudget, NoPriorityClass, NoResourceRequests, ReplicasColocated,
-    SchedulerInMemory, SchedulerVolumeNotExpandable, SchedulerVolumeSmall, SingleReplica,
-    StorageClassNotFound,
+    SchedulerInMemory, SchedulerNotBackedUp, SchedulerVolumeNotExpandable, SchedulerVolumeSmall,
+    SingleReplica, StorageClassNotFound,
 };
 
-use crate::facts::SCHEDULER;
+use crate::facts::{OPERATOR, SCHEDULER};
 use crate::finding::Findings;
 use crate::{FactSource, Facts, ObjectKey, Service};
 
-/// Maximum number of apps for which a single replica of a control plane service is acceptable.
-const MAX_APPS_FOR_SINGLE_REPLICA: usize = 20;
+/// Number of apps above which an installation is assumed to be in production.
+const PRODUCTION_APPS: usize = 20;
 
 /// Recommended minimum size of a scheduler volume, in bytes. This is the default of both Trilby's
 /// and Dapr's chart. Older releases of Dapr's chart requested less.
@@ -23,12 +23,32 @@ const MIN_VOLUME_BYTES: i64 = 16 << 30;
 
 pub(super) fn replicas(facts: &Facts, findings: &mut Findings) {
     let apps = facts.apps().len();
-    if apps > MAX_APPS_FOR_SINGLE_REPLICA {
-        for service in facts.services().filter(|service| service.replicas() == 1) {
+    if apps > PRODUCTION_APPS {
+        let services = facts.services().filter(|service| service.serves_apps());
+        for service in services.filter(|service| service.replicas() == 1) {
             let message = format!("a single replica serves {apps} apps");
             findings.add(SingleReplica, service.key, message);
         }
     }
+}
+
+pub(super) fn backups(facts: &Facts, findings: &mut Findings) {
+    for scheduler in facts.schedulers().filter(|service| service.is_trilby()) {
+        // The operator of an external etcd has other means to back it up.
+        let is_embedded = scheduler.switch("etcd-embed") != Some(false);
+        let has_backups = scheduler.switch("serve-backups") == Some(true);
+        if is_embedded && !has_backups && is_in_production(facts, &scheduler.key.namespace) {
+            let message = "scheduled backups of the jobs and reminders are disabled";
+            findings.add(SchedulerNotBackedUp, scheduler.key, message);
+        }
+    }
+}
+
+/// Returns true if the control plane in `namespace` runs in HA mode, or the cluster has many apps.
+fn is_in_production(facts: &Facts, namespace: &str) -> bool {
+    let mut operators = facts.services().filter(|service| service.name == OPERATOR);
+    operators.any(|operator| *operator.key.namespace == *namespace && operator.replicas() > 1)
+        || facts.apps().len() > PRODUCTION_APPS
 }
 
 pub(super) fn nodes(facts: &Facts, findings: &mut Findings) {

@@ -125,9 +125,9 @@ pub(super) fn unready(facts: &Facts, findings: &mut Findings) {
             let cause = cause.map_or_else(String::new, |cause| format!(": {cause}"));
             let message = format!("{ready} of {desired} pods are ready{cause}");
             let finding = findings.add(ServiceNotReady, service.key, message);
-            let works = service.works_with(ready);
+            let is_outage = service.serves_apps() && !service.works_with(ready);
             let namespace = &service.key.namespace;
-            finding.severity = if works { Warning } else { Critical };
+            finding.severity = if is_outage { Critical } else { Warning };
             finding.remedy = format!(
                 "kubectl -n {namespace} describe pod -l app={0}; kubectl -n {namespace} logs -l app={0}",
                 service.name

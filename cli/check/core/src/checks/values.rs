@@ -85,17 +85,30 @@ fn prefixed<'a>(name: &'a str, paths: Vec<Vec<&'a str>>) -> impl Iterator<Item =
 }
 
 /// Returns the known path that is nearest to `path`: a similar name in the same section, or else
-/// the same name in another section. The same subchart is preferred, and then `global`.
+/// the same name in another section. The same subchart is preferred, and then `global`. The
+/// section of an optional feature comes last.
 fn similar_path<'a>(path: &[&'a str], known: &'a Value) -> Option<Vec<&'a str>> {
     let (name, parents) = path.split_last()?;
-    let section = parents.iter().fold(known, |section, name| &section[name]);
-    if let Some(sibling) = nearest(name, entries(section).map(|(sibling, _)| sibling)) {
+    let siblings = entries(section_of(path, known)).map(|(sibling, _)| sibling);
+    if let Some(sibling) = nearest(name, siblings) {
         return Some([parents, &[sibling]].concat());
     }
     let others = all_paths(known).into_iter();
     let others = others.filter(|other| other.last() == Some(name) && !COMMON_NAMES.contains(name));
     others.min_by_key(|other| {
         let top = other.first();
-        (top != path.first(), top != Some(&"global"), other.len())
+        let is_optional = section_of(other, known).get("enabled").is_some();
+        (
+            top != path.first(),
+            top != Some(&"global"),
+            other.len(),
+            is_optional,
+        )
     })
+}
+
+/// Returns the section of the known values that contains `path`, or null if there is none.
+fn section_of<'a>(path: &[&str], known: &'a Value) -> &'a Value {
+    let parents = path.split_last().map_or(path, |(_, parents)| parents);
+    parents.iter().fold(known, |section, name| &section[name])
 }

@@ -10,16 +10,18 @@ pub(crate) const SENTRY: &str = "dapr-sentry";
 pub(crate) const INJECTOR: &str = "dapr-sidecar-injector";
 pub(crate) const PLACEMENT: &str = "dapr-placement-server";
 pub(crate) const SCHEDULER: &str = "dapr-scheduler-server";
+pub(crate) const BACKUPS: &str = "dapr-scheduler-backups";
 pub(crate) const SHARED_INSTANCES: &str = "dapr-shared-instances";
 pub(crate) const ROLLOUTS: &str = "dapr-sidecar-rollouts";
 
 /// Values of the `app` label that identify control plane services.
-pub(crate) const SERVICES: [&str; 7] = [
+pub(crate) const SERVICES: [&str; 8] = [
     OPERATOR,
     SENTRY,
     INJECTOR,
     PLACEMENT,
     SCHEDULER,
+    BACKUPS,
     SHARED_INSTANCES,
     ROLLOUTS,
 ];
@@ -77,6 +79,12 @@ impl<'a> Service<'a> {
         } else {
             pods > 0
         }
+    }
+
+    /// Returns true if apps depend on the service while they run. The chart runs a single pod of
+    /// each other service.
+    pub(crate) fn serves_apps(self) -> bool {
+        ![BACKUPS, ROLLOUTS].contains(&self.name)
     }
 
     pub(crate) fn pod_spec(self) -> &'a Value {

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
+mod backups;
 mod cluster;
 mod keys;
 mod mesh;
@@ -509,7 +510,14 @@ fn reports_single_replica_with_many_apps() {
             format!("app-{number}").into();
         cluster.patch(&at, &app);
     }
+    assert_eq!(
+        cluster.names(),
+        ["SchedulerNotBackedUp", "SingleReplica"].into()
+    );
+    backups::enable(&mut cluster, 1);
     assert_eq!(cluster.names(), ["SingleReplica"].into());
+    let findings = cluster.report().findings;
+    assert!(!format!("{findings:?}").contains("dapr-scheduler-backups"));
     // Scopes and a Resiliency are expected only in a namespace with several apps.
     cluster.patch(BROKER, &json!({"scopes": null}));
     assert_eq!(cluster.names(), ["NoScopes", "SingleReplica"].into());
@@ -736,6 +744,7 @@ fn report_contains_no_secret_values() {
 #[test]
 fn every_reason_has_a_case() {
     let tests = [
+        include_str!("backups.rs"),
         include_str!("keys.rs"),
         include_str!("main.rs"),
         include_str!("mesh.rs"),
