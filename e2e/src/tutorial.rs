@@ -1,5 +1,5 @@
-//! Runs the commands of a tutorial in `docs/tutorials`, and compares their output with the output
-//! shown in the tutorial.
+//! Runs the commands of a tutorial or of a section of a guide, and compares their output with the
+//! output shown on the page.
 //!
 //! Each `shell` code block is a step. If a `text` block follows before the next step, that block
 //! holds the expected output. The expected lines must appear in the step's output in the same
@@ -42,11 +42,24 @@ impl Tutorial {
     /// # Errors
     /// Fails if the page cannot be read.
     pub fn read(workspace: &Path, name: &str) -> Result<Self> {
-        let file = workspace.join(format!("docs/tutorials/{name}.md"));
-        let page = fs::read_to_string(&file);
-        Ok(Self::parse(&page.with_context(|| {
-            format!("failed to read {}", file.display())
-        })?))
+        let page = read_page(workspace, &format!("tutorials/{name}"))?;
+        Ok(Self::parse(&page))
+    }
+
+    /// Reads the steps between a heading of `docs/guides/NAME.md` and the next heading.
+    ///
+    /// # Errors
+    /// Fails if the page cannot be read, or has no steps under that heading.
+    pub fn read_section(workspace: &Path, name: &str, heading: &str) -> Result<Self> {
+        let page = read_page(workspace, &format!("guides/{name}"))?;
+        let start = page.split_once(&format!("## {heading}\n"));
+        let section = start.and_then(|(_, rest)| rest.split("\n##").next());
+        let section = Self::parse(section.unwrap_or_default());
+        ensure!(
+            !section.steps.is_empty(),
+            "the guide {name} has no commands under the heading {heading:?}"
+        );
+        Ok(section)
     }
 
     fn parse(page: &str) -> Self {
@@ -135,6 +148,11 @@ impl Tutorial {
         });
         missing.collect()
     }
+}
+
+fn read_page(workspace: &Path, name: &str) -> Result<String> {
+    let file = workspace.join(format!("docs/{name}.md"));
+    fs::read_to_string(&file).with_context(|| format!("failed to read {}", file.display()))
 }
 
 /// Returns true if `pattern` matches the whole `line`.

@@ -5,6 +5,7 @@ mod check;
 mod cli;
 mod console;
 mod control_plane_restore;
+mod disaster_recovery;
 mod ecosystem;
 mod jobs;
 mod keys;

@@ -1,6 +1,7 @@
 //! Tests `trilby dev` and `trilby server` with the unmodified `dapr` CLI and daprd, on their
 //! default ports.
 
+mod disasters;
 mod ecosystem;
 mod machine;
 mod packages;

@@ -127,7 +127,7 @@ pub(crate) fn wait_until_readable(apps: &Apps<'_>, paths: &[String]) {
 }
 
 /// Returns the messages of the control plane's Events with this reason.
-fn events(install: &Install<'_>, reason: &str) -> String {
+pub(crate) fn events(install: &Install<'_>, reason: &str) -> String {
     let selector = format!("--field-selector=reason={reason}");
     let output = "--output=jsonpath={.items[*].message}";
     let kube = install.kube.control_plane();

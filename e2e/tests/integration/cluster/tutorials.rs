@@ -6,7 +6,7 @@ use trilby_e2e::{Apps, Install, Tutorial, disks};
 
 use crate::cluster::{
     live_switch::releases::{Releases, dapr_image_values},
-    stage::{local_cluster, with_exclusive_empty_cluster},
+    stage::{local_cluster, with_exclusive_empty_cluster, workspace},
 };
 
 #[test]
@@ -62,15 +62,18 @@ fn read(name: &str, install: &Install<'_>, apps: &Apps<'_>) -> Tutorial {
 fn run(tutorial: &Tutorial, install: &Install<'_>) {
     let workspace = install.workspace;
     disks::provision(install.kube, workspace).unwrap();
-    let tools = [".cache/bin", "target/debug"].map(|folder| workspace.join(folder));
-    let path = env::var_os("PATH").unwrap();
-    let path = env::join_paths(tools.into_iter().chain(env::split_paths(&path))).unwrap();
-    let result = tutorial.run(|bash: &mut Command| {
-        bash.current_dir(workspace).env("PATH", path);
-        bash.env("KUBECONFIG", local_cluster().kubeconfig());
-    });
+    let result = tutorial.run(|bash| use_local_cluster(bash.current_dir(workspace)));
     // The tutorials uninstall the control plane, which the tests that wait for the cluster need.
     let restored = install.up();
     result.unwrap_or_else(|error| panic!("{error:#}"));
     restored.unwrap();
+}
+
+/// Lets a command find `kubectl`, `helm`, `trilby` and the local cluster.
+pub(crate) fn use_local_cluster(command: &mut Command) {
+    let tools = [".cache/bin", "target/debug"].map(|folder| workspace().join(folder));
+    let path = env::var_os("PATH").unwrap();
+    let path = env::join_paths(tools.into_iter().chain(env::split_paths(&path))).unwrap();
+    command.env("PATH", path);
+    command.env("KUBECONFIG", local_cluster().kubeconfig());
 }

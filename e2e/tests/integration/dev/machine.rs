@@ -135,6 +135,13 @@ impl Host {
         output(trilby.args(["--config", "config.yaml"])).unwrap();
     }
 
+    /// Runs a subcommand of `trilby scheduler` for the server with this data directory.
+    pub(crate) fn manage_jobs(&self, data_dir: &str, args: &[&str]) -> Result<String> {
+        let mut trilby = self.command(&self.bundle().join("trilby"));
+        trilby.arg("scheduler").args(args);
+        output(trilby.args(["--data-dir", data_dir]))
+    }
+
     /// Starts `trilby dev` and waits until it reports that it is ready.
     pub(crate) fn dev(&self, flags: &[&str]) -> Running {
         let trilby = self.bundle().join("trilby");

@@ -1,0 +1,78 @@
+//! Tests `trilby scheduler` with `trilby server`, as docs/guides/disaster-recovery.md describes it.
+
+use std::fs;
+
+use serde_json::{Value, json};
+use trilby_cluster::until;
+
+use super::{
+    APP_STARTED, SLIM, due,
+    machine::{DEADLINE, call_at, run_isolated},
+    post,
+    three::{NAMES, ThreeHosts, address, post_at},
+    until_third_is_ready, wait_for_event,
+};
+
+const STORED_JOB: &str = "/v1.0-alpha1/jobs/stored";
+
+fn later() -> Value {
+    json!({"dueTime": "1h", "data": "x"})
+}
+
+fn wait_until_readable(host: &str) {
+    let read = || Ok(call_at(host, "GET", 3500, STORED_JOB, &Value::Null).ok());
+    until("the stored job is readable", DEADLINE, read).unwrap();
+}
+
+#[test]
+fn a_backup_restores_the_jobs_of_a_single_host() {
+    let Some(host) = run_isolated(&SLIM) else {
+        return;
+    };
+    let server = host.server();
+    host.enable_mtls();
+    host.manage_server(&["token", "--app-id=travel", "--folder=travel"]);
+    let _app = host.app("set -a; . travel/environment", APP_STARTED);
+    post(STORED_JOB, &later());
+    host.manage_jobs("data", &["backup", "saved"]).unwrap();
+    let restore = || host.manage_jobs("data", &["restore", "saved"]);
+    let refusal = restore().unwrap_err().to_string();
+    assert!(refusal.contains("already has jobs"), "{refusal}");
+
+    server.stop();
+    fs::remove_dir_all(host.home().join("data/jobs")).unwrap();
+    let _server = host.server();
+    let printed = restore().unwrap();
+    assert!(printed.starts_with("Restored 1 job "), "{printed}");
+    wait_until_readable("localhost");
+}
+
+#[test]
+fn one_of_three_hosts_is_enough_to_recover() {
+    let Some(host) = run_isolated(&SLIM) else {
+        return;
+    };
+    let mut three = ThreeHosts::start(&host);
+    until_third_is_ready();
+    post_at(0, STORED_JOB, &later());
+    // A backup reads through the first host, so that host has received the job.
+    host.manage_jobs("vm1/data", &["backup", "unused"]).unwrap();
+    for lost in [1, 2] {
+        three.kill(lost);
+    }
+    for lost in [1, 2] {
+        fs::remove_dir_all(host.home().join(NAMES[lost]).join("data/etcd")).unwrap();
+        three.boot(lost);
+    }
+    let recover = |args| host.manage_jobs("vm1/data", args);
+    let can_rebuild = || {
+        let plan = recover(&["recover", "--dry-run"]).ok();
+        Ok(plan.filter(|plan| plan.contains("Would rebuild")))
+    };
+    until("the empty hosts respond", DEADLINE, can_rebuild).unwrap();
+    let printed = recover(&["recover"]).unwrap();
+    assert!(printed.contains("Replicas: vm1, vm2, vm3"), "{printed}");
+    wait_until_readable(&address(2));
+    post_at(1, "/v1.0-alpha1/jobs/recovered", &due());
+    wait_for_event(r#""job":"recovered""#);
+}
