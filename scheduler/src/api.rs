@@ -98,9 +98,9 @@ impl Api {
         Self {
             store,
             budgets: Arc::new(budgets),
-            hosts,
+            hosts: hosts.clone(),
             has_tls,
-            watcher: Watcher::new(dispatcher, metrics, stopping, memory),
+            watcher: Watcher::new(dispatcher, hosts, metrics, stopping, memory),
         }
     }
 

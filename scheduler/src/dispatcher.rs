@@ -7,6 +7,7 @@ mod mailbox;
 use std::{
     collections::HashMap,
     convert::Infallible,
+    mem::ManuallyDrop,
     sync::{
         Arc,
         atomic::{AtomicI64, AtomicU64, Ordering},
@@ -80,7 +81,9 @@ pub(crate) struct JobStream {
 /// The task that tracks jobs and streams and delivers each job when it is due.
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
-    scheduler: Scheduler,
+    /// The dispatcher is dropped only when the process exits. Freeing a million jobs would delay the
+    /// handover to the other replicas by seconds.
+    scheduler: ManuallyDrop<Scheduler>,
     messages: UnboundedReceiver<Message>,
     streams: HashMap<StreamId, Arc<Mailbox>>,
     writes: UnboundedSender<Write>,
@@ -218,7 +221,7 @@ impl Dispatcher {
             leased_until: Arc::default(),
         };
         let dispatcher = Self {
-            scheduler: Scheduler::new(reminder_retry_time),
+            scheduler: ManuallyDrop::new(Scheduler::new(reminder_retry_time)),
             messages,
             streams: HashMap::new(),
             writes,

@@ -50,8 +50,8 @@ pub(crate) fn job_invalid(events: &PodEvents, name: &str, error: &str) {
 pub(crate) fn jobs_load_failed(events: &PodEvents, error: &str) {
     tracing::warn!(error, "failed to watch the stored jobs; reloading them");
     let note = format!(
-        "failed to watch the stored jobs; this replica fires no jobs until it has reloaded them: \
-         {error}"
+        "failed to watch the stored jobs; this replica fires each job only after it has \
+         reloaded that job: {error}"
     );
     events.publish("Load", Reason::JobsLoadFailed, note);
 }

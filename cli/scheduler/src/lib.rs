@@ -13,7 +13,7 @@ mod restore;
 mod target;
 
 use anyhow::{Result, bail};
-use tokio::signal::ctrl_c;
+use trilby_runtime::Signals;
 
 use flags::Command;
 pub use flags::Flags;
@@ -31,10 +31,11 @@ use target::Target;
 #[tokio::main(flavor = "current_thread")]
 pub async fn run(flags: &Flags) -> Result<u8> {
     let target = Target::new(flags).await?;
+    let mut signals = Signals::new()?;
     let report = tokio::select! {
         report = execute(&flags.command, &target) => report?,
         // Dropping the command deletes a file that it has not finished.
-        _ = ctrl_c() => bail!("interrupted; {}", after_interruption(&flags.command)),
+        _ = signals.next() => bail!("interrupted; {}", after_interruption(&flags.command)),
     };
     flags.output.print(&report.json, &report.text)
 }

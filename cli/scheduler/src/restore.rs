@@ -34,8 +34,14 @@ pub(crate) async fn run(target: &Target, flags: &RestoreFlags) -> Result<Report>
         0
     } else {
         let restore = begun.restore.unwrap_or_default();
-        let imported = import(&mut client, &contents, restore).await;
-        imported.map_err(|error| anyhow!("{}\nNote: {HOW_TO_CONTINUE}.", chain(&*error)))?
+        let imported = import(&mut client, &contents, &restore).await;
+        let skipped =
+            imported.map_err(|error| anyhow!("{}\nNote: {HOW_TO_CONTINUE}.", chain(&*error)))?;
+        response(client.finish(restore)).await.context(
+            "failed to confirm the end of the restore; run it again only if `trilby scheduler \
+             abort-restore --dry-run` finds it unfinished",
+        )?;
+        skipped
     };
     let restored = contents.jobs().saturating_sub(skipped);
     Ok(Report {
@@ -80,7 +86,8 @@ async fn begin(
     let request = BeginRequest {
         source: contents.source(),
         empty_namespaces: must_be_empty.cloned().collect(),
-        bytes: contents.bytes,
+        // A merge may skip most jobs, so their total size says nothing.
+        bytes: if flags.merge { 0 } else { contents.bytes },
         dry_run: flags.dry_run,
     };
     let begun = match response(client.begin(request)).await {
@@ -94,20 +101,19 @@ async fn begin(
     begun.context("failed to begin the restore")
 }
 
-/// Stores the jobs and finishes the restore. Returns the number of jobs that were skipped.
+/// Stores the jobs, and returns the number of jobs that were skipped.
 async fn import(
     client: &mut RestoresClient<Channel>,
     contents: &Contents,
-    restore: Restore,
+    restore: &Restore,
 ) -> Result<u64> {
     let bar = progress::bar("Storing jobs", contents.jobs());
     let mut decoder = contents.reopen()?;
     let mut skipped = 0;
-    for jobs in batches(
-        decoder
-            .by_ref()
-            .filter(|job| contents.selection.includes(job)),
-    ) {
+    let selected = decoder
+        .by_ref()
+        .filter(|job| contents.selection.includes(job));
+    for jobs in batches(selected) {
         let count = jobs.len() as u64;
         let restore = Some(restore.clone());
         let imported = response(client.import(ImportRequest { restore, jobs })).await;
@@ -115,8 +121,6 @@ async fn import(
         bar.inc(count);
     }
     contents.check_unchanged(decoder)?;
-    let finished = response(client.finish(restore)).await;
-    finished.context("failed to finish the restore")?;
     Ok(skipped)
 }
 

@@ -68,15 +68,16 @@ impl Scheduler {
         self.folder.path().join(name)
     }
 
-    /// Runs a subcommand, and returns its JSON output or its error message.
-    fn run(&self, line: &str) -> Result<Value, String> {
+    fn command(&self, line: &str) -> Command {
         let mut command = Command::new(TRILBY);
         command.args(["scheduler", "--data-dir=.", "--output=json"]);
-        let output = command
-            .args(line.split(' '))
-            .current_dir(&self.folder)
-            .output();
-        let output = output.unwrap();
+        command.args(line.split(' ')).current_dir(&self.folder);
+        command
+    }
+
+    /// Runs a subcommand, and returns its JSON output or its error message.
+    fn run(&self, line: &str) -> Result<Value, String> {
+        let output = self.command(line).output().unwrap();
         if !output.status.success() {
             return Err(String::from_utf8(output.stderr).unwrap());
         }
@@ -211,4 +212,22 @@ fn a_restore_that_fills_the_store_can_be_aborted_or_resumed_after_a_crash() {
         (&json!(true), &json!(250))
     );
     assert_eq!(scheduler.stored(), identities(&[earlier, large].concat()));
+}
+
+#[test]
+fn a_killed_restore_resumes_and_skips_nothing() {
+    let scheduler = Scheduler::start("1Gi");
+    let namespaces = (10..50).map(|number| jobs(&format!("shop-{number}"), 250, 1));
+    let all: Vec<_> = namespaces.flatten().collect();
+    scheduler.write("all", &all);
+    let mut restore = scheduler.command("restore all").spawn().unwrap();
+    while restore.try_wait().unwrap().is_none() && scheduler.stored().is_empty() {}
+    restore.kill().unwrap();
+    restore.wait().unwrap();
+
+    // On a stalled host, the restore can finish before the kill.
+    if scheduler.run("abort-restore --dry-run").is_ok() {
+        assert_eq!(scheduler.run("restore all").unwrap()["restored"], all.len());
+    }
+    assert_eq!(scheduler.stored(), identities(&all));
 }

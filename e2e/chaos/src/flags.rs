@@ -85,7 +85,7 @@ pub(crate) struct ScaleFlags {
     #[arg(long, value_delimiter = ',', requires = "scale")]
     pub(crate) steps: Vec<Step>,
     /// Wait at most this many minutes for a start, a restart, a rolling update or a command
-    #[arg(long, default_value_t = 7, requires = "scale")]
+    #[arg(long, default_value_t = 15, requires = "scale")]
     pub(crate) timeout_minutes: u16,
     /// Compare with the binaries of Dapr's control plane in this directory
     #[arg(

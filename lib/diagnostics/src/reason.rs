@@ -236,7 +236,7 @@ reasons! { findings {
     SchedulerInMemory Warning
         "the scheduler has no persistent volumes. If all scheduler pods terminate, all jobs, \
          reminders and workflows are lost",
-        "export the jobs, uninstall the release, delete old PVCs, and reinstall with \
+        "back up the jobs, uninstall the release, delete old PVCs, and reinstall with \
          `dapr_scheduler.cluster.inMemoryStorage=false`; see docs/guides/scheduler-operations.md";
     SchedulerNotBackedUp Warning
         "the scheduler of a production installation has no scheduled backups. If its store is \
@@ -1063,8 +1063,8 @@ reasons! { findings {
         "a stored job cannot be scheduled, so it never fires",
         "delete the job, or schedule it again";
     JobsLoadFailed Warning
-        "a scheduler replica failed to watch the stored jobs. It fires no jobs until it has \
-         reloaded them",
+        "a scheduler replica failed to watch the stored jobs. It fires each job only after it has \
+         reloaded that job",
         "if the Event repeats, check etcd's errors in the pod's log";
     MembershipLost Warning
         "a scheduler replica lost its etcd lease or stalled. The other replicas take over its \

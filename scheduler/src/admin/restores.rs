@@ -151,6 +151,10 @@ impl Restores for Restorer {
 
     async fn finish(&self, request: Request<api::Restore>) -> RpcResult<FinishResponse> {
         let restore = running(request.into_inner());
+        // The swap alone would also succeed if the restore had been aborted completely.
+        if in_time(self.store.restore()).await?.as_ref() != Some(&restore) {
+            return Err(ended());
+        }
         swap(&self.store, Some(&restore), None).await?;
         tracing::info!(source = restore.source, "finished a restore");
         Ok(Response::new(FinishResponse {}))

@@ -1,8 +1,11 @@
 //! The `WatchJobs` stream, on which a sidecar receives due jobs and reports their results.
 
+use std::time::Duration;
+
 use async_stream::try_stream;
 use futures::Stream;
 use prost::Message;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 use trilby_net::Quota;
@@ -21,6 +24,7 @@ use crate::{
     dispatcher::{DispatcherHandle, JobStream},
     limits::MemoryBounds,
     metrics::{Metrics, SidecarError},
+    store::Hosts,
 };
 
 const KIB: usize = 1024;
@@ -28,10 +32,14 @@ const KIB: usize = 1024;
 /// are counted separately.
 const ENTRY_BYTES: usize = 128;
 
+/// How long a sidecar takes to replace its streams after it has received a list of replicas.
+const RECONNECTION_TIME: Duration = Duration::from_secs(1);
+
 /// State shared by all `WatchJobs` streams.
 #[derive(Clone, Debug)]
 pub(super) struct Watcher {
     dispatcher: DispatcherHandle,
+    hosts: Hosts,
     pub(super) metrics: Metrics,
     pub(super) stopping: CancellationToken,
     /// The size of each tenant's subscriptions, in KiB.
@@ -52,12 +60,14 @@ struct Session {
 impl Watcher {
     pub(super) fn new(
         dispatcher: DispatcherHandle,
+        hosts: Hosts,
         metrics: Metrics,
         stopping: CancellationToken,
         memory: MemoryBounds,
     ) -> Self {
         Self {
             dispatcher,
+            hosts,
             metrics,
             stopping,
             subscriptions: Quota::new(memory.subscriptions / KIB),
@@ -137,11 +147,24 @@ impl Watcher {
                 self.subscriptions.limit() / KIB
             ))
         })?;
+        outlast_reconnection(self.hosts.clone()).await;
         Ok(Session {
             jobs: self.dispatcher.open(subscription),
             tenant,
             _subscription: permit,
         })
+    }
+}
+
+/// Delays a stream that was opened before the replica had a list of replicas to advertise.
+///
+/// daprd replaces its streams when it receives that list, and cancels the jobs that it is running
+/// (`pkg/runtime/scheduler/internal/watchhosts`). Those jobs would be delivered twice.
+async fn outlast_reconnection(mut hosts: Hosts) {
+    if hosts.borrow().is_none() {
+        // An error means that the process is about to exit.
+        let _ = hosts.wait_for(Option::is_some).await;
+        sleep(RECONNECTION_TIME).await;
     }
 }
 
@@ -164,4 +187,24 @@ async fn acknowledge(jobs: &JobStream, request: Option<WatchJobsRequest>) -> Res
 
 fn closing() -> Status {
     unknown("server is closing")
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{sync::watch, time::Instant};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_stream_from_before_the_list_of_replicas_is_delayed() {
+        let hosts = watch::Sender::new(None);
+        let start = Instant::now();
+        let startup = Duration::from_secs(10);
+        tokio::join!(outlast_reconnection(hosts.subscribe()), async {
+            sleep(startup).await;
+            hosts.send_replace(Some(Vec::new()));
+        });
+        outlast_reconnection(hosts.subscribe()).await;
+        assert_eq!(start.elapsed(), startup + RECONNECTION_TIME);
+    }
 }

@@ -95,11 +95,17 @@ impl Capacity {
     /// because clients look for that text.
     pub(super) fn explanation(&self) -> String {
         let limit = self.state.lock().limits.soft_limit(Priority::NewWork) / (1024 * 1024);
-        format!(
+        let mut explanation = format!(
             "etcdserver: mvcc: database space exceeded: the scheduler rejects new jobs above \
              {limit} MiB, which is 80% of --etcd-space-quota or of the volume's space for the \
              database; delete jobs, or increase the quota or the volume"
-        )
+        );
+        if data_dir::set_aside_bytes(&self.data_dir) > 0 {
+            explanation += "; the volume also holds old data from before a recovery or a \
+                            scale-down, so replacing it with an empty volume frees space if the \
+                            other replicas are running";
+        }
+        explanation
     }
 
     /// Measures the size of the member's database and of its volume.

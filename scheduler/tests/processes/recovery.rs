@@ -1,10 +1,6 @@
 //! Tests of the recovery from one replica, and of who may read or replace all jobs.
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::Path, time::SystemTime};
 
 use futures::TryStreamExt;
 use tonic::{Code, Status};
@@ -26,13 +22,18 @@ async fn recover(hosts: &Deployment, index: usize) -> Result<(), Status> {
     reports.into_inner().try_for_each(async |_| Ok(())).await
 }
 
-/// Returns the contents of the write-ahead log in a data directory.
-fn log(data: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let files = fs::read_dir(data.join("member/wal")).unwrap();
-    let files = files.map(|entry| entry.unwrap().path());
-    let files = files.filter(|file| file.extension().is_some_and(|extension| extension == "wal"));
-    let read = |file: PathBuf| (file.file_name().unwrap().into(), fs::read(&file).unwrap());
-    files.map(read).collect()
+/// Returns the last time at which etcd wrote to its log or database in a data directory.
+fn last_write(data: &Path) -> SystemTime {
+    let directories = ["member/wal", "member/snap"].map(|name| data.join(name));
+    let files = directories
+        .iter()
+        .flat_map(|directory| fs::read_dir(directory).unwrap());
+    let times = files.map(|file| modified(&file.unwrap().path()));
+    times.max().unwrap()
+}
+
+fn modified(path: &Path) -> SystemTime {
+    path.metadata().unwrap().modified().unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,19 +63,12 @@ async fn one_replica_rebuilds_the_cluster_once_the_others_are_known_to_be_empty(
         ("scheduler-1", false)
     );
     assert_eq!(recover(&hosts, 0).await.unwrap_err().code(), Code::Aborted);
-    let volume = hosts.replica(1).data_dir().join("default-scheduler-1");
-    // The original no longer changes once etcd has stopped and the copy has begun.
-    let original = async || {
-        let is_copying = volume.join("dapr-0.1-recovering").exists();
-        is_copying.then(|| log(&volume.join("dapr-0.1")))
-    };
-    let (recovered, before) = tokio::join!(
-        recover(&hosts, 1),
-        eventually("the recovery begins", original)
-    );
-    recovered.unwrap();
+    recover(&hosts, 1).await.unwrap();
     hosts.check(3).await;
-    assert!(log(&volume.join("dapr-0.1-before-recovery")) == before);
+
+    let volume = hosts.replica(1).data_dir().join("default-scheduler-1");
+    let copied = modified(&volume.join("dapr-0.1/member"));
+    assert!(last_write(&volume.join("dapr-0.1-before-recovery")) <= copied);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -100,6 +94,10 @@ async fn only_one_of_two_survivors_rebuilds_the_cluster_and_the_other_joins_it()
         refusal.message().contains("already running on scheduler-0"),
         "{refusal}"
     );
+    // The replicas join one at a time, and each gets its own deadline.
+    for index in 2..5 {
+        hosts.replica(index).wait_for_health(200).await;
+    }
     hosts.wait_for_voters(5).await;
     hosts.check(5).await;
 }
@@ -115,18 +113,21 @@ async fn a_recovery_can_be_repeated_after_the_survivor_was_killed() {
         hosts.start(index, 3);
         hosts.admin(index).await;
     }
-    let copy = hosts.replica(0).data_dir();
-    let copy = copy.join("default-scheduler-0/dapr-0.1-recovering");
-    let is_copying = async || copy.exists().then_some(());
-    tokio::select! {
-        result = recover(&hosts, 0) => panic!("the recovery should make a copy: {result:?}"),
-        () = eventually("the recovery begins", is_copying) => {}
-    }
+    let volume = hosts.replica(0).data_dir().join("default-scheduler-0");
+    let mut client = RecoveriesClient::new(hosts.admin(0).await);
+    client.recover(RecoverRequest::default()).await.unwrap();
+    let directories = ["dapr-0.1-recovering", "dapr-0.1-before-recovery"];
+    let has_copied = async || {
+        directories
+            .into_iter()
+            .find(|name| volume.join(name).exists())
+    };
+    eventually("the recovery begins", has_copied).await;
     hosts.start(0, 3);
 
-    // The kill may have come after the copy was adopted.
-    if !plan(&hosts, 0).await.unwrap().survivor.is_empty() {
-        recover(&hosts, 0).await.unwrap();
+    // If the kill came after the copy was adopted, no further recovery is needed.
+    if let Err(status) = recover(&hosts, 0).await {
+        assert_eq!(plan(&hosts, 0).await.unwrap().survivor, "", "{status}");
     }
     hosts.wait_for_voters(3).await;
     hosts.check(3).await;

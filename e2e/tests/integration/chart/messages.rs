@@ -7,7 +7,7 @@ use crate::chart::{renderings::templates, workspace};
 
 /// Source files whose error messages need a troubleshooting entry. These errors stop a service from
 /// working, or prevent a pod from getting its sidecar.
-const MESSAGE_FILES: [&str; 26] = [
+const MESSAGE_FILES: [&str; 28] = [
     "lib/identity/src/anchors.rs",
     "lib/identity/src/provider.rs",
     "lib/model/src/app_id.rs",
@@ -22,9 +22,11 @@ const MESSAGE_FILES: [&str; 26] = [
     "scheduler/src/address.rs",
     "scheduler/src/etcd/arguments.rs",
     "scheduler/src/etcd/external.rs",
+    "scheduler/src/etcd/program.rs",
     "scheduler/src/etcd/server.rs",
     "scheduler/src/security.rs",
     "scheduler/src/start.rs",
+    "scheduler/src/store/etcd/open.rs",
     "sentry/core/src/reconcile.rs",
     "sentry/core/src/reconcile/names.rs",
     "sentry/src/authority.rs",

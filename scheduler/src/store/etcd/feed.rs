@@ -120,7 +120,7 @@ impl Reporter<'_> {
         let etcd = &self.feed.etcd;
         let mut load = Load::new(revision);
         let mut pages = pin!(read::all(etcd.clone(), PAGE_KEYS));
-        let mut prefetched = pin!(prefetch::frequent_jobs(etcd, revision).fuse());
+        let mut prefetched = pin!(prefetch::active_jobs(etcd, revision).fuse());
         loop {
             let jobs = tokio::select! {
                 changes = watch.next() => {

@@ -81,10 +81,9 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// Returns true if apps depend on the service while they run. The chart runs a single pod of
-    /// each other service.
+    /// Returns false for the single pod that takes backups, on which no running app depends.
     pub(crate) fn serves_apps(self) -> bool {
-        ![BACKUPS, ROLLOUTS].contains(&self.name)
+        self.name != BACKUPS
     }
 
     pub(crate) fn pod_spec(self) -> &'a Value {
