@@ -35,7 +35,7 @@ pub async fn run(flags: &Flags) -> Result<u8> {
     let report = tokio::select! {
         report = execute(&flags.command, &target) => report?,
         // Dropping the command deletes a file that it has not finished.
-        _ = signals.next() => bail!("interrupted; {}", after_interruption(&flags.command)),
+        () = signals.next() => bail!("interrupted; {}", after_interruption(&flags.command)),
     };
     flags.output.print(&report.json, &report.text)
 }

@@ -20,7 +20,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The control plane that a command applies to.
 pub(crate) enum Target {
     /// The pods in the namespace of a control plane.
-    Kubernetes(Api<Pod>),
+    Kubernetes(Box<Api<Pod>>),
     /// The data directory of a `trilby server` on this host.
     Server(PathBuf),
 }
@@ -35,7 +35,8 @@ impl Target {
         let client = flags.cluster.client().await;
         let client =
             client.context("failed to select a cluster; for `trilby server`, use --data-dir")?;
-        Ok(Self::Kubernetes(Api::namespaced(client, &flags.namespace)))
+        let pods = Api::namespaced(client, &flags.namespace);
+        Ok(Self::Kubernetes(Box::new(pods)))
     }
 
     /// Connects to any scheduler replica.

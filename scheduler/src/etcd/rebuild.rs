@@ -106,7 +106,7 @@ impl Rebuild {
         match &rebuilt {
             Ok(original) => events::cluster_rebuilt(pod_events, original),
             Err(error) => {
-                tracing::error!(error = chain(&**error), "failed to rebuild etcd cluster")
+                tracing::error!(error = chain(&**error), "failed to rebuild etcd cluster");
             }
         }
         // The receiver is gone only if the process is about to exit.

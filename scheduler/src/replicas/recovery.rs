@@ -5,7 +5,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use async_stream::try_stream;
 use futures::{StreamExt, future::join_all, stream::BoxStream};
 use tokio::{
-    sync::{Mutex, OwnedMutexGuard, watch},
+    sync::{Mutex, OwnedMutexGuard, oneshot, watch},
     time::{Instant, sleep, timeout},
 };
 use tonic::{Code, Request, Response, Status};
@@ -13,7 +13,7 @@ use trilby_proto::{
     backup::v1::{RecoverRequest, RecoveryPlan, RecoveryProgress, recoveries_server::Recoveries},
     replicas::v1::{InspectRequest, InspectResponse},
 };
-use trilby_runtime::chain;
+use trilby_runtime::{Process, chain};
 use trilby_scheduler_core::recovery::{self, Condition, Refusal};
 
 use super::Topology;
@@ -35,6 +35,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Implementation of the `Recoveries` gRPC service.
 #[derive(Clone, Debug)]
 pub(crate) struct Recovery {
+    process: Process,
     topology: Topology,
     etcd: Client,
     data_dir: PathBuf,
@@ -59,12 +60,14 @@ fn condition(inspected: &Result<InspectResponse, Status>) -> Condition {
 impl Recovery {
     /// Creates the service. `etcd` is the client for this replica's etcd member.
     pub(crate) fn new(
+        process: &Process,
         etcd: Client,
         topology: Topology,
         rebuilds: Arc<Rebuilds>,
         flags: &Flags,
     ) -> Self {
         Self {
+            process: process.clone(),
             topology,
             etcd,
             data_dir: data_dir::path(flags),
@@ -133,6 +136,32 @@ impl Recovery {
         inspected.map_or(Condition::Unreachable, |inspected| condition(&inspected))
     }
 
+    /// Starts the rebuild, and reports its progress until the new cluster has a quorum.
+    fn rebuild(&self, rebuilds: OwnedMutexGuard<Arc<Rebuilds>>) -> Reports {
+        let (progress_sender, progress) = watch::channel(RecoveryProgress::default());
+        let (result_sender, mut result) = oneshot::channel();
+        let etcd = self.etcd.clone();
+        // A task of its own keeps the lock if the client disconnects.
+        self.process.spawn_until_stopping("recovery", async move {
+            let rebuilt = rebuilds.rebuild(progress_sender).await;
+            if rebuilt.is_ok() {
+                // If etcd does not start, waiting for the members reports that.
+                let _ = timeout(JOIN_TIMEOUT, etcd.revision()).await;
+            }
+            let _ = result_sender.send(rebuilt);
+        });
+        Box::pin(try_stream! {
+            let rebuilt = loop {
+                if let Ok(rebuilt) = timeout(INTERVAL, &mut result).await {
+                    break rebuilt.map_err(|_| Status::unavailable("the replica is shutting down"));
+                }
+                let report = progress.borrow().clone();
+                yield report;
+            };
+            rebuilt?.map_err(|error| Status::internal(chain(&*error)))?;
+        })
+    }
+
     /// Reports the number of voting members until this replica and those in `joining` are among them.
     fn wait_for_members(&self, mut joining: Vec<String>) -> Reports {
         let members = Members::new(self.etcd.clone(), self.topology.events.clone());
@@ -183,24 +212,7 @@ impl Recoveries for Recovery {
         if !plan.is_survivor {
             return Err(Status::aborted("the state of the replicas has changed"));
         }
-        let (sender, progress) = watch::channel(RecoveryProgress::default());
-        let etcd = self.etcd.clone();
-        // A task of its own keeps the lock if the client disconnects.
-        let rebuilding = tokio::spawn(async move {
-            rebuilds.rebuild(sender).await?;
-            // If etcd does not start, waiting for the members reports that.
-            let _ = timeout(JOIN_TIMEOUT, etcd.revision()).await;
-            anyhow::Ok(())
-        });
-        let reports = try_stream! {
-            while !rebuilding.is_finished() {
-                sleep(INTERVAL).await;
-                let report = progress.borrow().clone();
-                yield report;
-            }
-            let rebuilt = rebuilding.await.map_err(|error| Status::internal(error.to_string()))?;
-            rebuilt.map_err(|error| Status::internal(chain(&*error)))?;
-        };
+        let reports = self.rebuild(rebuilds);
         let reports = reports.chain(self.wait_for_members(plan.joining));
         Ok(Response::new(reports.boxed()))
     }

@@ -116,8 +116,8 @@ fn job(
     let progress = counter.as_ref().map(Counter::encode_to_vec);
     Ok(Job {
         name: name::compose(metadata, name)?,
-        record: record.encode_to_vec().into(),
-        progress: progress.unwrap_or_default().into(),
+        record: record.encode_to_vec(),
+        progress: progress.unwrap_or_default(),
     })
 }
 

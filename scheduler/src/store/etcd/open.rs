@@ -96,7 +96,14 @@ impl Environment<'_> {
             recovery: None,
         };
         if let Some(topology) = topology {
-            let recovery = Recovery::new(etcd.clone(), topology.clone(), server.rebuilds(), flags);
+            let rebuilds = server.rebuilds();
+            let recovery = Recovery::new(
+                self.process,
+                etcd.clone(),
+                topology.clone(),
+                rebuilds,
+                flags,
+            );
             opened.replicas = Some(ReplicasApi::server(etcd, topology, recovery.clone(), flags));
             opened.recovery = Some(recovery);
         }
