@@ -39,7 +39,8 @@ async fn plan(replica: Channel, request: &RecoverRequest) -> Result<RecoveryPlan
     match response(RecoveriesClient::new(replica).plan(request.clone())).await {
         Err(CallError(status)) if status.code() == Code::Unimplemented => {
             bail!(
-                "this scheduler does not run an etcd cluster of its own; restore a backup instead"
+                "this scheduler does not run an etcd cluster of its own, so it has no replica to \
+                 recover from; if its jobs are lost, restore a backup"
             )
         }
         plan => Ok(plan?.into_inner()),

@@ -44,8 +44,13 @@ pub(crate) async fn run(target: &Target, flags: &RestoreFlags) -> Result<Report>
         skipped
     };
     let restored = contents.jobs().saturating_sub(skipped);
+    let resumed = if begun.is_resumed {
+        "This continues an earlier, unfinished restore.\n"
+    } else {
+        ""
+    };
     Ok(Report {
-        text: describe(&contents, flags, restored, skipped),
+        text: describe(&contents, flags, restored, skipped) + resumed,
         json: json!({
             "backupTime": contents.time.to_string(),
             "namespaces": contents.namespaces,
@@ -66,11 +71,13 @@ fn read(flags: &RestoreFlags) -> Result<Contents> {
     };
     let contents = Contents::verify(&flags.file, selection)?;
     ensure!(
-        contents.workflow_steps == 0 || flags.workflow_steps.is_some(),
-        "the backup has {} for workflow steps that were in progress at {}. If apps kept running \
-         after that time, use --workflow-steps=skip: the activities would run again, and a \
-         workflow could receive an old result. If the workflows have not advanced since, use \
-         --workflow-steps=restore: they would otherwise never continue",
+        contents.workflow_steps == 0 || flags.workflow_steps.is_some() || flags.dry_run,
+        "the backup has {} for workflow steps, such as activities, that were in progress at {}. \
+         Choose one:\n  \
+         --workflow-steps=skip     if apps kept running after that time. Restoring the steps \
+         could run them twice.\n  \
+         --workflow-steps=restore  if the workflows have not advanced since. Without the steps, \
+         they would never continue.",
         jobs(contents.workflow_steps),
         contents.time
     );
@@ -138,9 +145,13 @@ fn describe(contents: &Contents, flags: &RestoreFlags, restored: u64, skipped: u
     if skipped > 0 {
         lines.push(format!("Skipped {} whose name was in use.", jobs(skipped)));
     }
-    if contents.selection.skips_workflow_steps && contents.workflow_steps > 0 {
+    if contents.workflow_steps > 0 {
         let steps = jobs(contents.workflow_steps);
-        lines.push(format!("Left out {steps} for workflow steps."));
+        lines.push(match flags.workflow_steps {
+            Some(WorkflowSteps::Skip) => format!("This leaves out {steps} for workflow steps."),
+            Some(WorkflowSteps::Restore) => format!("This includes {steps} for workflow steps."),
+            None => format!("This includes {steps} for workflow steps; see --workflow-steps."),
+        });
     }
     if flags.dry_run {
         let namespaces = contents.namespaces.iter();

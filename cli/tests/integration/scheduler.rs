@@ -51,7 +51,9 @@ impl Scheduler {
             .spawn();
         self.process = Some(process.unwrap());
         let deadline = Instant::now() + DEADLINE;
-        while let Err(error) = self.run("backup unused --dry-run") {
+        while let Err(error) = self.run("abort-restore --dry-run")
+            && error.contains("failed to connect")
+        {
             assert!(Instant::now() < deadline, "{error}");
             sleep(Duration::from_millis(20));
         }
@@ -184,7 +186,7 @@ fn a_damaged_file_changes_nothing() {
         scheduler.fails("restore file", expected);
     }
     assert_eq!(scheduler.stored(), []);
-    scheduler.fails("abort-restore", "no restore is unfinished");
+    scheduler.fails("abort-restore", "no unfinished restore");
 }
 
 #[test]
@@ -199,8 +201,10 @@ fn a_restore_that_fills_the_store_can_be_aborted_or_resumed_after_a_crash() {
     scheduler.fails("restore large", "database space exceeded");
     scheduler.fails("restore earlier --merge", "is unfinished");
     let found = scheduler.run("abort-restore --dry-run").unwrap();
-    assert_eq!(found["deleted"], scheduler.stored().len() - 1);
-    assert_ne!(scheduler.run("abort-restore").unwrap()["deleted"], 0);
+    assert_ne!(found["deleted"], 0);
+    scheduler.fails("backup partial", "a backup would be incomplete");
+    let aborted = scheduler.run("abort-restore").unwrap();
+    assert!(aborted["deleted"].as_u64() >= found["deleted"].as_u64());
     assert_eq!(scheduler.stored(), identities(&earlier));
 
     scheduler.restart("3Mi");
@@ -221,7 +225,11 @@ fn a_killed_restore_resumes_and_skips_nothing() {
     let all: Vec<_> = namespaces.flatten().collect();
     scheduler.write("all", &all);
     let mut restore = scheduler.command("restore all").spawn().unwrap();
-    while restore.try_wait().unwrap().is_none() && scheduler.stored().is_empty() {}
+    let has_stored_jobs = || {
+        let found = scheduler.run("abort-restore --dry-run");
+        found.is_ok_and(|found| found["deleted"] != 0)
+    };
+    while restore.try_wait().unwrap().is_none() && !has_stored_jobs() {}
     restore.kill().unwrap();
     restore.wait().unwrap();
 

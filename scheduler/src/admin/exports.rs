@@ -57,6 +57,12 @@ impl Exports for Exporter {
         if let Some(security) = &self.security {
             security.authorize_backups(&request)?;
         }
+        if in_time(self.store.restore()).await?.is_some() {
+            return Err(Status::failed_precondition(
+                "a restore is unfinished, so a backup would be incomplete; wait for the restore, \
+                 resume it, or run `trilby scheduler abort-restore`",
+            ));
+        }
         tracing::info!("exporting all jobs for a backup");
         let expected_jobs = self.usage.lock().jobs() as u64;
         let mut stored = self.store.export();

@@ -41,11 +41,13 @@ pub(super) struct Restorer {
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
-/// Reports each restore that is still unfinished after [`CHECK_INTERVAL`], and repeats the report.
+/// Reports a restore that is unfinished when this replica starts, or for longer than
+/// [`CHECK_INTERVAL`]. Repeats the report.
 pub(crate) async fn report_unfinished_restores(store: Store, pod_events: PodEvents) -> Infallible {
-    let mut previous = None;
+    let read = async || in_time(store.restore()).await.ok().flatten();
+    let mut previous = read().await;
     loop {
-        let current = in_time(store.restore()).await.ok().flatten();
+        let current = read().await;
         if let Some(restore) = current.as_ref().filter(|_| current == previous) {
             events::restore_unfinished(&pod_events, &restore.source);
         }
@@ -164,7 +166,7 @@ impl Restores for Restorer {
         let dry_run = request.get_ref().dry_run;
         let store = self.store.clone();
         let restore = in_time(store.restore()).await?;
-        let restore = restore.ok_or_else(|| Status::not_found("no restore is unfinished"))?;
+        let restore = restore.ok_or_else(|| Status::not_found("there is no unfinished restore"))?;
         let aborted = Restore {
             is_aborted: true,
             ..restore.clone()

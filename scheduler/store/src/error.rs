@@ -37,8 +37,8 @@ pub enum OpenError {
     },
     /// The file cannot be read or written, or is corrupt.
     #[error(
-        "failed to read the job store {path}; if it is corrupt, restore it from a backup, or \
-         delete it and lose all jobs"
+        "failed to read the job store {path}; if it is corrupt, move it away, start with an empty \
+         store, and restore a backup of the jobs"
     )]
     Storage {
         /// Path of the store's file.
