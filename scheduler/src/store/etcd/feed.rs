@@ -145,29 +145,28 @@ impl Reporter<'_> {
 
     async fn apply(self, changes: Vec<Change>) -> Result<(), Status> {
         for changes in changes.chunks(BATCH_SIZE) {
-            let repeating = changes
-                .iter()
-                .filter_map(|change| self.needs_counter(change));
-            let keys = repeating.map(|job| counter_key(name(job, JOBS)));
-            let mut counters = self.feed.etcd.get_all(keys).await?.into_iter();
-            for change in changes {
-                let counter = self.needs_counter(change).and_then(|_| counters.next());
+            let keys = changes.iter().map(|change| self.counter_to_read(change));
+            let keys: Vec<_> = keys.collect();
+            let counters = self.feed.etcd.get_all(keys.iter().flatten().cloned());
+            let mut counters = counters.await?.into_iter();
+            for (change, key) in changes.iter().zip(&keys) {
+                let counter = key.as_ref().and_then(|_| counters.next());
                 self.apply_one(change, counter.flatten()).await;
             }
         }
         Ok(())
     }
 
-    /// Returns the job that `change` writes, if it repeats and this replica owns it. Even a newly
-    /// written job can have a counter, if the job was imported.
+    /// Returns the counter key of the job that `change` writes, if the job repeats and this replica
+    /// owns it. Even a newly written job can have a counter, if the job was imported.
     ///
     /// One-time jobs are skipped, because their counters hold only failed attempts. Workflows use
     /// only one-time jobs, so they are not delayed by reading counters.
-    fn needs_counter(self, change: &Change) -> Option<&KeyValue> {
-        change.kv.as_ref().filter(|job| {
-            let is_own = partition_id(&job.value).is_ok_and(|id| self.own.owns(id));
-            job.key.starts_with(JOBS.as_bytes()) && is_own && has_schedule(&job.value)
-        })
+    fn counter_to_read(self, change: &Change) -> Option<String> {
+        let job = change.kv.as_ref()?;
+        let is_job = job.key.starts_with(JOBS.as_bytes());
+        let is_needed = is_job && !self.is_foreign(&job.value) && has_schedule(&job.value);
+        is_needed.then(|| counter_key(name(job, JOBS)))
     }
 
     async fn apply_one(self, change: &Change, counter: Option<KeyValue>) {
@@ -179,6 +178,10 @@ impl Reporter<'_> {
             self.feed.dispatcher.send(event).await;
         } else if !changed.key.starts_with(JOBS.as_bytes()) {
             // The leadership keys sort between the jobs and the restore.
+        } else if is_put && self.is_foreign(&changed.value) {
+            // Do not copy the payload of a job that another replica owns.
+            let name = name(&changed, JOBS).to_owned();
+            self.put_foreign(name, &changed.value).await;
         } else if is_put {
             self.put(stored_job(changed, counter)).await;
         } else {
@@ -189,15 +192,25 @@ impl Reporter<'_> {
     }
 
     async fn put(self, job: StoredJob) {
-        self.usage
-            .lock()
-            .put(&job.name, size(&job.name, &job.value));
-        // Report a job of another replica as deleted, because this replica may have owned it before.
-        let event = if partition_id(&job.value).is_ok_and(|id| !self.own.owns(id)) {
-            Event::Deleted { name: job.name }
-        } else {
-            Event::Put(job)
-        };
-        self.feed.dispatcher.send(event).await;
+        if self.is_foreign(&job.value) {
+            return self.put_foreign(job.name, &job.value).await;
+        }
+        self.count(&job.name, &job.value);
+        self.feed.dispatcher.send(Event::Put(job)).await;
+    }
+
+    /// Reports a job of another replica as deleted, because this replica may have owned it before.
+    async fn put_foreign(self, name: String, record: &[u8]) {
+        self.count(&name, record);
+        self.feed.dispatcher.send(Event::Deleted { name }).await;
+    }
+
+    fn count(self, name: &str, record: &[u8]) {
+        self.usage.lock().put(name, size(name, record));
+    }
+
+    /// Returns true if another replica owns the encoded job.
+    fn is_foreign(self, record: &[u8]) -> bool {
+        partition_id(record).is_ok_and(|id| !self.own.owns(id))
     }
 }
