@@ -70,3 +70,18 @@ fn a_release_without_a_scheduler_takes_no_backups() {
     let no_scheduler = "global.scheduler.enabled=false";
     assert_eq!(objects(&[no_scheduler, ENABLED]), objects(&[no_scheduler]));
 }
+
+/// Otherwise, the permission to forward ports would give access to jobs that it does not give on Dapr.
+#[test]
+fn with_an_external_etcd_the_admin_port_is_open_only_on_request() {
+    let has_admin_port = |values: &[&str]| {
+        let objects = objects(values);
+        let scheduler = named(&objects, "StatefulSet", SCHEDULER).to_string();
+        scheduler.contains("--admin-port=")
+    };
+    let external = "dapr_scheduler.etcdEmbed=false";
+    let endpoints = "dapr_scheduler.etcdClientEndpoints={etcd:2379}";
+    assert!(has_admin_port(&[]));
+    assert!(!has_admin_port(&[external, endpoints]));
+    assert!(has_admin_port(&[external, endpoints, ENABLED]));
+}
