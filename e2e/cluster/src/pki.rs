@@ -30,6 +30,13 @@ impl Pki {
         }
     }
 
+    /// Opens a directory that does not belong to the cluster.
+    pub(crate) fn in_folder(folder: &Path) -> Self {
+        Self {
+            folder: folder.to_owned(),
+        }
+    }
+
     /// Generates a new CA, certificates and keys, replacing those of the previous cluster.
     pub(crate) fn create(paths: &Paths, nodes: &[String]) -> Result<Self> {
         let pki = Self::of(paths);
@@ -70,13 +77,13 @@ impl Pki {
         write(file, serde_json::to_vec_pretty(&config)?)
     }
 
-    fn create_ca(&self) -> Result<()> {
+    pub(crate) fn create_ca(&self) -> Result<()> {
         let mut command = self.request("ca", "/CN=trilby-cluster");
         command.args(["-addext", "keyUsage=critical,keyCertSign,cRLSign"]);
         output(&mut command).map(drop)
     }
 
-    fn issue(&self, name: &str, subject: &str, names: &str) -> Result<()> {
+    pub(crate) fn issue(&self, name: &str, subject: &str, names: &str) -> Result<()> {
         let mut command = self.request(name, subject);
         command
             .arg("-CA")

@@ -1,9 +1,9 @@
 //! Installs Prometheus and `promtool` for the tests of the chart's alerts and dashboards.
 
-use std::{path::Path, process::Command};
-
 use anyhow::Result;
-use trilby_packaging::{command::output, debian, progress::Progress};
+use trilby_packaging::progress::Progress;
+
+use crate::services;
 
 /// Path of the Prometheus server.
 pub const SERVER: &str = "/usr/bin/prometheus";
@@ -16,14 +16,5 @@ pub const PROMTOOL: &str = "/usr/bin/promtool";
 /// # Errors
 /// Fails if the package cannot be installed, or its service cannot be disabled.
 pub fn ensure(progress: Progress) -> Result<()> {
-    if Path::new(SERVER).exists() {
-        return Ok(());
-    }
-    debian::ensure(&[(SERVER, "prometheus")], progress)?;
-    // The package enables its service, and starts it on hosts that run systemd.
-    if Path::new("/run/systemd/system").exists() {
-        output(Command::new("systemctl").args(["disable", "--now", "prometheus"])).map(drop)
-    } else {
-        output(Command::new("update-rc.d").args(["prometheus", "disable"])).map(drop)
-    }
+    services::install_disabled((SERVER, "prometheus"), progress)
 }
