@@ -4,7 +4,6 @@
 mod changes;
 mod job;
 mod samples;
-mod trend;
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},

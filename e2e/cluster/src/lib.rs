@@ -32,6 +32,7 @@ mod services;
 mod shims;
 mod sweep;
 mod tools;
+pub mod trend;
 pub mod usage;
 mod wait;
 

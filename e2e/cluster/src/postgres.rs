@@ -5,6 +5,7 @@
     reason = "any error fails the test, so callers do not distinguish errors"
 )]
 
+mod archive;
 mod pgbouncer;
 mod programs;
 mod server;
@@ -159,11 +160,17 @@ impl Postgres {
 
     /// Like [`Self::sql`], but in another database.
     pub fn sql_in(&self, database: &str, statements: &str) -> Result<String> {
+        let rows = output(&mut self.psql(database, statements));
+        let rows = rows.with_context(|| format!("failed to run `{statements}`"))?;
+        Ok(rows.trim_end().to_owned())
+    }
+
+    /// Returns the command that [`Self::sql_in`] runs.
+    pub fn psql(&self, database: &str, statements: &str) -> Command {
         let mut psql = self.client("psql");
         psql.args(["--no-psqlrc", "--quiet", "--no-align", "--tuples-only"]);
         psql.args(["--dbname", database, "--command", statements]);
-        let rows = output(&mut psql).with_context(|| format!("failed to run `{statements}`"))?;
-        Ok(rows.trim_end().to_owned())
+        psql
     }
 
     /// Changes a setting with `ALTER SYSTEM`, and makes the server reload its configuration.

@@ -7,8 +7,8 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use trilby_cluster::trend::{Tolerance, Trend};
 
-use super::trend::{Tolerance, Trend};
 use crate::{CONTROL_PLANE, Kube};
 
 /// The metrics to track: name, column heading, divisor for display, and allowed growth.

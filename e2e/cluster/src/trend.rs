@@ -4,25 +4,28 @@ use std::time::Duration;
 
 /// The samples of one metric, in chronological order.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Trend(Vec<(Duration, f64)>);
+pub struct Trend(Vec<(Duration, f64)>);
 
 /// Allowed growth of a metric: a fraction of its earlier value plus an absolute amount.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Tolerance {
-    pub(super) relative: f64,
-    pub(super) absolute: f64,
+pub struct Tolerance {
+    /// The fraction of the earlier value.
+    pub relative: f64,
+    /// The absolute amount, in the unit of the metric.
+    pub absolute: f64,
 }
 
 // === impl Trend ===
 
 impl Trend {
-    pub(super) fn add(&mut self, at: Duration, value: f64) {
+    /// Adds the sample that was taken `at` this time after the start.
+    pub fn add(&mut self, at: Duration, value: f64) {
         self.0.push((at, value));
     }
 
     /// Returns the median of the second quarter of the samples and the median of the last quarter.
     /// The first quarter is skipped because caches are still filling during that time.
-    pub(super) fn medians(&self) -> Option<(f64, f64)> {
+    pub fn medians(&self) -> Option<(f64, f64)> {
         let quarter = self.0.len() / 4;
         let median = |part: &[(Duration, f64)]| {
             let mut values: Vec<f64> = part.iter().map(|(_, value)| *value).collect();
@@ -35,7 +38,7 @@ impl Trend {
 
     /// Returns the growth per hour, calculated from the two values of [`Self::medians`]. The time
     /// between those values is half of the sampled period.
-    pub(super) fn per_hour(&self) -> Option<f64> {
+    pub fn per_hour(&self) -> Option<f64> {
         let first = self.0.first()?.0;
         let last = self.0.last()?.0;
         let (before, after) = self.medians()?;
@@ -43,7 +46,9 @@ impl Trend {
         (hours > 0.0).then(|| (after - before) / hours)
     }
 
-    pub(super) fn grows(&self, tolerance: Tolerance) -> bool {
+    /// Returns true if the later of the two [`Self::medians`] exceeds the earlier one by more than
+    /// the tolerance.
+    pub fn grows(&self, tolerance: Tolerance) -> bool {
         self.medians().is_some_and(|(before, after)| {
             after > before * (1.0 + tolerance.relative) + tolerance.absolute
         })
