@@ -18,7 +18,7 @@ use futures::{
 };
 use jiff::Timestamp;
 use prost::Message;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use trilby_net::{holding, streaming};
@@ -29,7 +29,9 @@ use trilby_proto::scheduler::v1::{
     ScheduleJobResponse, WatchHostsRequest, WatchHostsResponse, WatchJobsRequest,
     WatchJobsResponse, scheduler_server::Scheduler,
 };
-use trilby_scheduler_core::{Priority, name, record, streams::TargetType, usage::size};
+use trilby_scheduler_core::{
+    Priority, commit_queue::FINISH_DELAY, name, record, streams::TargetType, usage::size,
+};
 
 use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},
@@ -187,11 +189,20 @@ impl Api {
         let _permit = self.budgets.schedule(&composed, size, priority).await?;
         if request.overwrite {
             self.store.replace(&composed, record, priority).await?;
-        } else if !self.store.create(&composed, record, priority).await? {
+        } else if !self.create(&composed, record, priority).await? {
             return Err(Status::already_exists(format!("job already exists: '{composed}'")).into());
         }
         self.watcher.metrics.written(&metadata.namespace, size);
         Ok(())
+    }
+
+    async fn create(&self, name: &str, record: Bytes, priority: Priority) -> Result<bool, Status> {
+        if self.store.create(name, record.clone(), priority).await? {
+            return Ok(true);
+        }
+        // The existing job may have finished, with its deletion still waiting for a transaction.
+        sleep(2 * FINISH_DELAY).await;
+        self.store.create(name, record, priority).await
     }
 
     async fn get(&self, composed: &str, name: &str) -> Result<Response<GetJobResponse>, Failure> {

@@ -130,7 +130,7 @@ mod tests {
     use trilby_scheduler_core::{Event, Partition, Quorum};
 
     use super::*;
-    use crate::{dispatcher::Dispatcher, metrics::Metrics};
+    use crate::{dispatcher::Dispatcher, inventory::Inventory, metrics::Metrics};
 
     const OWN: &str = "127.0.0.1:1";
 
@@ -155,7 +155,8 @@ mod tests {
         }));
         handle.send_now(Event::Loaded);
         let (_, hosts) = watch::channel(Some(hosts));
-        Server::new(Collector::new(OWN.to_owned(), &handle, hosts, None))
+        let inventory = Inventory::new(&handle, None);
+        Server::new(Collector::new(OWN.to_owned(), inventory, hosts, None))
     }
 
     async fn request(server: &Server, client: u8) -> Result<u64, Failure> {

@@ -1,11 +1,11 @@
 //! The task that owns the in-memory jobs and the sidecar streams. The task passes events to the
 //! state machine in `trilby-scheduler-core` and executes the resulting commands.
 
-mod listing;
+pub(crate) mod listing;
 mod mailbox;
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     convert::Infallible,
     mem::ManuallyDrop,
     sync::{
@@ -31,8 +31,11 @@ use trilby_model::{
 };
 use trilby_runtime::{chain, now};
 use trilby_scheduler_core::{
-    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write, backlog::Share,
-    engine::Delivery, streams::SubscriptionError,
+    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write,
+    backlog::Share,
+    engine::Delivery,
+    horizon::{Limits, Read},
+    streams::SubscriptionError,
 };
 
 use self::mailbox::{Delivered, Mailbox};
@@ -62,6 +65,8 @@ pub(crate) struct DispatcherHandle {
 enum Message {
     Event(Event, Option<OwnedSemaphorePermit>),
     Open(StreamId, Subscription, Arc<Mailbox>),
+    Elected(UnboundedSender<Read>),
+    Consumers(oneshot::Sender<HashSet<String>>),
     List(JobSearch, oneshot::Sender<JobList>),
     Backlog(
         NamespacedName,
@@ -87,6 +92,8 @@ pub(crate) struct Dispatcher {
     messages: UnboundedReceiver<Message>,
     streams: HashMap<StreamId, Arc<Mailbox>>,
     writes: UnboundedSender<Write>,
+    /// Set while this replica is the leader of a store that has one.
+    reads: Option<UnboundedSender<Read>>,
     metrics: Metrics,
     pod_events: PodEvents,
 }
@@ -121,6 +128,21 @@ impl DispatcherHandle {
         self.leased_until
             .store(until.as_millisecond(), Ordering::Relaxed);
         self.send_now(Event::Leased { until });
+    }
+
+    /// Reports that this replica has become the only leader. Returns the reads that the store must
+    /// answer until it sends [`Event::QuorumLost`].
+    pub(crate) fn elected(&self) -> UnboundedReceiver<Read> {
+        let (sender, reads) = mpsc::unbounded_channel();
+        let _ = self.messages.send(Message::Elected(sender));
+        reads
+    }
+
+    /// Returns the name prefix of each app and actor type whose jobs a stream accepts.
+    pub(crate) async fn consumers(&self) -> HashSet<String> {
+        let (sender, consumers) = oneshot::channel();
+        let _ = self.messages.send(Message::Consumers(sender));
+        consumers.await.unwrap_or_default()
     }
 
     /// Returns the jobs that match `search`, or `None` if the process is about to exit.
@@ -225,6 +247,7 @@ impl Dispatcher {
             messages,
             streams: HashMap::new(),
             writes,
+            reads: None,
             metrics,
             pod_events,
         };
@@ -273,8 +296,12 @@ impl Dispatcher {
         self.execute(commands);
     }
 
-    /// Updates the job count metrics and returns the total number of jobs.
+    /// Updates the job count metrics and returns the total number of jobs. A leader has only some
+    /// jobs in memory, so its store counts them instead.
     fn count(&self) -> u32 {
+        if self.reads.is_some() {
+            return 0;
+        }
         let summaries = self.scheduler.summaries(now());
         let jobs = summaries
             .values()
@@ -294,6 +321,14 @@ impl Dispatcher {
     fn handle(&mut self, message: Message) {
         let event = match message {
             Message::Event(event, _room) => event,
+            Message::Elected(reads) => {
+                self.reads = Some(reads);
+                Event::Elected(Limits::default())
+            }
+            Message::Consumers(sender) => {
+                let _ = sender.send(self.scheduler.consumers().map(str::to_owned).collect());
+                return;
+            }
             Message::List(search, sender) => {
                 // The client may have given up.
                 let _ = sender.send(listing::list(&self.scheduler, &search));
@@ -311,8 +346,10 @@ impl Dispatcher {
                 }
             }
         };
-        if let Event::Closed { stream } = &event {
-            self.streams.remove(stream);
+        match &event {
+            Event::Closed { stream } => drop(self.streams.remove(stream)),
+            Event::QuorumLost => self.reads = None,
+            _ => {}
         }
         let commands = self.scheduler.handle(now(), event);
         self.execute(commands);
@@ -324,6 +361,10 @@ impl Dispatcher {
             match command {
                 Command::Write(write) => {
                     let _ = self.writes.send(write);
+                }
+                Command::Read(read) => {
+                    // If the term has just ended, the read must stay unanswered.
+                    let _ = self.reads.as_ref().map(|reads| reads.send(read));
                 }
                 Command::Send {
                     stream,

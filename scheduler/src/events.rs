@@ -19,6 +19,34 @@ pub(crate) fn store_recovered(events: &PodEvents) {
     events.publish("Store", Reason::StoreRecovered, note);
 }
 
+/// Reports a fault of the database. The report is logged only if `is_new` is true, because the
+/// connection is retried every few seconds.
+pub(crate) fn database_unavailable(events: &PodEvents, fault: &str, is_new: bool) {
+    if is_new {
+        tracing::error!(fault, "cannot use PostgreSQL; retrying");
+    }
+    let note = format!("cannot use PostgreSQL: {fault}");
+    events.publish("Connect", Reason::DatabaseUnavailable, note);
+}
+
+pub(crate) fn database_recovered(events: &PodEvents) {
+    let note = "PostgreSQL is available again";
+    tracing::info!("{note}");
+    events.publish("Connect", Reason::DatabaseRecovered, note);
+}
+
+pub(crate) fn database_not_durable(events: &PodEvents, warning: &str) {
+    let note = format!("PostgreSQL can lose acknowledged jobs: {warning}");
+    tracing::warn!("{note}");
+    events.publish("Connect", Reason::DatabaseNotDurable, note);
+}
+
+pub(crate) fn leader_elected(events: &PodEvents, epoch: i64) {
+    let note = "this replica is now the leader and fires all jobs";
+    tracing::info!(epoch, "{note}");
+    events.publish("Join", Reason::SchedulerLeaderElected, note);
+}
+
 /// Publishes a Kubernetes Event about an etcd restart. Logging is left to the caller, which uses
 /// the wording that Dapr's integration suite expects.
 pub(crate) fn etcd_restarted(events: &PodEvents, cause: &str) {

@@ -7,7 +7,7 @@ use clap::{ArgAction, Args, Parser, ValueEnum};
 use jiff::SignedDuration;
 use trilby_config::{GoDuration, Quantity, args::boolean};
 
-use crate::LimitFlags;
+use crate::{LimitFlags, store::postgres::Connector};
 
 /// Time that placement may need to detect an unreachable host and to disseminate a table without it.
 const HOST_DETECTION_TIME: Duration = Duration::from_secs(30);
@@ -89,6 +89,14 @@ pub struct Flags {
     /// unreachable host has lost its actors
     #[arg(long, default_value = "0s")]
     unreachable_host_timeout: GoDuration,
+    /// Store jobs in PostgreSQL instead of etcd; the file contains the connection URL and is read
+    /// for each connection. All --etcd flags are then ignored
+    #[arg(long, value_name = "FILE")]
+    postgres_url_file: Option<PathBuf>,
+    /// Path to the CA certificates (PEM) that verify the PostgreSQL server [default: the URL's
+    /// sslrootcert, or the system's certificates]
+    #[arg(long, value_name = "FILE", requires = "postgres_url_file")]
+    postgres_ca_file: Option<PathBuf>,
     /// Per-namespace limits
     #[command(flatten)]
     pub limits: LimitFlags,
@@ -231,7 +239,23 @@ impl Flags {
             !self.serve_backups || self.has_mtls(),
             "--serve-backups requires --tls-enabled"
         );
+        if self.postgres_url_file.is_some() {
+            return Ok(());
+        }
         self.etcd.check()
+    }
+
+    /// Returns how to connect to PostgreSQL, or `None` if the jobs are stored elsewhere.
+    pub(crate) fn postgres(&self) -> Option<Connector> {
+        Some(Connector {
+            url_file: self.postgres_url_file.clone()?,
+            ca_file: self.postgres_ca_file.clone(),
+        })
+    }
+
+    /// Returns true if this replica runs an etcd member or the in-process store.
+    pub(crate) fn runs_store(&self) -> bool {
+        self.etcd.etcd_embed && self.postgres_url_file.is_none()
     }
 
     /// Returns true if the gRPC server uses mTLS.

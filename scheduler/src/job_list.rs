@@ -17,31 +17,31 @@ use trilby_model::job_list::{JobList, JobSearch, PATH};
 use trilby_net::Listener;
 use trilby_runtime::Process;
 
-use crate::dispatcher::DispatcherHandle;
+use crate::inventory::Inventory;
 
-/// A list occupies the dispatcher, which also delivers the jobs. The next list waits for this
+/// A list occupies the dispatcher or the database, which also deliver the jobs. The next list waits for this
 /// multiple of the time that the previous list took.
 const PAUSE_FACTOR: u32 = 20;
-/// Maximum time that a request waits for its turn and for the dispatcher.
+/// Maximum time that a request waits for its turn and for the list.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of idle connections.
 const MAX_WAITING: usize = 16;
 
 #[derive(Clone)]
 struct Lists {
-    dispatcher: DispatcherHandle,
+    inventory: Inventory,
     /// The earliest time of the next list.
     next: Arc<Mutex<Instant>>,
 }
 
 /// Starts the server on `port` of the loopback interface.
-pub(crate) fn start(process: &Process, port: u16, dispatcher: DispatcherHandle) -> Result<()> {
+pub(crate) fn start(process: &Process, port: u16, inventory: Inventory) -> Result<()> {
     let listener = Listener::bind(&[(Ipv4Addr::LOCALHOST, port).into()], MAX_WAITING);
     let listener =
         listener.with_context(|| format!("failed to listen on --job-list-port {port}"))?;
     let next = Arc::new(Mutex::new(Instant::now()));
     let router = Router::new().route(PATH, get(respond));
-    let router = router.with_state(Lists { dispatcher, next });
+    let router = router.with_state(Lists { inventory, next });
     let served = trilby_net::http::serve(listener, router, 0, process.stopping().cancelled_owned());
     process.spawn_until_stopping("job-list", served);
     Ok(())
@@ -55,7 +55,7 @@ async fn respond(State(lists): State<Lists>, uri: Uri) -> Result<Json<JobList>, 
         // The pause must also apply if the client disconnects before the list is complete.
         *next = started + TIMEOUT / 2;
         let list = lists
-            .dispatcher
+            .inventory
             .list(JobSearch::parse(uri.query().unwrap_or_default()))
             .await;
         *next = Instant::now() + started.elapsed() * PAUSE_FACTOR;

@@ -13,8 +13,9 @@
 //! ```
 //!
 //! The scheduling logic is in `trilby-scheduler-core`; this crate does the I/O. The dispatcher
-//! learns about jobs only from the store. It therefore does not matter which replica a sidecar
-//! calls, or whether a client writes to etcd directly.
+//! learns about jobs only from the store. With etcd, it therefore does not matter which replica a
+//! sidecar calls, or whether a client writes to etcd directly. With PostgreSQL, sidecars call only
+//! the leader.
 
 mod address;
 mod admin;
@@ -24,6 +25,7 @@ mod dispatcher;
 mod etcd;
 mod events;
 mod flags;
+mod inventory;
 mod job_list;
 mod limits;
 mod metrics;
@@ -49,7 +51,7 @@ pub fn run() -> std::process::ExitCode {
         flags: flags.process(),
         routes: axum::Router::new(),
     };
-    let cores = if flags.etcd.has_members() {
+    let cores = if flags.runs_store() && flags.etcd.has_members() {
         etcd::half_of_cores()
     } else {
         trilby_runtime::cores()

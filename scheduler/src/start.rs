@@ -20,14 +20,16 @@ use crate::{
     backlog::{self, BacklogApi, Collector},
     dispatcher::{Dispatcher, DispatcherHandle},
     flags::Flags,
+    inventory::Inventory,
     job_list,
     metrics::{Metrics, NamespaceUsage},
     namespaces,
     security::{self, Security},
     server::{self, Services},
     store::{
-        Hosts, Store, Subscribers,
-        etcd::{self, Environment, Opened},
+        Hosts, Member, Opened, Store, Subscribers,
+        etcd::{self, Environment},
+        postgres::{self, PostgresStore},
     },
     writer::Writer,
 };
@@ -66,11 +68,11 @@ struct ShutdownTokens {
 /// or the store cannot be set up.
 pub async fn start(process: Process, flags: Flags) -> Result<()> {
     flags.check()?;
-    let targets = [
-        "security-provider",
-        "scheduler-server",
-        etcd::health_target(&flags),
-    ];
+    let store_target = match flags.postgres() {
+        Some(_) => postgres::HEALTH_TARGET,
+        None => etcd::health_target(&flags),
+    };
+    let targets = ["security-provider", "scheduler-server", store_target];
     let [identified, serving, _] = targets.map(|name| process.health().target(name));
     let client = kubernetes(&process, &flags).await?;
     let security = security::start(&process, &flags, client.clone())?;
@@ -135,7 +137,11 @@ impl Scheduler {
         let listener = server::listen(&self.flags, self.security.as_ref()).await?;
         let opened = self.open_store(&stops).await?;
         let store = opened.store;
-        let dispatcher = self.dispatch(&store, &stops)?;
+        let dispatcher = self.dispatch(&store, &stops);
+        let inventory = Inventory::new(&dispatcher, opened.reports);
+        if let Some(port) = self.flags.job_list_port {
+            job_list::start(&self.process, port, inventory.clone())?;
+        }
         let hosts = self.join(&store, &dispatcher, &stops);
         self.follow_namespaces(&store);
         let exporter = Exporter::new(store.clone(), self.usage.clone());
@@ -152,7 +158,7 @@ impl Scheduler {
 
         let security = self.security.clone().filter(|_| self.flags.serve_backups);
         let services = Services {
-            backlogs: self.serve_backlogs(&dispatcher, hosts.clone())?,
+            backlogs: self.serve_backlogs(inventory, hosts.clone())?,
             api: self.api(store, dispatcher, hosts),
             replicas: opened.replicas,
             exporter: security.map(|security| exporter.only_for_backups(security)),
@@ -165,21 +171,36 @@ impl Scheduler {
     }
 
     async fn open_store(&self, stops: &ShutdownTokens) -> Result<Opened> {
+        let member = Member {
+            id: self.flags.id.clone(),
+            is_unique: self.flags.runs_store(),
+            address: self.address.clone(),
+            health: self.process.health().clone(),
+            pod_events: self.pod_events.clone(),
+        };
+        if let Some(connector) = self.flags.postgres() {
+            let usage = self.usage.clone();
+            let store = PostgresStore::new(connector, member, usage, self.metrics.clone());
+            self.process.metrics(|registry| store.register(registry));
+            return Ok(Opened {
+                reports: Some(store.reports()),
+                ..Opened::new(Arc::new(store))
+            });
+        }
         etcd::open(Environment {
             process: &self.process,
             flags: &self.flags,
             client: self.client.as_ref(),
             security: self.security.as_ref(),
-            pod_events: &self.pod_events,
-            address: &self.address,
+            member,
             usage: self.usage.clone(),
             closing: stops.left.clone(),
         })
         .await
     }
 
-    /// Starts the tasks that deliver jobs, store their progress and list them for the console.
-    fn dispatch(&self, store: &Store, stops: &ShutdownTokens) -> Result<DispatcherHandle> {
+    /// Starts the tasks that deliver jobs and store their progress.
+    fn dispatch(&self, store: &Store, stops: &ShutdownTokens) -> DispatcherHandle {
         let (dispatcher, handle, progress) = Dispatcher::new(
             self.flags.reminder_retry_time(),
             self.metrics.clone(),
@@ -188,10 +209,7 @@ impl Scheduler {
         self.spawn("dispatcher", dispatcher.run());
         let writer = Writer::new(store.clone(), &handle, self.flags.workers);
         self.write(writer, progress, stops);
-        if let Some(port) = self.flags.job_list_port {
-            job_list::start(&self.process, port, handle.clone())?;
-        }
-        Ok(handle)
+        handle
     }
 
     /// Keeps this replica in the scheduler cluster until the process shuts down. Then redirects
@@ -253,13 +271,14 @@ impl Scheduler {
 
     /// Starts the port for autoscalers if it is enabled. Returns the API through which other
     /// replicas read this replica's share, which they need even if this replica has no such port.
-    fn serve_backlogs(&self, dispatcher: &DispatcherHandle, hosts: Hosts) -> Result<BacklogApi> {
+    fn serve_backlogs(&self, inventory: Inventory, hosts: Hosts) -> Result<BacklogApi> {
         if let Some(port) = self.flags.backlog_port {
             let address = self.address.clone();
-            let collector = Collector::new(address, dispatcher, hosts, self.security.clone());
+            let collector =
+                Collector::new(address, inventory.clone(), hosts, self.security.clone());
             backlog::start(&self.process, &self.flags.listen_address, port, collector)?;
         }
-        Ok(BacklogApi::new(dispatcher, self.security.clone()))
+        Ok(BacklogApi::new(inventory, self.security.clone()))
     }
 
     fn follow_namespaces(&self, store: &Store) {

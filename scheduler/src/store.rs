@@ -5,6 +5,7 @@
 #[cfg(test)]
 mod contract;
 pub(crate) mod etcd;
+pub(crate) mod postgres;
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -13,10 +14,16 @@ use futures::stream::BoxStream;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-use trilby_proto::backup::v1::Job as ExportedJob;
+use trilby_k8s::PodEvents;
+use trilby_proto::{backup::v1::Job as ExportedJob, replicas::v1::replicas_server::ReplicasServer};
+use trilby_runtime::Health;
 use trilby_scheduler_core::{Priority, Restore, StoredJob, Write, WriteResult};
 
-use crate::dispatcher::DispatcherHandle;
+use self::postgres::Reports;
+use crate::{
+    dispatcher::DispatcherHandle,
+    replicas::{Recovery, ReplicasApi},
+};
 
 /// The job store of this process.
 pub(crate) type Store = Arc<dyn JobStore>;
@@ -32,6 +39,30 @@ pub(crate) type Batches = BoxStream<'static, Result<Vec<StoredJob>, Status>>;
 /// A position in the sequence of all writes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark(i64);
+
+/// This process as a member of the scheduler cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Member {
+    pub(crate) id: String,
+    /// True if this replica ID is known to be unique among running processes. This is the case if
+    /// this process runs the replica's store.
+    pub(crate) is_unique: bool,
+    /// The address at which the replica's gRPC server is reachable.
+    pub(crate) address: String,
+    pub(crate) health: Health,
+    pub(crate) pod_events: PodEvents,
+}
+
+/// The job store, and the services that only some kinds of store have.
+pub(crate) struct Opened {
+    pub(crate) store: Store,
+    /// Set if this replica runs an etcd member with mTLS.
+    pub(crate) replicas: Option<ReplicasServer<ReplicasApi>>,
+    /// Set if this replica runs an etcd member with mTLS.
+    pub(crate) recovery: Option<Recovery>,
+    /// Set if the dispatcher holds only the jobs that are due soon.
+    pub(crate) reports: Option<Reports>,
+}
 
 /// The receivers of what [`JobStore::run`] reports.
 #[derive(Clone, Debug)]
@@ -60,8 +91,11 @@ pub(crate) enum Import {
 ///
 /// - A write is durable when its method returns, and is visible to all replicas.
 /// - A late or repeated write neither undoes a newer write nor recreates a finished job.
-/// - Methods wait while the store is unavailable, so each caller must set its own deadline.
-/// - Methods that add data fail with `RESOURCE_EXHAUSTED` if the store is full.
+/// - While the store is unavailable, methods wait or fail with `UNAVAILABLE`. Each caller must
+///   therefore set its own deadline. A write that has failed may still have been applied.
+/// - Methods that add data fail if the store is full, but deletes still work.
+/// - If the store has one leader, the other replicas fail `create`, `replace` and the deletes with
+///   `CANCELLED`.
 #[tonic::async_trait]
 pub(crate) trait JobStore: Debug + Send + Sync {
     /// Stores a job unless a job with that name exists. Returns true if the job was stored.
@@ -76,7 +110,7 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// Deletes a job and its progress, if they exist.
     async fn delete(&self, name: &str) -> Result<(), Status>;
 
-    /// Returns the jobs whose names start with `prefix`, without their progress.
+    /// Returns the jobs whose names start with `prefix`. Their progress may be omitted.
     fn list(&self, prefix: &str) -> Batches;
 
     /// Returns all jobs. Each job comes with the progress that it had when it was read.
@@ -116,6 +150,34 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// Takes part in firing jobs until `stopping` is canceled, and then hands this replica's jobs
     /// over to the other replicas. Retries after every failure.
     async fn run(&self, subscribers: Subscribers, stopping: CancellationToken);
+}
+
+// === impl Member ===
+
+#[cfg(test)]
+impl Member {
+    pub(crate) fn for_tests() -> Self {
+        Self {
+            id: "scheduler".to_owned(),
+            is_unique: true,
+            address: "localhost:50006".to_owned(),
+            health: Health::default(),
+            pod_events: PodEvents::default(),
+        }
+    }
+}
+
+// === impl Opened ===
+
+impl Opened {
+    pub(crate) fn new(store: Store) -> Self {
+        Self {
+            store,
+            replicas: None,
+            recovery: None,
+            reports: None,
+        }
+    }
 }
 
 /// Converts a job to the form that backups contain and that [`JobStore::import`] accepts.

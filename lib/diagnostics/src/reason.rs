@@ -268,6 +268,21 @@ reasons! { findings {
         "set `allowVolumeExpansion: true` on the StorageClass, if its driver supports expansion. \
          For a new installation, you can choose another class with \
          `dapr_scheduler.cluster.storageClassName`";
+    SchedulerVolumeOutdated Warning
+        "the scheduler stores its jobs in PostgreSQL, but a volume of its former etcd still \
+         exists. The outdated jobs on that volume would fire if the scheduler used etcd again",
+        "if the jobs were moved to PostgreSQL, delete the PVC; see \
+         docs/guides/scheduler-postgresql.md";
+    SchedulerPaused Critical
+        "the scheduler is paused for a move to another job store, so it accepts and fires no jobs",
+        "finish the move, and then set the Helm value `dapr_scheduler.paused=false`; see \
+         docs/guides/scheduler-postgresql.md";
+    DatabaseUnavailable Critical
+        "a scheduler replica cannot use its PostgreSQL database, so it accepts and fires no jobs",
+        "follow the message; the scheduler recovers without a restart";
+    DatabaseNotDurable Warning
+        "the scheduler's PostgreSQL database can lose acknowledged jobs in a crash or a failover",
+        "follow the message; see docs/guides/scheduler-postgresql.md";
 
     // Certificates and trust.
     CaExpiring Warning
@@ -679,6 +694,11 @@ reasons! { findings {
          into two clusters",
         "run three replicas during the migration, and scale only while Trilby's scheduler runs. \
          See docs/guides/migrate.md";
+    SchedulerStoreChanges Critical
+        "the upgrade would switch the scheduler between etcd and PostgreSQL, which does not move \
+         the jobs. Dapr's scheduler supports only etcd",
+        "keep the current value of `dapr_scheduler.postgres.secretName`, or first move the jobs; \
+         see docs/guides/scheduler-postgresql.md";
     ResourceWillBeIgnored Critical
         "an existing resource would stop having any effect, because the target release does not \
          support resources of that kind",
@@ -1053,6 +1073,10 @@ reasons! { findings {
          docs/reference/scheduler-limits.md";
     StoreRecovered Info
         "the scheduler's store has space again, and the scheduler accepts new jobs";
+    DatabaseRecovered Info
+        "a scheduler replica can use its PostgreSQL database again";
+    SchedulerLeaderElected Info
+        "a scheduler replica took the lease in the PostgreSQL database, and now fires all jobs";
     NamespaceLimitReached Warning
         "the scheduler rejected a request, because its namespace reached a limit",
         "fix the app, or increase the limit that the message reports; see \

@@ -100,6 +100,7 @@ mod tests {
         let change = Change::Count {
             counter: Counter::default(),
             replaces: 0,
+            due: jiff::Timestamp::UNIX_EPOCH,
         };
         write(job, change)
     }

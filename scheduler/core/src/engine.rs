@@ -40,9 +40,10 @@ use std::{
 use jiff::{SignedDuration, Timestamp};
 use trilby_model::NamespacedName;
 
+use self::entry::Entry;
 pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger};
-use self::entry::{Entry, State};
-pub use self::summary::{JobState, JobStatus, Summary};
+pub(crate) use self::entry::{State, stored_metadata};
+pub use self::summary::{JobState, JobStatus, OVERDUE_AFTER, Summary};
 pub use self::write::{Change, Version, Write};
 use crate::{
     backlog::{Backlogs, Share},
@@ -111,6 +112,11 @@ impl Engine {
     /// Stops firing jobs. Call this as soon as another replica might own this replica's jobs.
     pub fn stop(&mut self) {
         self.phase = Phase::Stopped;
+    }
+
+    /// Fires all jobs that are in memory, without a load.
+    pub(crate) fn resume(&mut self) {
+        self.phase = Phase::Loaded;
     }
 
     /// Begins to load the jobs of `partition`. From now on, only jobs that are passed to
@@ -191,7 +197,24 @@ impl Engine {
         Ok(change.map(|change| Write { version, change }))
     }
 
-    /// Removes a job whose key was deleted.
+    /// Restores the wait before the retry of a job that was just passed to [`Engine::put`].
+    pub(crate) fn delay_retry(&mut self, name: &str, until: Timestamp) {
+        let entry = self.jobs.get_mut(name);
+        let is_early = |entry: &Entry| entry.attempts() > 0 && entry.due < until;
+        if let Some(entry) = entry.filter(|entry| entry.state == State::Queued && is_early(entry)) {
+            let version = entry.version(&name.into());
+            self.queue.remove(&(entry.due, version.clone()));
+            self.queue.insert((until, version));
+            entry.due = until;
+        }
+    }
+
+    /// Returns the state of a job and the time of its next delivery, if the job is in memory.
+    pub(crate) fn state(&self, name: &str) -> Option<(State, Timestamp)> {
+        self.jobs.get(name).map(|entry| (entry.state, entry.due))
+    }
+
+    /// Removes a job that was deleted or evicted.
     pub fn delete(&mut self, name: &str) {
         if let Some((name, entry)) = self.jobs.remove_entry(name) {
             match entry.state {

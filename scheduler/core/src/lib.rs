@@ -10,6 +10,9 @@
 //!  leadership keys ──► [Replica]: write its key, wait, or own a partition of the jobs
 //! ```
 //!
+//! With a store that has one leader ([`election`]), the engine holds only the jobs that are due soon
+//! ([`horizon`]).
+//!
 //! This is a *core* crate: it performs no I/O, reads no clock and generates no random numbers. The
 //! *shell* (the `trilby-scheduler` crate) does all of that. The shell uses only [`Scheduler`],
 //! which combines the engine and the streams.
@@ -18,7 +21,9 @@
 
 pub mod backlog;
 pub mod commit_queue;
+pub mod election;
 pub mod engine;
+pub mod horizon;
 pub mod job;
 mod load;
 pub mod maintenance;

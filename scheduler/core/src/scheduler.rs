@@ -1,17 +1,21 @@
 //! The state machine of one scheduler replica. It connects the replica's jobs to the sidecars'
 //! streams.
 
+mod messages;
+mod paging;
+
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 use trilby_model::NamespacedName;
 
+pub use self::messages::{Command, Event};
 use crate::{
     backlog::Share,
-    engine::{Engine, JobError, StoredJob, Summary, Trigger, Write, WriteResult},
+    engine::{Engine, StoredJob, Summary, Trigger},
+    horizon::{Horizon, Stage},
     job::Outcome,
-    membership::Quorum,
-    streams::{GateMetric, Output, StreamId, Streams, Subscription, SubscriptionError, TargetType},
+    streams::{Output, StreamId, Streams, Subscription, TargetType},
 };
 
 /// Maximum number of queued jobs to fire before other events are handled. The limit prevents
@@ -20,112 +24,12 @@ const MAX_FIRED_PER_BATCH: usize = 1_000;
 /// Maximum time between two checks for due jobs, in case the system clock is changed.
 const MAX_WAIT: SignedDuration = SignedDuration::from_secs(1);
 
-/// An input that the caller reports to the [`Scheduler`].
-#[derive(Clone, Debug)]
-pub enum Event {
-    /// The lease of the leadership key was granted or renewed.
-    ///
-    /// No job fires at or after `until`. This also protects against a frozen process, which may not
-    /// know that other replicas have taken over its jobs.
-    Leased {
-        /// Expiration time of the lease, measured from when the request was sent.
-        until: Timestamp,
-    },
-    /// The quorum was lost or has changed. Firing stops, but streams stay open.
-    QuorumLost,
-    /// A quorum was reached. The caller must report each stored job as an [`Event::Put`], and then
-    /// send [`Event::Loaded`]. Each job can fire as soon as it has been reported.
-    Quorum(Quorum),
-    /// The load is complete: the caller has reported all stored jobs.
-    Loaded,
-    /// A restore began or ended. The value is the ID of the unfinished restore, if there is one. The
-    /// caller must report a restore before it reports any of the restore's jobs.
-    Restore(Option<u64>),
-    /// A job was loaded, created or changed. Jobs of other replicas are ignored.
-    Put(StoredJob),
-    /// A job's key was deleted.
-    Deleted {
-        /// The composed name of the job.
-        name: String,
-    },
-    /// A [`Command::Write`] has completed.
-    Written {
-        /// The completed write.
-        write: Write,
-        /// The result of the write.
-        result: WriteResult,
-    },
-    /// A stream was opened, and its first message was authorized.
-    Opened {
-        /// The new stream.
-        stream: StreamId,
-        /// The subscription from the stream's first message.
-        subscription: Subscription,
-    },
-    /// A stream has responded to a delivery.
-    Acknowledged {
-        /// The stream that responded.
-        stream: StreamId,
-        /// The delivery ID from [`Command::Send`].
-        id: u64,
-        /// The stream's response, or [`Outcome::Undeliverable`] if the caller did not send the job.
-        outcome: Outcome,
-    },
-    /// A stream was closed, for any reason.
-    Closed {
-        /// The closed stream.
-        stream: StreamId,
-    },
-}
-
-/// An action that the caller must perform for the [`Scheduler`].
-#[derive(Clone, Debug)]
-pub enum Command {
-    /// Write to the store, and report the result as [`Event::Written`]. Writes for different jobs
-    /// may share a transaction and may be executed in any order.
-    Write(Write),
-    /// Send a job to a stream.
-    Send {
-        /// The destination stream.
-        stream: StreamId,
-        /// The delivery ID that the stream uses in its acknowledgment.
-        id: u64,
-        /// The job to send.
-        trigger: Trigger,
-    },
-    /// Reject a stream. The scheduler keeps no state for it.
-    Reject {
-        /// The stream to reject.
-        stream: StreamId,
-        /// The reason for the rejection.
-        error: SubscriptionError,
-    },
-    /// Report a stored job that cannot be scheduled. It stays in the store and is not fired.
-    Skip {
-        /// The composed name of the job.
-        name: String,
-        /// The reason why the job cannot be scheduled.
-        error: JobError,
-    },
-    /// Record a completed delivery in the metrics.
-    Count {
-        /// Whether the delivery was an app's job or an actor reminder.
-        target: TargetType,
-        /// The result of the delivery.
-        outcome: Outcome,
-        /// Time since the job was handed to the streams, including any wait caused by a concurrency
-        /// limit.
-        latency: SignedDuration,
-    },
-    /// Update a metric of a concurrency limit.
-    Gate(GateMetric),
-}
-
 /// The state machine of one replica. It consumes [`Event`]s and returns [`Command`]s.
 #[derive(Debug)]
 pub struct Scheduler {
     engine: Engine,
     streams: Streams,
+    horizon: Horizon,
     leased_until: Timestamp,
     commands: Vec<Command>,
 }
@@ -139,6 +43,7 @@ impl Scheduler {
         Self {
             engine: Engine::new(reminder_retry_time),
             streams: Streams::default(),
+            horizon: Horizon::default(),
             leased_until: Timestamp::default(),
             commands: Vec::new(),
         }
@@ -148,18 +53,34 @@ impl Scheduler {
     pub fn handle(&mut self, now: Timestamp, event: Event) -> Vec<Command> {
         match event {
             Event::Leased { until } => self.leased_until = until,
-            Event::QuorumLost => self.engine.stop(),
+            Event::QuorumLost => {
+                self.engine.stop();
+                let evicted = self.horizon.stop();
+                self.evict(evicted);
+            }
             Event::Quorum(quorum) => {
                 self.engine.load(quorum.partition);
                 self.streams.set_share(now, quorum.share);
             }
             Event::Loaded => self.engine.finish_load(),
-            Event::Restore(restore) => self.engine.set_restore(restore),
+            Event::Elected(limits) => self.lead(now, limits),
+            Event::Indexed(job) => self.put_indexed(now, job),
+            Event::Queues(queues) => self.add_queues(now, &queues),
+            Event::Page(page) => self.add_page(now, page),
+            Event::Restore(restore) => {
+                self.engine.set_restore(restore);
+                self.horizon.refresh();
+            }
             Event::Put(job) => self.put(job),
-            Event::Deleted { name } => self.engine.delete(&name),
+            Event::Deleted { name } => {
+                self.engine.delete(&name);
+                self.forget(now, &name);
+            }
             Event::Written { write, result } => {
+                let name = write.version.name.clone();
                 let next = self.engine.written(write, result);
                 self.commands.extend(next.map(Command::Write));
+                self.track(now, &name);
             }
             Event::Opened {
                 stream,
@@ -170,7 +91,10 @@ impl Scheduler {
                 id,
                 outcome,
             } => self.streams.acknowledge(now, stream, id, outcome),
-            Event::Closed { stream } => self.streams.close(now, stream),
+            Event::Closed { stream } => {
+                let consumers = self.streams.close(now, stream);
+                self.count_streams(now, &consumers);
+            }
         }
         self.settle(now);
         std::mem::take(&mut self.commands)
@@ -209,6 +133,11 @@ impl Scheduler {
         self.streams.count()
     }
 
+    /// Returns the name prefix of each app and actor type whose jobs a stream accepts.
+    pub fn consumers(&self) -> impl Iterator<Item = &str> {
+        self.streams.consumers()
+    }
+
     /// Returns this replica's share of an app's backlog. Call [`Scheduler::fire_due`] first.
     ///
     /// Returns `None` if the count could be too low: the replica has no lease or quorum, is loading
@@ -241,8 +170,11 @@ impl Scheduler {
     }
 
     fn fire_queued(&mut self, now: Timestamp) {
-        let due = std::iter::from_fn(|| self.engine.next_due(now));
-        for trigger in due.take(MAX_FIRED_PER_BATCH) {
+        for _ in 0..MAX_FIRED_PER_BATCH {
+            let Some(trigger) = self.engine.next_due(now) else {
+                return;
+            };
+            self.set_stage(now, &trigger.version.name, Stage::Throttled);
             self.streams.deliver(now, trigger);
         }
     }
@@ -257,19 +189,23 @@ impl Scheduler {
 
     fn open(&mut self, now: Timestamp, stream: StreamId, subscription: Subscription) {
         match self.streams.open(now, stream, subscription) {
-            Ok(consumers) => consumers
-                .iter()
-                .for_each(|consumer| self.engine.release(consumer)),
+            Ok(consumers) => {
+                for consumer in &consumers {
+                    self.engine.release(consumer);
+                }
+                self.count_streams(now, &consumers);
+            }
             Err(error) => self.commands.push(Command::Reject { stream, error }),
         }
     }
 
-    /// Processes the outputs of the streams until they produce no more.
+    /// Processes the outputs of the streams until they produce no more. Then requests the reads
+    /// that the horizon needs.
     fn settle(&mut self, now: Timestamp) {
         loop {
             let outputs = self.streams.take_outputs();
             if outputs.is_empty() {
-                return;
+                return self.request_reads(now);
             }
             for output in outputs {
                 self.execute(now, output);
@@ -292,11 +228,14 @@ impl Scheduler {
                 stream,
                 id,
                 trigger,
-            } => self.commands.push(Command::Send {
-                stream,
-                id,
-                trigger,
-            }),
+            } => {
+                self.set_stage(now, &trigger.version.name, Stage::Sent);
+                self.commands.push(Command::Send {
+                    stream,
+                    id,
+                    trigger,
+                });
+            }
             Output::Resolved {
                 trigger,
                 outcome,
@@ -316,6 +255,7 @@ impl Scheduler {
     ) {
         let write = self.engine.resolve(now, trigger, outcome);
         self.commands.extend(write.map(Command::Write));
+        self.track(now, &trigger.version.name);
         if outcome == Outcome::Undeliverable && self.streams.is_served(trigger.consumer()) {
             self.engine.release(trigger.consumer());
         }

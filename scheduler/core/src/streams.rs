@@ -135,6 +135,15 @@ impl Streams {
         self.open.len()
     }
 
+    /// Returns the number of open streams that accept the jobs of `consumer`.
+    pub(crate) fn count_of(&self, consumer: &str) -> usize {
+        self.routes.get(consumer).map_or(0, Route::len)
+    }
+
+    pub(crate) fn consumers(&self) -> impl Iterator<Item = &str> {
+        self.routes.keys().map(String::as_str)
+    }
+
     /// Returns true if at least one open stream accepts the jobs of `consumer` (an app or actor
     /// type).
     pub fn is_served(&self, consumer: &str) -> bool {
@@ -181,10 +190,11 @@ impl Streams {
         }
     }
 
-    /// Closes a stream, and reports its unacknowledged jobs as undeliverable.
-    pub fn close(&mut self, now: Timestamp, stream: StreamId) {
+    /// Closes a stream, and reports its unacknowledged jobs as undeliverable. Returns the name
+    /// prefixes of the jobs that the stream accepted or limited.
+    pub fn close(&mut self, now: Timestamp, stream: StreamId) -> BTreeSet<String> {
         let Some(closed) = self.open.remove(&stream) else {
-            return;
+            return BTreeSet::new();
         };
         for consumer in &closed.consumers {
             let route = self.routes.get_mut(consumer);
@@ -203,9 +213,10 @@ impl Streams {
         }
         let limited = closed.limits.into_iter().map(|(consumer, _)| consumer);
         let consumers: BTreeSet<_> = closed.consumers.into_iter().chain(limited).collect();
-        for consumer in consumers {
-            self.send_waiting(now, &consumer);
+        for consumer in &consumers {
+            self.send_waiting(now, consumer);
         }
+        consumers
     }
 
     /// Forgets the waiting jobs that are obsolete. Also forgets the oldest obsolete deliveries of a

@@ -1,6 +1,7 @@
 //! Tracks the storage that the jobs of each namespace use.
 //!
-//! Every replica watches all jobs, so each one computes the usage without asking the others.
+//! With etcd, every replica watches all jobs, so each one computes the usage without asking the
+//! others. With PostgreSQL, the leader periodically reads the totals.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -27,12 +28,23 @@ pub struct Usage {
     /// The size of each large job, by name.
     large_jobs: BTreeMap<Box<str>, u64>,
     namespaces: HashMap<Box<str>, u64>,
+    /// Number of jobs that count toward `namespaces` but are not in `jobs`.
+    unlisted_jobs: usize,
     hasher: RandomState,
 }
 
 // === impl Usage ===
 
 impl Usage {
+    /// Counts `jobs` jobs of one app or actor type, whose individual sizes are unknown.
+    pub fn add_total(&mut self, consumer: &str, jobs: usize, bytes: u64) {
+        self.unlisted_jobs += jobs;
+        *self
+            .namespaces
+            .entry(namespace(consumer).into())
+            .or_default() += bytes;
+    }
+
     /// Records the size of a job that was created or overwritten.
     pub fn put(&mut self, name: &str, size: usize) {
         let size = u32::try_from(size).unwrap_or(u32::MAX);
@@ -48,7 +60,7 @@ impl Usage {
 
     /// Returns the number of jobs in all namespaces.
     pub fn jobs(&self) -> usize {
-        self.jobs.len()
+        self.jobs.len() + self.unlisted_jobs
     }
 
     /// Returns each namespace that has jobs, with the size of its jobs in bytes.

@@ -5,12 +5,12 @@ use trilby_model::NamespacedName;
 use trilby_proto::replicas::v1::{GetShareRequest, GetShareResponse, backlogs_server::Backlogs};
 use trilby_scheduler_core::backlog::Share;
 
-use crate::{dispatcher::DispatcherHandle, security::Security};
+use crate::{inventory::Inventory, security::Security};
 
 /// Serves this replica's share of each app's backlog.
 #[derive(Debug)]
 pub(crate) struct BacklogApi {
-    dispatcher: DispatcherHandle,
+    inventory: Inventory,
     /// Not set if mTLS is disabled. Every client can then list the jobs of every app anyway.
     security: Option<Security>,
 }
@@ -19,20 +19,17 @@ pub(crate) struct BacklogApi {
 ///
 /// # Errors
 /// Fails with `UNAVAILABLE` if the count could be too low.
-pub(super) async fn own_share(
-    dispatcher: &DispatcherHandle,
-    app: NamespacedName,
-) -> Result<Share, Status> {
-    let share = dispatcher.backlog(app).await;
+pub(super) async fn own_share(inventory: &Inventory, app: NamespacedName) -> Result<Share, Status> {
+    let share = inventory.backlog(app).await;
     share.ok_or_else(|| Status::unavailable("it has no quorum, or is loading or catching up"))
 }
 
 // === impl BacklogApi ===
 
 impl BacklogApi {
-    pub(crate) fn new(dispatcher: &DispatcherHandle, security: Option<Security>) -> Self {
+    pub(crate) fn new(inventory: Inventory, security: Option<Security>) -> Self {
         Self {
-            dispatcher: dispatcher.source(),
+            inventory,
             security,
         }
     }
@@ -48,7 +45,7 @@ impl Backlogs for BacklogApi {
             security.authorize_replica(&request)?;
         }
         let GetShareRequest { namespace, app_id } = request.get_ref();
-        let share = own_share(&self.dispatcher, NamespacedName::new(namespace, app_id)).await?;
+        let share = own_share(&self.inventory, NamespacedName::new(namespace, app_id)).await?;
         Ok(Response::new(GetShareResponse {
             partition_index: share.partition.index,
             partition_count: share.partition.count,

@@ -15,7 +15,7 @@ use trilby_scheduler_core::{
 
 use super::api::own_share;
 use crate::{
-    dispatcher::DispatcherHandle,
+    inventory::Inventory,
     security::{Security, connect_to_replica},
     store::Hosts,
 };
@@ -24,7 +24,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Collector {
     own_address: String,
-    dispatcher: DispatcherHandle,
+    inventory: Inventory,
     hosts: Hosts,
     security: Option<Security>,
     /// The connection to each other replica, by address. Concurrent requests share one attempt to
@@ -49,13 +49,13 @@ impl Collector {
     /// Creates the client for the replica that advertises `own_address`.
     pub(crate) fn new(
         own_address: String,
-        dispatcher: &DispatcherHandle,
+        inventory: Inventory,
         hosts: Hosts,
         security: Option<Security>,
     ) -> Self {
         Self {
             own_address,
-            dispatcher: dispatcher.source(),
+            inventory,
             hosts,
             security,
             channels: Mutex::default(),
@@ -74,7 +74,7 @@ impl Collector {
 
     async fn share(&self, address: &str, app: &NamespacedName) -> Result<Share, Incomplete> {
         let share = if address == self.own_address {
-            own_share(&self.dispatcher, app.clone()).await
+            own_share(&self.inventory, app.clone()).await
         } else {
             self.remote_share(address, app).await
         };

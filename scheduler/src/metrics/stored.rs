@@ -77,9 +77,8 @@ impl Collector for StoredJobs {
 }
 
 fn add(sum: &mut Summary, summary: &Summary) {
-    sum.due = sum.due.min(summary.due);
     for (state, jobs) in &summary.jobs {
-        *sum.jobs.entry(*state).or_default() += jobs;
+        sum.add(*state, *jobs, summary.due);
     }
 }
 

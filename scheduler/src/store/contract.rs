@@ -55,6 +55,7 @@ fn first_progress(count: u32) -> Change {
     Change::Count {
         counter: counter(count),
         replaces: 0,
+        due: jiff::Timestamp::MAX,
     }
 }
 
@@ -76,7 +77,7 @@ fn backed_up(name: &str) -> ExportedJob {
 #[rstest]
 #[tokio::test]
 async fn create_keeps_an_existing_job(
-    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
     backend
         .test(async |store| {
@@ -94,7 +95,7 @@ async fn create_keeps_an_existing_job(
 #[rstest]
 #[tokio::test]
 async fn a_new_version_has_no_progress_and_ignores_the_writes_of_the_old_one(
-    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
     backend
         .test(async |store| {
@@ -117,7 +118,7 @@ async fn a_new_version_has_no_progress_and_ignores_the_writes_of_the_old_one(
 #[rstest]
 #[tokio::test]
 async fn a_late_write_neither_undoes_progress_nor_recreates_a_finished_job(
-    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
     backend
         .test(async |store| {
@@ -141,7 +142,7 @@ async fn a_late_write_neither_undoes_progress_nor_recreates_a_finished_job(
 #[rstest]
 #[tokio::test]
 async fn list_and_export_return_each_job_once_and_in_order(
-    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
     backend
         .test(async |store| {
@@ -166,7 +167,7 @@ async fn list_and_export_return_each_job_once_and_in_order(
 #[rstest]
 #[tokio::test]
 async fn delete_prefix_keeps_jobs_written_after_the_mark(
-    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
     backend
         .test(async |store| {
@@ -187,7 +188,7 @@ async fn delete_prefix_keeps_jobs_written_after_the_mark(
 #[rstest]
 #[tokio::test]
 async fn only_one_restore_is_unfinished_at_a_time(
-    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
     backend
         .test(async |store| {
@@ -205,7 +206,7 @@ async fn only_one_restore_is_unfinished_at_a_time(
 #[rstest]
 #[tokio::test]
 async fn import_keeps_progress_and_existing_jobs_and_ends_with_its_restore(
-    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
     backend
         .test(async |store| {

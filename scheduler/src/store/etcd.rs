@@ -22,7 +22,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt;
 use parking_lot::Mutex;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use trilby_proto::{
@@ -30,18 +29,17 @@ use trilby_proto::{
     etcd::{KeyValue, RequestOp, TxnRequest, compare::TargetUnion},
 };
 use trilby_scheduler_core::{
-    Priority, Restore, Usage, Write, WriteResult, commit_queue::FINISH_DELAY, name::JOBS,
-    usage::LARGE_JOB,
+    Priority, Restore, Usage, Write, WriteResult, name::JOBS, usage::LARGE_JOB,
 };
 
-pub(crate) use self::open::{Environment, Opened, health_target, open};
+pub(crate) use self::open::{Environment, health_target, open};
 use self::{
     feed::Feed,
     keys::{counter_key, job_key, name},
-    membership::{Member, Membership},
+    membership::Membership,
     migration::Migration,
 };
-use super::{Batches, Import, JobStore, Mark, Subscribers};
+use super::{Batches, Import, JobStore, Mark, Member, Subscribers};
 use crate::etcd::{
     Capacity, Client, Pages,
     request::{delete, expect, first_key, get, nested, put, unmodified_since},
@@ -75,13 +73,7 @@ pub(crate) struct EtcdStore {
 impl JobStore for EtcdStore {
     async fn create(&self, name: &str, record: Bytes, priority: Priority) -> Result<bool, Status> {
         self.admit(&record, priority).await?;
-        let create = || self.etcd.create(job_key(name), record.clone(), 0);
-        if create().await? {
-            return Ok(true);
-        }
-        // The existing job may have finished, with its deletion still waiting for a transaction.
-        sleep(2 * FINISH_DELAY).await;
-        create().await
+        self.etcd.create(job_key(name), record, 0).await
     }
 
     async fn replace(&self, name: &str, record: Bytes, priority: Priority) -> Result<(), Status> {

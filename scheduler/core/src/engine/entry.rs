@@ -110,7 +110,7 @@ pub(super) struct Entry {
 
 /// The position of a job in its delivery cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(crate) enum State {
     /// The job belongs to an unfinished restore.
     Held,
     Queued,
@@ -143,7 +143,7 @@ impl Trigger {
 
     /// Returns the job's concurrency key, which selects a named concurrency limit.
     pub(crate) fn concurrency_key(&self) -> Option<String> {
-        let key = metadata(&self.spec()?).ok()?.concurrency_key;
+        let key = stored_metadata(&self.spec()?).ok()?.concurrency_key;
         key.filter(|key| !key.is_empty())
     }
 
@@ -152,7 +152,7 @@ impl Trigger {
     /// Returns `None` if the job has been overwritten, deleted or moved to another replica.
     pub fn delivery(&self) -> Option<Delivery> {
         let spec = self.spec()?;
-        let name = name::plain(&metadata(&spec).ok()?, &self.version.name).ok()?;
+        let name = name::plain(&stored_metadata(&spec).ok()?, &self.version.name).ok()?;
         Some(Delivery {
             name: name.to_owned(),
             metadata: spec.metadata.unwrap_or_default(),
@@ -182,7 +182,7 @@ impl Entry {
             return Ok(None);
         }
         let job = Job::decode(&*stored.value)?;
-        let metadata = metadata(job.spec.as_ref().unwrap_or(&Spec::default()))?;
+        let metadata = stored_metadata(job.spec.as_ref().unwrap_or(&Spec::default()))?;
         name::plain(&metadata, &stored.name)?;
         let found = stored.counter.as_ref();
         let found = found
@@ -320,6 +320,7 @@ impl Entry {
             State::Writing => Some(Change::Count {
                 counter: self.counter,
                 replaces: self.counter_revision,
+                due: self.due,
             }),
             State::Finishing => Some(Change::Finish),
             _ => None,
@@ -337,6 +338,6 @@ fn progress(counter: &Counter) -> (u32, u32) {
     (counter.count, counter.attempts)
 }
 
-fn metadata(spec: &Spec) -> Result<JobMetadata, DecodeError> {
+pub(crate) fn stored_metadata(spec: &Spec) -> Result<JobMetadata, DecodeError> {
     spec.metadata.as_ref().unwrap_or(&Any::default()).to_msg()
 }

@@ -9,7 +9,7 @@ use crate::name;
 
 /// Delay after which a due job counts as overdue. If a replica crashes, other replicas take over
 /// its jobs in less time than this.
-const OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(1);
+pub const OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
 /// The delivery state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,19 +51,61 @@ pub struct JobStatus<'j> {
     pub attempts: u32,
 }
 
+// === impl Summary ===
+
+impl Default for Summary {
+    fn default() -> Self {
+        Self {
+            jobs: BTreeMap::new(),
+            due: Timestamp::MAX,
+        }
+    }
+}
+
+impl Summary {
+    /// Counts jobs that have the same state. `due` is the earliest of their due times.
+    pub fn add(&mut self, state: JobState, jobs: u32, due: Timestamp) {
+        let count = self.jobs.entry(state).or_default();
+        *count = count.saturating_add(jobs);
+        self.due = self.due.min(due);
+    }
+}
+
 // === impl JobState ===
 
 impl JobState {
+    /// Returns the state of a job that may not be in memory. `is_served` is true if a stream accepts
+    /// the jobs of `consumer`.
+    pub fn of_stored(
+        consumer: &str,
+        is_served: bool,
+        due: Timestamp,
+        attempts: u32,
+        now: Timestamp,
+    ) -> Self {
+        let state = match is_served {
+            _ if due > now => State::Queued,
+            true => State::InFlight(0),
+            false => State::Staged,
+        };
+        Self::classify(state, consumer, now.duration_since(due), attempts)
+    }
+
     fn of(entry: &Entry, consumer: &str, now: Timestamp) -> Self {
-        let is_in_flight = matches!(entry.state, State::InFlight(_));
-        let is_late = now.duration_since(entry.due) > OVERDUE_AFTER;
+        let delay = now.duration_since(entry.due);
+        Self::classify(entry.state, consumer, delay, entry.attempts())
+    }
+
+    fn classify(state: State, consumer: &str, delay: SignedDuration, attempts: u32) -> Self {
+        let is_in_flight = matches!(state, State::InFlight(_));
+        let is_late = delay > OVERDUE_AFTER;
         // daprd makes each step due at the start of its workflow, and acknowledges an activity only
         // when it has finished. It also fails a running activity whose actor moves to another pod.
         let is_running_step = || is_in_flight && name::is_workflow(consumer);
-        match entry.state {
+        match state {
             State::Staged => Self::Undeliverable,
             _ if is_late && !is_running_step() => Self::Overdue,
-            _ if entry.attempts() > 0 => Self::Retrying,
+            _ if attempts > 0 => Self::Retrying,
             State::InFlight(_) => Self::Running,
             _ => Self::Scheduled,
         }
@@ -79,15 +121,8 @@ pub(super) fn summaries<'j>(
     let mut all = BTreeMap::new();
     for (name, entry) in jobs.filter(|(_, entry)| entry.state != State::Finishing) {
         let consumer = entry.consumer(name);
-        let summary = all.entry(consumer).or_insert(Summary {
-            jobs: BTreeMap::new(),
-            due: entry.due,
-        });
-        *summary
-            .jobs
-            .entry(JobState::of(entry, consumer, now))
-            .or_default() += 1;
-        summary.due = summary.due.min(entry.due);
+        let summary: &mut Summary = all.entry(consumer).or_default();
+        summary.add(JobState::of(entry, consumer, now), 1, entry.due);
     }
     all
 }

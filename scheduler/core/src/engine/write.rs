@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
+
 use crate::record::Counter;
 
 /// One version of a job. Several jobs may have the same revision, if `dapr scheduler import` wrote
@@ -35,6 +37,8 @@ pub enum Change {
         counter: Counter,
         /// The modification revision that the counter's key must have; 0 if it must not exist.
         replaces: i64,
+        /// The time of the job's next delivery, for a store that orders its jobs by that time.
+        due: Timestamp,
     },
     /// Deletes the job and its counter, if the job has not been modified.
     Finish,

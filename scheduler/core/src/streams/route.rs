@@ -17,6 +17,10 @@ impl Route {
         self.streams.push(stream);
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.streams.len()
+    }
+
     /// Removes a stream. Returns true if other streams remain.
     pub(super) fn remove(&mut self, stream: StreamId) -> bool {
         if let Some(index) = self.streams.iter().position(|other| *other == stream) {

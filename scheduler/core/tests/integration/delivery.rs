@@ -1,7 +1,7 @@
 //! Tests for how one replica delivers its jobs to streams.
 
 mod backlog;
-mod fixture;
+pub(crate) mod fixture;
 mod gates;
 mod isolation;
 mod loading;
@@ -238,6 +238,7 @@ fn resumes_only_from_a_counter_of_the_same_version() {
                     ..Counter::default()
                 },
                 replaces: 3,
+                due: replica.now,
             },
         ),
     ] {

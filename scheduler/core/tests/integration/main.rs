@@ -8,4 +8,5 @@
 )]
 
 mod delivery;
+mod horizon;
 mod simulation;

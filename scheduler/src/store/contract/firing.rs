@@ -4,24 +4,20 @@ use jiff::SignedDuration;
 use prost::Message;
 use prost_types::Any;
 use rstest::rstest;
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use trilby_k8s::PodEvents;
 use trilby_proto::backup::v1::Job as ExportedJob;
 use trilby_runtime::now;
 use trilby_scheduler_core::{
     JobMetadata,
     Priority::NewWork,
-    Spec, Subscription,
+    Spec,
     record::{Counter, Job, JobTargetMetadata, Target, TargetJob},
 };
 
-use super::{backend::Backend, restore};
-use crate::{
-    dispatcher::{Dispatcher, JobStream},
-    metrics::Metrics,
-    store::{Store, Subscribers},
+use super::{
+    backend::{Backend, with_replica},
+    restore,
 };
+use crate::{dispatcher::JobStream, store::Store};
 
 const PARTITION_ID: u64 = 7;
 const DAY: SignedDuration = SignedDuration::from_hours(24);
@@ -56,33 +52,6 @@ async fn create(store: &Store, name: &str) {
     assert!(created.unwrap());
 }
 
-/// Runs a replica on `store`, and passes the stream of the app's due jobs to `test`.
-async fn with_replica(store: &Store, test: impl AsyncFnOnce(JobStream)) {
-    let (dispatcher, handle, _writes) = Dispatcher::new(
-        SignedDuration::ZERO,
-        Metrics::default(),
-        PodEvents::default(),
-    );
-    let stream = handle.open(Subscription {
-        namespace: "ns".into(),
-        app_id: "app".into(),
-        ..Subscription::default()
-    });
-    let subscribers = Subscribers {
-        dispatcher: handle,
-        hosts: watch::Sender::new(None),
-    };
-    let stopping = CancellationToken::new();
-    let tested = async {
-        test(stream).await;
-        stopping.cancel();
-    };
-    tokio::select! {
-        _ = async { tokio::join!(store.run(subscribers, stopping.clone()), tested) } => {}
-        never = dispatcher.run() => match never {},
-    }
-}
-
 async fn next(stream: &JobStream) -> String {
     let (_, trigger) = stream.next().await.unwrap();
     trigger.delivery().unwrap().name
@@ -90,10 +59,12 @@ async fn next(stream: &JobStream) -> String {
 
 #[rstest]
 #[tokio::test]
-async fn stored_and_new_jobs_fire(#[values(Backend::Etcd, Backend::InProcess)] backend: Backend) {
+async fn stored_and_new_jobs_fire(
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
+) {
     backend
-        .test(async |store| {
-            create(&store, "stored").await;
+        .with_store(async |store| {
+            with_replica(&store, async |_| create(&store, "stored").await).await;
             with_replica(&store, async |stream| {
                 assert_eq!(next(&stream).await, "stored");
                 create(&store, "new").await;
@@ -109,10 +80,10 @@ async fn stored_and_new_jobs_fire(#[values(Backend::Etcd, Backend::InProcess)] b
 #[rstest]
 #[tokio::test]
 async fn restored_jobs_fire_only_after_the_restore_and_continue_from_their_progress(
-    #[values(Backend::Etcd, Backend::InProcess)] backend: Backend,
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
     backend
-        .test(async |store| {
+        .with_store(async |store| {
             let restore = restore(1);
             let last_tick = now() - DAY * 2;
             let progress = Counter {
@@ -129,9 +100,12 @@ async fn restored_jobs_fire_only_after_the_restore_and_continue_from_their_progr
                 };
                 store.import(&restore, job).await.unwrap();
             };
-            store.swap_restore(None, Some(&restore)).await.unwrap();
-            import("loaded").await;
-            create(&store, "stored").await;
+            with_replica(&store, async |_| {
+                store.swap_restore(None, Some(&restore)).await.unwrap();
+                import("loaded").await;
+                create(&store, "stored").await;
+            })
+            .await;
             with_replica(&store, async |stream| {
                 assert_eq!(next(&stream).await, "stored");
                 import("watched").await;

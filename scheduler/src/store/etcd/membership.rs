@@ -12,9 +12,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-use trilby_k8s::PodEvents;
 use trilby_proto::etcd::{TxnRequest, compare::TargetUnion};
-use trilby_runtime::{Backoff, Health, chain, now};
+use trilby_runtime::{Backoff, chain, now};
 use trilby_scheduler_core::{
     Event, Quorum, Replica, Step, membership::LeadershipKey, name::LEADERSHIP,
 };
@@ -26,6 +25,7 @@ use crate::{
         request::{end, expect, put_despite_alarm},
     },
     events,
+    store::Member,
 };
 
 /// Minimum and maximum backoff between attempts to join, for example while etcd is unreachable.
@@ -37,19 +37,6 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::fr
 const TAKEOVER_DELAY: Duration = Duration::from_secs(2);
 /// Interval between checks for stalled tasks in this process.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
-
-/// This process as a member of the scheduler cluster.
-#[derive(Clone, Debug)]
-pub(super) struct Member {
-    pub(super) id: String,
-    /// True if this replica ID is known to be unique among running processes. This is the case if
-    /// this process runs the replica's store.
-    pub(super) is_unique: bool,
-    /// The address at which the replica's gRPC server is reachable.
-    pub(super) address: String,
-    pub(super) health: Health,
-    pub(super) pod_events: PodEvents,
-}
 
 /// The task that maintains this replica's membership in the scheduler cluster.
 #[derive(Debug)]
@@ -76,21 +63,6 @@ enum Failure {
 impl From<Status> for Failure {
     fn from(status: Status) -> Self {
         Self::Etcd(status.message().to_owned())
-    }
-}
-
-// === impl Member ===
-
-#[cfg(test)]
-impl Member {
-    pub(super) fn for_tests() -> Self {
-        Self {
-            id: "scheduler".to_owned(),
-            is_unique: true,
-            address: "localhost:50006".to_owned(),
-            health: Health::default(),
-            pod_events: PodEvents::default(),
-        }
     }
 }
 
@@ -253,6 +225,9 @@ mod tests {
     use jiff::SignedDuration;
     use tokio::time::{advance, pause, resume, timeout};
     use trilby_runtime::LoopMonitor;
+
+    use trilby_k8s::PodEvents;
+    use trilby_runtime::Health;
 
     use super::*;
     use crate::{dispatcher::Dispatcher, etcd::with_test_store, metrics::Metrics};

@@ -5,19 +5,17 @@ use std::{convert::Infallible, sync::Arc};
 use anyhow::{Context as _, Result};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
-use trilby_k8s::PodEvents;
-use trilby_proto::replicas::v1::replicas_server::ReplicasServer;
 use trilby_runtime::{Process, Target};
 use trilby_scheduler_core::Usage;
 
-use super::{EtcdStore, membership::Member, migration::Migration};
+use super::{EtcdStore, migration::Migration};
 use crate::{
     etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
     flags::Flags,
     peer_certificate::PeerCertificate,
     replicas::{Recovery, ReplicasApi, Topology},
     security::Security,
-    store::Store,
+    store::{Member, Opened, Store},
 };
 
 /// The parts of the scheduler that the store depends on.
@@ -27,20 +25,11 @@ pub(crate) struct Environment<'e> {
     /// The Kubernetes API client. Set only in kubernetes mode.
     pub(crate) client: Option<&'e kube::Client>,
     pub(crate) security: Option<&'e Security>,
-    pub(crate) pod_events: &'e PodEvents,
-    /// The address at which this replica's gRPC server is reachable.
-    pub(crate) address: &'e str,
+    pub(crate) member: Member,
     /// Receives the size of each namespace's jobs.
     pub(crate) usage: Arc<Mutex<Usage>>,
     /// Canceled when the local etcd may stop.
     pub(crate) closing: CancellationToken,
-}
-
-/// The job store, and the gRPC services of a replica that runs an etcd member with mTLS.
-pub(crate) struct Opened {
-    pub(crate) store: Store,
-    pub(crate) replicas: Option<ReplicasServer<ReplicasApi>>,
-    pub(crate) recovery: Option<Recovery>,
 }
 
 /// Returns the name of the readiness condition for the store.
@@ -72,11 +61,7 @@ pub(crate) async fn open(environment: Environment<'_>) -> Result<Opened> {
         ready.ready();
         etcd::external(&flags.etcd)?
     };
-    Ok(Opened {
-        store: environment.store(etcd, None),
-        replicas: None,
-        recovery: None,
-    })
+    Ok(Opened::new(environment.store(etcd, None)))
 }
 
 // === impl Environment ===
@@ -90,11 +75,7 @@ impl Environment<'_> {
         }
         let server = Server::new(flags, topology.clone())?;
         let etcd = server.client();
-        let mut opened = Opened {
-            store: self.store(etcd.clone(), Some(self.maintain(&etcd))),
-            replicas: None,
-            recovery: None,
-        };
+        let mut opened = Opened::new(self.store(etcd.clone(), Some(self.maintain(&etcd))));
         if let Some(topology) = topology {
             let rebuilds = server.rebuilds();
             let recovery = Recovery::new(
@@ -110,7 +91,7 @@ impl Environment<'_> {
         let address = server.address();
         self.process
             .append_metrics(move || etcd::metrics(address.clone()));
-        let running = server.run(ready, self.pod_events.clone(), self.closing.clone());
+        let running = server.run(ready, self.member.pod_events.clone(), self.closing.clone());
         self.process.spawn::<Infallible>("etcd", async move {
             Box::pin(running).await;
             Ok(())
@@ -133,7 +114,7 @@ impl Environment<'_> {
     /// Starts the maintenance of this replica's etcd member.
     fn maintain(&self, etcd: &Client) -> Capacity {
         let has_space = self.process.health().target("scheduler-etcd-space");
-        let pod_events = self.pod_events.clone();
+        let pod_events = self.member.pod_events.clone();
         let maintenance = Maintenance::new(etcd.clone(), self.flags, has_space, pod_events);
         let capacity = maintenance.capacity();
         self.process.spawn_until_stopping("maintenance", async {
@@ -153,17 +134,10 @@ impl Environment<'_> {
     }
 
     fn store(&self, etcd: Client, capacity: Option<Capacity>) -> Store {
-        let member = Member {
-            id: self.flags.id.clone(),
-            is_unique: self.flags.etcd.etcd_embed,
-            address: self.address.to_owned(),
-            health: self.process.health().clone(),
-            pod_events: self.pod_events.clone(),
-        };
         Arc::new(EtcdStore {
             migration: self.migrate(&etcd),
             etcd,
-            member,
+            member: self.member.clone(),
             usage: self.usage.clone(),
             capacity,
         })

@@ -39,7 +39,9 @@ fn operation(write: &Write) -> RequestOp {
         TargetUnion::ModRevision(write.version.revision),
     );
     let success = match write.change {
-        Change::Count { counter, replaces } => vec![nested(TxnRequest {
+        Change::Count {
+            counter, replaces, ..
+        } => vec![nested(TxnRequest {
             compare: vec![expect(
                 counter_key.clone(),
                 TargetUnion::ModRevision(replaces),

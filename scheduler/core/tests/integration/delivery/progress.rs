@@ -56,7 +56,11 @@ fn a_write_is_repeated_if_the_stored_counter_is_behind() {
     let replaces = 99;
     assert_eq!(
         replica.writes[0].change,
-        Change::Count { counter, replaces }
+        Change::Count {
+            counter,
+            replaces,
+            due: replica.now + jiff::SignedDuration::from_secs(1)
+        }
     );
 }
 

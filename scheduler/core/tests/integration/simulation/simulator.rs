@@ -280,6 +280,7 @@ impl Simulation {
                 } => self.deliver(replica, stream, id, trigger),
                 Command::Reject { error, .. } => panic!("{error}"),
                 Command::Skip { name, error } => panic!("{name}: {error}"),
+                Command::Read(read) => panic!("only a leader reads: {read:?}"),
                 Command::Count { .. } | Command::Gate(_) => {}
             }
         }

@@ -71,7 +71,9 @@ impl Store {
             return WriteResult::JobModified;
         }
         match write.change {
-            Change::Count { counter, replaces } => {
+            Change::Count {
+                counter, replaces, ..
+            } => {
                 let stored = self.counters.get(name);
                 if stored.map_or(0, |stored| stored.revision) != replaces {
                     return WriteResult::CounterModified(stored.cloned());

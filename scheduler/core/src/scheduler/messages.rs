@@ -1,0 +1,125 @@
+//! The inputs and outputs of the [`Scheduler`](super::Scheduler).
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    engine::{JobError, StoredJob, Trigger, Write, WriteResult},
+    horizon::{IndexedJob, Limits, Page, Position, QueueId, Read},
+    job::Outcome,
+    membership::Quorum,
+    streams::{GateMetric, StreamId, Subscription, SubscriptionError, TargetType},
+};
+
+/// An input that the caller reports to the [`Scheduler`](super::Scheduler).
+#[derive(Clone, Debug)]
+pub enum Event {
+    /// The lease of the leadership key was granted or renewed.
+    ///
+    /// No job fires at or after `until`. This also protects against a frozen process, which may not
+    /// know that other replicas have taken over its jobs.
+    Leased {
+        /// Expiration time of the lease, measured from when the request was sent.
+        until: Timestamp,
+    },
+    /// The quorum was lost or has changed, or this replica is no longer the leader. Firing stops,
+    /// but streams stay open. The caller must not answer earlier reads.
+    QuorumLost,
+    /// A quorum was reached. The caller must report each stored job as an [`Event::Put`], and then
+    /// send [`Event::Loaded`]. Each job can fire as soon as it has been reported.
+    Quorum(Quorum),
+    /// The load is complete: the caller has reported all stored jobs.
+    Loaded,
+    /// This replica became the only leader. It owns all jobs, but reads only those within its
+    /// [horizon](crate::horizon). The caller must report each later write as an [`Event::Indexed`]
+    /// or an [`Event::Deleted`].
+    Elected(Limits),
+    /// The leader has created or replaced a job.
+    Indexed(IndexedJob),
+    /// The response to [`Read::Queues`]: each queue, with the position of its first job.
+    Queues(Vec<(QueueId, Position)>),
+    /// The response to [`Read::Page`].
+    Page(Page),
+    /// A restore began or ended. The value is the ID of the unfinished restore, if there is one. The
+    /// caller must report a restore before it reports any of the restore's jobs.
+    Restore(Option<u64>),
+    /// A job was loaded, created or changed. Jobs of other replicas are ignored.
+    Put(StoredJob),
+    /// A job's key was deleted.
+    Deleted {
+        /// The composed name of the job.
+        name: String,
+    },
+    /// A [`Command::Write`] has completed.
+    Written {
+        /// The completed write.
+        write: Write,
+        /// The result of the write.
+        result: WriteResult,
+    },
+    /// A stream was opened, and its first message was authorized.
+    Opened {
+        /// The new stream.
+        stream: StreamId,
+        /// The subscription from the stream's first message.
+        subscription: Subscription,
+    },
+    /// A stream has responded to a delivery.
+    Acknowledged {
+        /// The stream that responded.
+        stream: StreamId,
+        /// The delivery ID from [`Command::Send`].
+        id: u64,
+        /// The stream's response, or [`Outcome::Undeliverable`] if the caller did not send the job.
+        outcome: Outcome,
+    },
+    /// A stream was closed, for any reason.
+    Closed {
+        /// The closed stream.
+        stream: StreamId,
+    },
+}
+
+/// An action that the caller must perform for the [`Scheduler`](super::Scheduler).
+#[derive(Clone, Debug)]
+pub enum Command {
+    /// Write to the store, and report the result as [`Event::Written`]. Writes for different jobs
+    /// may share a transaction and may be executed in any order.
+    Write(Write),
+    /// Read from the store. Reads must be executed in order. Only a leader issues this command.
+    Read(Read),
+    /// Send a job to a stream.
+    Send {
+        /// The destination stream.
+        stream: StreamId,
+        /// The delivery ID that the stream uses in its acknowledgment.
+        id: u64,
+        /// The job to send.
+        trigger: Trigger,
+    },
+    /// Reject a stream. The scheduler keeps no state for it.
+    Reject {
+        /// The stream to reject.
+        stream: StreamId,
+        /// The reason for the rejection.
+        error: SubscriptionError,
+    },
+    /// Report a stored job that cannot be scheduled. It stays in the store and is not fired.
+    Skip {
+        /// The composed name of the job.
+        name: String,
+        /// The reason why the job cannot be scheduled.
+        error: JobError,
+    },
+    /// Record a completed delivery in the metrics.
+    Count {
+        /// Whether the delivery was an app's job or an actor reminder.
+        target: TargetType,
+        /// The result of the delivery.
+        outcome: Outcome,
+        /// Time since the job was handed to the streams, including any wait caused by a concurrency
+        /// limit.
+        latency: SignedDuration,
+    },
+    /// Update a metric of a concurrency limit.
+    Gate(GateMetric),
+}

@@ -1,0 +1,107 @@
+//! Keeps the engine and the [horizon](crate::horizon) in step. With a store that reports all jobs,
+//! the horizon stays empty and these methods have no effect.
+
+use jiff::Timestamp;
+
+use super::{Command, Scheduler};
+use crate::{
+    engine::State,
+    horizon::{Evicted, IndexedJob, Limits, Page, Position, QueueId, Resident, Stage},
+    usage::size,
+};
+
+impl Scheduler {
+    pub(super) fn lead(&mut self, now: Timestamp, limits: Limits) {
+        self.engine.resume();
+        self.horizon.start(limits);
+        let consumers: Vec<_> = self.streams.consumers().map(str::to_owned).collect();
+        self.count_streams(now, &consumers);
+    }
+
+    pub(super) fn count_streams<'c>(
+        &mut self,
+        now: Timestamp,
+        consumers: impl IntoIterator<Item = &'c String>,
+    ) {
+        for consumer in consumers {
+            let streams = self.streams.count_of(consumer);
+            let evicted = self.horizon.set_streams(now, consumer, streams);
+            self.evict(evicted);
+        }
+    }
+
+    pub(super) fn add_queues(&mut self, now: Timestamp, queues: &[(QueueId, Position)]) {
+        self.horizon.answered();
+        for (queue, first) in queues {
+            let evicted = self.horizon.found(now, queue, *first);
+            self.evict(evicted);
+        }
+    }
+
+    pub(super) fn add_page(&mut self, now: Timestamp, page: Page) {
+        self.horizon.answered();
+        let evicted = self.horizon.advance(now, &page);
+        self.evict(evicted);
+        for job in page.jobs {
+            self.put_indexed(now, job);
+        }
+    }
+
+    pub(super) fn put_indexed(&mut self, now: Timestamp, indexed: IndexedJob) {
+        let IndexedJob { job, queue, due } = indexed;
+        let name = job.name.clone();
+        let bytes = size(&name, &job.value);
+        let revision = job.revision;
+        self.put(job);
+        self.engine.delay_retry(&name, Position::time(due));
+        let stage = match self.engine.state(&name) {
+            // A page has repeated a job that is in memory.
+            Some((State::InFlight(_), _)) => return,
+            Some((State::Queued, _)) => Stage::Queued,
+            Some(_) => Stage::Sent,
+            None => return self.forget(now, &name),
+        };
+        self.forget(now, &name);
+        let resident = Resident {
+            queue,
+            position: Position { due, revision },
+            bytes,
+            stage,
+            is_inherited: false,
+        };
+        let evicted = self.horizon.insert(now, &name, resident);
+        self.evict(evicted);
+    }
+
+    /// Tells the horizon about the state of a job after a delivery or a write has completed.
+    pub(super) fn track(&mut self, now: Timestamp, name: &str) {
+        let evicted = match self.engine.state(name) {
+            None => self.horizon.remove(now, name),
+            Some((State::Queued, due)) => self.horizon.requeue(now, name, due),
+            Some((State::Staged, _)) => self.horizon.reload(now, name),
+            Some(_) => return,
+        };
+        self.evict(evicted);
+    }
+
+    pub(super) fn set_stage(&mut self, now: Timestamp, name: &str, stage: Stage) {
+        let evicted = self.horizon.set_stage(now, name, stage);
+        self.evict(evicted);
+    }
+
+    pub(super) fn forget(&mut self, now: Timestamp, name: &str) {
+        let evicted = self.horizon.remove(now, name);
+        self.evict(evicted);
+    }
+
+    pub(super) fn evict(&mut self, Evicted(names): Evicted) {
+        for name in names {
+            self.engine.delete(&name);
+        }
+    }
+
+    pub(super) fn request_reads(&mut self, now: Timestamp) {
+        let reads = std::iter::from_fn(|| self.horizon.next_read(now));
+        self.commands.extend(reads.map(Command::Read));
+    }
+}

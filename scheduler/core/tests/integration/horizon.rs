@@ -1,0 +1,240 @@
+//! Tests for a leader that has only the jobs within its horizon in memory.
+
+mod leader;
+
+use proptest::prelude::*;
+use prost_types::Any;
+use trilby_scheduler_core::{
+    Event, JobMetadata, Outcome, Spec, StreamId,
+    record::{Constant, FailurePolicy, Policy},
+};
+
+use self::leader::Leader;
+use crate::delivery::fixture::{job, limited, reminder, subscription};
+
+type Job = (JobMetadata, Spec);
+
+fn after(seconds: u32, (metadata, spec): Job) -> Job {
+    let due_time = Some(format!("{seconds}s"));
+    (metadata, Spec { due_time, ..spec })
+}
+
+/// Acknowledges deliveries until none is left, and returns the names of the jobs.
+fn drain(leader: &mut Leader) -> Vec<String> {
+    let next = || {
+        leader.wait(0);
+        leader.acknowledge(Outcome::Success)
+    };
+    std::iter::from_fn(next).collect()
+}
+
+#[test]
+fn a_job_is_in_memory_only_while_it_is_due_soon_and_has_a_stream() {
+    let mut leader = Leader::new();
+    leader.put("unserved", job("other"));
+    leader.open(subscription("app", &[]));
+    leader.put("later", after(3_600, job("app")));
+    leader.wait(3_500);
+    assert_eq!(leader.in_memory(), 0);
+    leader.wait(90);
+    assert_eq!((leader.in_memory(), leader.sent.len()), (1, 0));
+    leader.wait(10);
+    assert_eq!(drain(&mut leader), ["later"]);
+
+    leader.open(subscription("other", &[]));
+    assert_eq!(drain(&mut leader), ["unserved"]);
+}
+
+#[test]
+fn a_backlog_is_delivered_in_order_with_few_jobs_in_memory() {
+    let mut leader = Leader::new();
+    leader.open(subscription("app", &[]));
+    let names: Vec<_> = (0..200).map(|number| number.to_string()).collect();
+    for name in &names {
+        leader.put(name, job("app"));
+        leader.wait(0);
+        assert!(leader.in_memory() < 10);
+    }
+    assert_eq!(drain(&mut leader), names);
+    assert!(leader.stored.is_empty());
+}
+
+#[test]
+fn more_streams_can_run_more_jobs_at_once() {
+    let mut leader = Leader::new();
+    for number in 0..100 {
+        leader.put(&number.to_string(), job("app"));
+    }
+    for _ in 0..10 {
+        leader.open(subscription("app", &[]));
+        leader.wait(0);
+    }
+    assert!((30..40).contains(&leader.sent.len()));
+}
+
+#[test]
+fn a_throttled_backlog_does_not_hide_jobs_with_another_key() {
+    let mut leader = Leader::new();
+    leader.open(limited(&[(Some("slow"), 1)]));
+    for number in 0..50 {
+        leader.put(&number.to_string(), reminder("type", Some("slow")));
+    }
+    leader.wait(1);
+    leader.put("other", reminder("type", Some("fast")));
+    leader.wait(0);
+    assert!(leader.in_memory() < 10);
+    assert_eq!(drain(&mut leader)[..2], ["0", "other"]);
+}
+
+#[test]
+fn a_due_job_displaces_later_jobs_from_a_full_queue() {
+    let mut leader = Leader::new();
+    leader.open(subscription("app", &[]));
+    for number in 0..50 {
+        leader.put(&number.to_string(), after(10, job("app")));
+    }
+    leader.put("now", job("app"));
+    assert_eq!(drain(&mut leader), ["now"]);
+}
+
+#[test]
+fn an_evicted_job_keeps_its_retry_interval() {
+    let mut leader = Leader::new();
+    leader.open(subscription("app", &[]));
+    let (metadata, mut spec) = job("app");
+    spec.failure_policy = Some(FailurePolicy {
+        policy: Some(Policy::Constant(Constant {
+            interval: Some(prost_types::Duration {
+                seconds: 600,
+                nanos: 0,
+            }),
+            max_retries: None,
+        })),
+    });
+    leader.put("flaky", (metadata, spec));
+    leader.wait(0);
+    leader.acknowledge(Outcome::Failed);
+    leader.wait(0);
+    assert_eq!(leader.in_memory(), 0);
+    leader.wait(599);
+    assert!(leader.sent.is_empty());
+    leader.wait(1);
+    assert_eq!(drain(&mut leader), ["flaky"]);
+}
+
+/// One step of a client, a sidecar or the store.
+#[derive(Clone, Debug)]
+enum Step {
+    Put(u8, Shape),
+    Delete(usize),
+    Open,
+    Close(usize),
+    Acknowledge(Outcome),
+    Read,
+    Write,
+    Report,
+    Fire,
+    Wait(i64),
+    /// Another leader stores a job.
+    Reconnect(u8, Shape),
+}
+
+#[derive(Clone, Debug)]
+struct Shape {
+    kind: u8,
+    due: u32,
+    period: Option<u32>,
+    payload: usize,
+}
+
+impl Shape {
+    fn job(&self) -> Job {
+        let (metadata, mut spec) = match self.kind {
+            0 => job("app"),
+            1 => reminder("type", None),
+            _ => reminder("type", Some("slow")),
+        };
+        spec.schedule = self.period.map(|period| format!("@every {period}s"));
+        spec.repeats = self.period.map(|_| 3);
+        spec.payload = Some(Any {
+            value: vec![0; self.payload],
+            ..Any::default()
+        });
+        after(self.due, (metadata, spec))
+    }
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    let shape = || {
+        let due = prop_oneof![Just(0), 0..80_u32];
+        let payload = prop_oneof![9 => Just(0), 1 => 0..9_000_usize];
+        let fields = (0..3_u8, due, proptest::option::of(1..60_u32), payload);
+        fields.prop_map(|(kind, due, period, payload)| Shape {
+            kind,
+            due,
+            period,
+            payload,
+        })
+    };
+    prop_oneof![
+        12 => (0..40_u8, shape()).prop_map(|(name, shape)| Step::Put(name, shape)),
+        1 => (0..40_usize).prop_map(Step::Delete),
+        2 => Just(Step::Open),
+        2 => (0..2_usize).prop_map(Step::Close),
+        8 => Just(Step::Acknowledge(Outcome::Success)),
+        2 => Just(Step::Acknowledge(Outcome::Failed)),
+        8 => Just(Step::Read),
+        8 => Just(Step::Write),
+        8 => Just(Step::Report),
+        8 => Just(Step::Fire),
+        2 => (0..20_i64).prop_map(Step::Wait),
+        1 => (0..40_u8, shape()).prop_map(|(name, shape)| Step::Reconnect(name, shape)),
+    ]
+}
+
+fn take(step: Step, leader: &mut Leader, streams: &mut Vec<StreamId>) {
+    match step {
+        Step::Put(name, shape) => leader.put(&name.to_string(), shape.job()),
+        Step::Delete(index) => {
+            if let Some(name) = leader.stored.keys().nth(index).cloned() {
+                leader.stored.remove(&name);
+                leader.handle(Event::Deleted { name });
+            }
+        }
+        Step::Open => streams.push(leader.open(limited(&[(Some("slow"), 1)]))),
+        Step::Close(index) if index < streams.len() => leader.close(streams.remove(index)),
+        Step::Close(_) => {}
+        Step::Acknowledge(outcome) => drop(leader.acknowledge(outcome)),
+        Step::Read => _ = leader.read(),
+        Step::Write => _ = leader.write(),
+        Step::Report => _ = leader.report(),
+        Step::Fire => leader.fire(),
+        Step::Wait(seconds) => leader.now += jiff::SignedDuration::from_secs(seconds),
+        Step::Reconnect(name, shape) => {
+            leader.reconnect(|leader| drop(leader.store(&name.to_string(), shape.job())));
+        }
+    }
+}
+
+proptest! {
+    /// The model checks that no delivery is early, stale or repeated.
+    #[test]
+    fn every_job_fires_on_time_in_any_order_of_events(steps in proptest::collection::vec(step(), 0..400)) {
+        let mut leader = Leader::new();
+        let mut streams = Vec::new();
+        for step in steps {
+            take(step, &mut leader, &mut streams);
+        }
+        if streams.is_empty() {
+            take(Step::Open, &mut leader, &mut streams);
+        }
+        for _ in 0..30 {
+            drain(&mut leader);
+            let now = leader.now.as_microsecond();
+            prop_assert!(leader.stored.values().all(|job| job.due > now));
+            leader.wait(10);
+        }
+        drain(&mut leader);
+        prop_assert_eq!((leader.stored.len(), leader.in_memory()), (0, 0));
+    }
+}

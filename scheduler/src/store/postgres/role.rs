@@ -1,0 +1,142 @@
+//! What this replica can currently do with the database. Every change is reported to operators.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use prometheus_client::{metrics::gauge::Gauge, registry::Registry};
+use tokio::{sync::watch, time::timeout};
+use tonic::Status;
+use trilby_k8s::PodEvents;
+use trilby_runtime::Target;
+
+use super::fault::{Cause, Fault};
+use crate::events;
+
+/// How long a request waits for the end of an outage. A reconnection takes less time.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The role of this replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// The first connection attempt is in progress.
+    Starting,
+    Leader,
+    Standby,
+    Unavailable(Cause),
+}
+
+/// The current [`Role`]. Clones share it.
+#[derive(Clone, Debug)]
+pub(super) struct Roles {
+    current: watch::Sender<Role>,
+    outages: Arc<AtomicU64>,
+    ready: Target,
+    is_available: Gauge,
+    is_leader: Gauge,
+    pod_events: PodEvents,
+}
+
+// === impl Role ===
+
+impl Role {
+    pub(super) fn is_available(self) -> bool {
+        matches!(self, Self::Leader | Self::Standby)
+    }
+
+    fn cause(self) -> Option<Cause> {
+        match self {
+            Self::Unavailable(cause) => Some(cause),
+            _ => None,
+        }
+    }
+}
+
+// === impl Roles ===
+
+impl Roles {
+    pub(super) fn new(ready: Target, pod_events: PodEvents) -> Self {
+        Self {
+            current: watch::Sender::new(Role::Starting),
+            outages: Arc::default(),
+            ready,
+            is_available: Gauge::default(),
+            is_leader: Gauge::default(),
+            pod_events,
+        }
+    }
+
+    pub(super) fn register(&self, registry: &mut Registry) {
+        let help = "1 if this replica can use its PostgreSQL database, and 0 otherwise";
+        let name = "trilby_scheduler_database_available";
+        registry.register(name, help, self.is_available.clone());
+        let help = "1 if this replica holds the lease in the PostgreSQL database, and 0 otherwise";
+        registry.register("trilby_scheduler_leader", help, self.is_leader.clone());
+    }
+
+    pub(super) fn current(&self) -> Role {
+        *self.current.borrow()
+    }
+
+    /// Returns the number of faults so far.
+    pub(super) fn outages(&self) -> u64 {
+        self.outages.load(Ordering::Relaxed)
+    }
+
+    /// Changes the role. Call [`Self::fail`] for a fault.
+    pub(super) fn set(&self, role: Role) {
+        let previous = self.current();
+        if previous == role {
+            return;
+        }
+        self.current.send_replace(role);
+        self.ready.set(role.is_available());
+        self.is_available.set(role.is_available().into());
+        self.is_leader.set((role == Role::Leader).into());
+        if role.is_available() && previous.cause().is_some() {
+            events::database_recovered(&self.pod_events);
+        }
+    }
+
+    /// Reports a fault. A lasting fault is logged once, and its Event is repeated.
+    pub(super) fn fail(&self, fault: &Fault) {
+        let role = Role::Unavailable(fault.cause);
+        let is_new = self.current() != role;
+        events::database_unavailable(&self.pod_events, &fault.to_string(), is_new);
+        self.outages.fetch_add(1, Ordering::Relaxed);
+        self.set(role);
+    }
+
+    /// Waits until the role satisfies `condition`, and returns that role.
+    pub(super) async fn wait_for(&self, condition: impl Fn(Role) -> bool) -> Role {
+        let mut roles = self.current.subscribe();
+        let role = roles.wait_for(|role| condition(*role)).await;
+        // The channel cannot close, because `self` has a sender.
+        role.map_or(Role::Starting, |role| *role)
+    }
+
+    /// Runs a request once the database is available. Fails with `UNAVAILABLE` if an outage lasts,
+    /// or if one begins during the request.
+    pub(super) async fn while_available<T, F: Future<Output = Result<T, Status>>>(
+        &self,
+        request: impl FnOnce(Role) -> F,
+    ) -> Result<T, Status> {
+        self.wait_for(|role| role != Role::Starting).await;
+        let _ = timeout(OUTAGE_TIMEOUT, self.wait_for(Role::is_available)).await;
+        let role = self.current();
+        if let Some(cause) = role.cause() {
+            return Err(cause.status());
+        }
+        tokio::select! {
+            biased;
+            result = request(role) => result,
+            role = self.wait_for(|role| role.cause().is_some()) => {
+                Err(role.cause().unwrap_or(Cause::Other).status())
+            }
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Creates and migrates the schema, and checks that the scheduler can use it.
+
+use tokio_postgres::Row;
+
+use super::{
+    connection::Connection,
+    fault::{Cause, Fault},
+};
+
+/// The migration at index `i` produces version `i + 1`, and records that version. A migration only
+/// adds to the schema, so that replicas of the previous release keep working during a rollout.
+const MIGRATIONS: [&str; 1] = [include_str!("schema/0001.sql")];
+
+/// Serializes the replicas' migrations. The number is "trilby" in ASCII. `CREATE SCHEMA IF NOT
+/// EXISTS` would require the privilege to create a schema even if an administrator has created it.
+const BEGIN_MIGRATION: &str = "
+    BEGIN ISOLATION LEVEL READ COMMITTED;
+    SET LOCAL lock_timeout = 5000;
+    SET LOCAL idle_in_transaction_session_timeout = 5000;
+    SELECT pg_advisory_xact_lock(x'7472696c6279'::bigint);
+    DO $$ BEGIN
+      IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'trilby') THEN
+        CREATE SCHEMA trilby;
+      END IF;
+    END $$";
+
+/// Changes nothing, but needs the privileges that later writes need.
+const PROBE_PRIVILEGES: &str = "
+    INSERT INTO trilby.jobs SELECT * FROM trilby.jobs WHERE false;
+    UPDATE trilby.jobs SET due = due WHERE false;
+    DELETE FROM trilby.jobs WHERE false;
+    UPDATE trilby.lease SET epoch = epoch WHERE false";
+
+/// Applies the missing migrations.
+///
+/// # Errors
+/// Fails if the schema belongs to an incompatible release, or if the role lacks a privilege.
+pub(super) async fn prepare(connection: &Connection) -> Result<(), Fault> {
+    if version(connection).await? < MIGRATIONS.len() {
+        connection.execute(BEGIN_MIGRATION).await?;
+        for migration in MIGRATIONS.iter().skip(version(connection).await?) {
+            connection.execute(migration).await?;
+        }
+        connection.execute("COMMIT").await?;
+    }
+    connection.execute(PROBE_PRIVILEGES).await
+}
+
+/// Returns why the database can lose an acknowledged job, if a reason is visible. Replication in
+/// the storage layer, as in most managed services, is not visible.
+pub(super) async fn durability_warning(
+    connection: &Connection,
+) -> Result<Option<&'static str>, Fault> {
+    let query = "
+        SELECT current_setting('fsync') = 'off',
+          current_setting('synchronous_standby_names') = ''
+            AND EXISTS (SELECT FROM pg_stat_replication)";
+    let row = connection.query_one(query, &[]).await?;
+    Ok(if row.try_get(0)? {
+        Some("fsync is off, so a crash of its host can corrupt the jobs; set fsync to on")
+    } else if row.try_get(1)? {
+        Some(
+            "all of its standbys are asynchronous, so promoting one loses the newest jobs; if you \
+             fail over to a standby, add it to synchronous_standby_names",
+        )
+    } else {
+        None
+    })
+}
+
+/// Returns the version of the schema, or 0 if it does not exist.
+async fn version(connection: &Connection) -> Result<usize, Fault> {
+    let exists =
+        "SELECT FROM pg_tables WHERE schemaname = 'trilby' AND tablename = 'schema_version'";
+    if connection.query(exists, &[]).await?.is_empty() {
+        return Ok(0);
+    }
+    let query = "SELECT version, min_version FROM trilby.schema_version";
+    let row = connection.query_one(query, &[]).await?;
+    let required = number(&row, "min_version")?;
+    let known = MIGRATIONS.len();
+    if required > known {
+        let detail = format!("it requires version {required}, but this release has {known}");
+        return Err(Fault::new(Cause::NewerSchema, detail));
+    }
+    number(&row, "version")
+}
+
+fn number(row: &Row, column: &str) -> Result<usize, Fault> {
+    let number: i32 = row.try_get(column)?;
+    Ok(number.try_into().unwrap_or(0))
+}
