@@ -10,6 +10,7 @@ mod pgbouncer;
 mod programs;
 mod server;
 mod standby;
+mod volume;
 
 use std::{
     env,
@@ -26,7 +27,7 @@ use tempfile::TempDir;
 use trilby_packaging::command::output;
 
 use self::server::Server;
-pub use self::{pgbouncer::PgBouncer, programs::ensure};
+pub use self::{pgbouncer::PgBouncer, programs::ensure, volume::SmallVolume};
 use crate::{pki::Pki, ports::free_ports};
 
 /// The role in [`Postgres::url`]. It owns [`DATABASE`] and has no other privileges.
@@ -39,6 +40,7 @@ const REPLICATION_ROLE: &str = "replicator";
 
 /// The superuser has no password, so it can connect only through the Unix socket.
 const AUTHENTICATION: &str = "local all all trust
+local replication all trust
 host all all all scram-sha-256
 host replication all all scram-sha-256
 ";

@@ -94,6 +94,12 @@ impl Deployment {
         self
     }
 
+    /// Passes additional flags to the replicas.
+    pub(crate) fn with_flags(mut self, flags: Vec<String>) -> Self {
+        self.flags.extend(flags);
+        self
+    }
+
     /// Starts or restarts a replica with a list of `count` peers. A restarted replica keeps its
     /// data.
     pub(crate) fn start(&mut self, index: usize, count: usize) {

@@ -16,6 +16,7 @@ mod deaths;
 mod deployment;
 mod kills;
 mod migration;
+mod postgres;
 mod recovery;
 mod replica;
 mod rollback;

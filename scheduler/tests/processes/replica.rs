@@ -1,4 +1,4 @@
-//! Runs scheduler replicas as child processes, each with its own etcd.
+//! Runs scheduler replicas as child processes, each with its own etcd unless it uses PostgreSQL.
 
 use std::{
     fs, iter,
@@ -16,7 +16,7 @@ use tokio::{
 };
 use tonic::transport::{Channel, Endpoint};
 use trilby_cluster::{Group, Progress, Tools, free_ports, output};
-use trilby_proto::scheduler::v1::{WatchHostsRequest, scheduler_client::SchedulerClient};
+use trilby_proto::scheduler::v1::{Host, WatchHostsRequest, scheduler_client::SchedulerClient};
 
 /// Timeout for every wait in these tests. It is long enough for a heavily loaded host.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
@@ -55,10 +55,11 @@ impl Replica {
         let folder = tempfile::tempdir().unwrap();
         let [port, healthz, metrics, backlog, client] = free_ports().unwrap();
         // The scheduler looks for the etcd binary in its own directory.
-        copy(
-            &[env!("CARGO_BIN_EXE_scheduler").into(), etcd()],
-            folder.path(),
-        );
+        let mut programs = vec![env!("CARGO_BIN_EXE_scheduler").into()];
+        if !given.iter().any(|flag| flag.starts_with("--postgres")) {
+            programs.push(etcd());
+        }
+        copy(&programs, folder.path());
         let mut flags = vec![
             format!("--port={port}"),
             "--listen-address=127.0.0.1".to_owned(),
@@ -145,9 +146,14 @@ impl Replica {
         self.folder.path().join("data")
     }
 
+    /// Returns the address that the replica advertises.
+    pub(crate) fn address(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
     /// Returns the endpoint of the replica's gRPC server.
     pub(crate) fn endpoint(&self) -> Endpoint {
-        Endpoint::from_shared(format!("http://127.0.0.1:{}", self.port)).unwrap()
+        Endpoint::from_shared(format!("http://{}", self.address())).unwrap()
     }
 
     /// Waits until the replica accepts connections, and returns a client for it.
@@ -204,6 +210,11 @@ impl Replica {
 
     /// Waits until the replica advertises exactly `count` replicas through `WatchHosts`.
     pub(crate) async fn wait_for_hosts(&self, count: usize) {
+        self.wait_for_host_list(|hosts| hosts.len() == count).await;
+    }
+
+    /// Waits until the replica advertises a list that satisfies `is_expected`.
+    pub(crate) async fn wait_for_host_list(&self, is_expected: impl Fn(&[Host]) -> bool) {
         let mut client = self.client().await;
         let listed = async {
             loop {
@@ -211,7 +222,7 @@ impl Replica {
                 let lists = client.watch_hosts(WatchHostsRequest {}).await;
                 let mut lists = lists.unwrap().into_inner();
                 while let Some(list) = lists.message().await.unwrap() {
-                    if list.hosts.len() == count {
+                    if is_expected(&list.hosts) {
                         return;
                     }
                 }
@@ -219,7 +230,7 @@ impl Replica {
         };
         timeout(DEADLINE, listed)
             .await
-            .expect("the replica should advertise the expected number of hosts in time");
+            .expect("the replica should advertise the expected hosts in time");
     }
 }
 

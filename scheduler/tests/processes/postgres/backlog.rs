@@ -1,0 +1,81 @@
+//! Tests of jobs that are due but not in the scheduler's memory.
+
+use std::collections::BTreeSet;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use trilby_model::job_list::{JobList, JobSearch};
+
+use super::installation::{Installation, Scheduler};
+use crate::{
+    deployment::eventually,
+    replica::http,
+    sidecar::{Jobs, job, later},
+};
+
+/// More jobs than the horizon and the window of one stream hold together.
+const DUE: usize = 7_500;
+
+async fn search(scheduler: &Scheduler, namespace: &str, text: &str) -> JobList {
+    let search = JobSearch {
+        namespace: namespace.into(),
+        text: text.into(),
+    };
+    let request = format!("GET {}", search.path());
+    let response = http(scheduler.job_list_port, &request, "").await.unwrap();
+    let (_, body) = response.split_once("\r\n\r\n").unwrap();
+    serde_json::from_str(body).expect(&response)
+}
+
+#[tokio::test]
+async fn a_backlog_beyond_the_horizon_is_reported_and_delivered_once() {
+    let database = Installation::new();
+    let leader = database.start().await;
+    let standby = database.start().await;
+    let client = leader.client().await;
+    let names: BTreeSet<_> = (0..DUE).map(|number| number.to_string()).collect();
+    let schedule = async |name: &String| client.clone().schedule_job(job(name)).await.map(drop);
+    let calls = stream::iter(&names).map(schedule).buffer_unordered(200);
+    calls.try_collect::<()>().await.unwrap();
+    leader.schedule(later("tomorrow")).await.unwrap();
+
+    // No sidecar is connected, so none of the jobs is in memory.
+    for scheduler in [&leader, &standby] {
+        let backlog = async |app| eventually(app, async || scheduler.backlog(app).await).await;
+        assert_eq!(backlog("app").await, DUE as u64);
+        assert_eq!(backlog("other").await, 0);
+    }
+
+    let mut jobs = Jobs::open(&leader).await;
+    let mut delivered = BTreeSet::new();
+    for _ in 0..DUE {
+        delivered.insert(jobs.succeed().await);
+    }
+    assert_eq!(delivered, names);
+    let is_drained = async || (leader.backlog("app").await == Some(0)).then_some(());
+    eventually("the backlog is empty", is_drained).await;
+    assert_eq!(leader.names().await, ["tomorrow".to_owned()].into());
+}
+
+#[tokio::test]
+async fn the_job_list_includes_jobs_that_are_not_in_memory() {
+    let database = Installation::new();
+    let leader = database.start().await;
+    let standby = database.start().await;
+    leader.schedule(later("a-tomorrow")).await.unwrap();
+    leader.schedule(job("b-now")).await.unwrap();
+
+    let listed = async |scheduler, namespace, text| {
+        let jobs = search(scheduler, namespace, text).await.jobs.into_iter();
+        let jobs = jobs.map(|job| format!("{} of {} is {}", job.name, job.target, job.state));
+        jobs.collect::<Vec<_>>()
+    };
+    let all = [
+        "b-now of app is undeliverable",
+        "a-tomorrow of app is scheduled",
+    ];
+    assert_eq!(listed(&leader, "default", "").await, all);
+    assert_eq!(listed(&leader, "default", "morrow").await, all[1..]);
+    assert_eq!(listed(&leader, "other", "").await, all[..0]);
+    // The console joins the lists of all replicas.
+    assert_eq!(listed(&standby, "default", "").await, all[..0]);
+}

@@ -1,0 +1,202 @@
+//! A PostgreSQL server, and the schedulers that use it.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    ops::Deref,
+    path::{Path, PathBuf},
+};
+
+use tempfile::{NamedTempFile, TempDir};
+use tonic::{Code, Status};
+use trilby_cluster::{
+    Postgres, free_ports,
+    postgres::{Options, PASSWORD, ROLE},
+};
+use trilby_proto::scheduler::v1::{ListJobsRequest, ScheduleJobRequest};
+
+use crate::{deployment::eventually, replica::Replica, sidecar::metadata};
+
+/// A database, and the files that tell the schedulers how to connect to it.
+pub(super) struct Installation {
+    pub(super) postgres: Postgres,
+    folder: TempDir,
+}
+
+/// A replica that logs at the debug level. Dropping it checks that it has not logged the password.
+pub(super) struct Scheduler {
+    pub(super) replica: Replica,
+    pub(super) admin_port: u16,
+    pub(super) job_list_port: u16,
+    log: NamedTempFile,
+}
+
+pub(super) fn start_server(settings: &[&str]) -> Postgres {
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let options = Options {
+        settings: settings.iter().map(ToString::to_string).collect(),
+        ..Options::default()
+    };
+    Postgres::start_with(&workspace, options).unwrap()
+}
+
+// === impl Installation ===
+
+impl Installation {
+    pub(super) fn new() -> Self {
+        Self::on(start_server(&[]))
+    }
+
+    pub(super) fn on(postgres: Postgres) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let installation = Self { postgres, folder };
+        installation.reset_files();
+        installation
+    }
+
+    /// Writes the correct URL and CA.
+    pub(super) fn reset_files(&self) {
+        self.set_url(&self.postgres.url());
+        self.set_ca(&fs::read_to_string(self.postgres.ca_file()).unwrap());
+    }
+
+    pub(super) fn set_url(&self, url: &str) {
+        self.replace(&self.url_file(), url);
+    }
+
+    pub(super) fn set_ca(&self, pem: &str) {
+        self.replace(&self.ca_file(), pem);
+    }
+
+    pub(super) fn url_file(&self) -> PathBuf {
+        self.folder.path().join("url")
+    }
+
+    pub(super) fn flags(&self) -> Vec<String> {
+        vec![
+            format!("--postgres-url-file={}", self.url_file().display()),
+            format!("--postgres-ca-file={}", self.ca_file().display()),
+        ]
+    }
+
+    pub(super) fn sql(&self, statements: &str) -> String {
+        self.postgres.sql(statements).unwrap()
+    }
+
+    /// Closes the schedulers' connections, and waits until they are closed.
+    pub(super) fn disconnect(&self) {
+        self.sql(&format!(
+            "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = '{ROLE}'"
+        ));
+    }
+
+    /// Starts a replica without waiting for it.
+    pub(super) fn launch(&self) -> Scheduler {
+        let log = NamedTempFile::new().unwrap();
+        let [admin_port, job_list_port] = free_ports().unwrap();
+        let mut flags = self.flags();
+        flags.extend([
+            "--log-level=debug".to_owned(),
+            format!("--log-file={}", log.path().display()),
+            format!("--admin-port={admin_port}"),
+            format!("--job-list-port={job_list_port}"),
+        ]);
+        Scheduler {
+            replica: Replica::with(flags, &[]),
+            admin_port,
+            job_list_port,
+            log,
+        }
+    }
+
+    /// Starts a replica and waits until it is ready. The first replica becomes the leader.
+    pub(super) async fn start(&self) -> Scheduler {
+        let scheduler = self.launch();
+        scheduler.wait_for_health(200).await;
+        scheduler
+    }
+
+    fn ca_file(&self) -> PathBuf {
+        self.folder.path().join("ca.crt")
+    }
+
+    /// Replaces a file atomically, as the kubelet does.
+    fn replace(&self, file: &Path, text: &str) {
+        let temporary = self.folder.path().join("next");
+        fs::write(&temporary, text).unwrap();
+        fs::rename(temporary, file).unwrap();
+    }
+}
+
+// === impl Scheduler ===
+
+impl Scheduler {
+    pub(super) async fn schedule(&self, request: ScheduleJobRequest) -> Result<(), Status> {
+        self.client().await.schedule_job(request).await.map(drop)
+    }
+
+    /// Repeats a request until this replica has a connection and the lease.
+    pub(super) async fn schedule_eventually(&self, mut request: ScheduleJobRequest) {
+        request.overwrite = true;
+        eventually("the job is accepted", async || {
+            let result = self.schedule(request.clone()).await;
+            let is_retryable =
+                |status: &Status| [Code::Unavailable, Code::Cancelled].contains(&status.code());
+            result
+                .inspect_err(|status| assert!(is_retryable(status), "{status}"))
+                .ok()
+        })
+        .await;
+    }
+
+    /// Returns the names of the jobs of the app `app`.
+    pub(super) async fn names(&self) -> BTreeSet<String> {
+        let request = ListJobsRequest {
+            metadata: Some(metadata("app")),
+        };
+        let mut client = self.client().await.max_decoding_message_size(usize::MAX);
+        let listed = client.list_jobs(request).await.unwrap().into_inner();
+        listed.jobs.into_iter().map(|job| job.name).collect()
+    }
+
+    /// Waits until this replica sends sidecars to `leader` and to no other replica.
+    pub(super) async fn wait_for_leader(&self, leader: &Replica) {
+        let address = leader.address();
+        self.wait_for_host_list(|hosts| matches!(hosts, [host] if host.address == address))
+            .await;
+    }
+
+    /// Waits for a line of the log that contains `text`, and returns that line.
+    pub(super) async fn wait_for_log(&self, text: &str) -> String {
+        let find = async || {
+            let log = self.log();
+            log.lines()
+                .find(|line| line.contains(text))
+                .map(str::to_owned)
+        };
+        eventually(&format!("the log contains: {text}"), find).await
+    }
+
+    pub(super) fn log(&self) -> String {
+        fs::read_to_string(self.log.path()).unwrap()
+    }
+}
+
+impl Deref for Scheduler {
+    type Target = Replica;
+
+    fn deref(&self) -> &Replica {
+        &self.replica
+    }
+}
+
+impl Drop for Scheduler {
+    fn drop(&mut self) {
+        let log = self.log();
+        if std::thread::panicking() {
+            eprintln!("log of {}:\n{log}", self.address());
+        } else {
+            assert!(!log.contains(PASSWORD), "the password was logged:\n{log}");
+        }
+    }
+}
