@@ -6,11 +6,11 @@
 mod budgets;
 mod caller;
 mod messages;
+mod watch_hosts;
 mod watch_jobs;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use async_stream::stream;
 use bytes::Bytes;
 use futures::{
     StreamExt, TryStreamExt,
@@ -18,14 +18,14 @@ use futures::{
 };
 use jiff::Timestamp;
 use prost::Message;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use trilby_net::{holding, streaming};
 use trilby_proto::scheduler::v1::{
     DeleteByMetadataRequest, DeleteByMetadataResponse, DeleteByNamePrefixRequest,
     DeleteByNamePrefixResponse, DeleteJobRequest, DeleteJobResponse, GetJobRequest, GetJobResponse,
-    Host, JobMetadata, ListJobsRequest, ListJobsResponse, NamedJob, ScheduleJobRequest,
+    JobMetadata, ListJobsRequest, ListJobsResponse, NamedJob, ScheduleJobRequest,
     ScheduleJobResponse, WatchHostsRequest, WatchHostsResponse, WatchJobsRequest,
     WatchJobsResponse, scheduler_server::Scheduler,
 };
@@ -37,19 +37,16 @@ use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},
     caller::Caller,
     messages::{convert, job, named_job, spec, target, unknown},
+    watch_hosts::next_hosts,
     watch_jobs::Watcher,
 };
 use crate::{
     dispatcher::DispatcherHandle,
     metrics::{Metrics, SidecarError},
-    store::{Hosts, Store},
+    store::{Hosts, REDIRECT_DELAY, Store},
 };
 
 pub(crate) use self::budgets::{Budgets, QUEUE_TIMEOUT};
-
-/// How long a replica waits for a quorum before it redirects sidecars to other replicas. Reaching a
-/// quorum at startup or after a failover normally takes less time.
-const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Implementation of the `Scheduler` gRPC service.
 #[derive(Clone, Debug)]
@@ -116,7 +113,17 @@ impl Api {
             Some(None) => Err(Status::cancelled(
                 "this replica cannot reach the other replicas",
             )),
-            None => Err(Status::cancelled("server is closing")),
+            None => {
+                if self
+                    .hosts
+                    .borrow()
+                    .as_ref()
+                    .is_some_and(|hosts| hosts.len() == 1)
+                {
+                    sleep(REDIRECT_DELAY).await;
+                }
+                Err(Status::cancelled("server is closing"))
+            }
         }
     }
 
@@ -379,44 +386,12 @@ impl Scheduler for Api {
         Ok(streaming(jobs))
     }
 
-    /// Streams the list of replica addresses. The list is sent again only if it has changed,
-    /// because each new list makes the sidecar reconnect. This replica closes the stream only if it
-    /// has no list to send, because the sidecar may then reconnect to any replica.
     async fn watch_hosts(
         &self,
         _: Request<WatchHostsRequest>,
     ) -> RpcResult<Self::WatchHostsStream> {
-        let mut hosts = self.hosts.clone();
-        let lists = stream! {
-            let mut sent = None;
-            while let Some(changed) = next_hosts(&mut hosts, sent.as_ref()).await {
-                yield Ok(list(changed.iter()));
-                sent = Some(changed);
-            }
-        };
+        let lists = watch_hosts::lists(self.hosts.clone(), self.store.clone());
         Ok(Response::new(lists.boxed()))
-    }
-}
-
-/// Waits for a list of replicas that differs from `sent`. Returns `None` if the replicas do not
-/// reach a quorum in time.
-async fn next_hosts(hosts: &mut Hosts, sent: Option<&Vec<String>>) -> Option<Vec<String>> {
-    loop {
-        let agreed = timeout(QUORUM_TIMEOUT, hosts.wait_for(Option::is_some));
-        let agreed = agreed.await.ok()?.ok()?.clone();
-        if agreed.as_ref() != sent {
-            return agreed;
-        }
-        hosts.changed().await.ok()?;
-    }
-}
-
-fn list<'h>(hosts: impl Iterator<Item = &'h String>) -> WatchHostsResponse {
-    let hosts = hosts.map(|address| Host {
-        address: address.clone(),
-    });
-    WatchHostsResponse {
-        hosts: hosts.collect(),
     }
 }
 

@@ -89,6 +89,10 @@ pub struct Flags {
     /// unreachable host has lost its actors
     #[arg(long, default_value = "0s")]
     unreachable_host_timeout: GoDuration,
+    /// Reject all calls of sidecars, so that no job changes or fires while the jobs are moved to
+    /// another store
+    #[arg(long)]
+    pub paused: bool,
     /// Store jobs in PostgreSQL instead of etcd; the file contains the connection URL and is read
     /// for each connection. All --etcd flags are then ignored
     #[arg(long, value_name = "FILE")]

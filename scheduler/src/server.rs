@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use tonic::{Request, Status, service::interceptor::InterceptedService};
 use trilby_identity::{
     Listener,
     tls::{self, Clients},
@@ -43,6 +44,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The services on the gRPC port.
 pub(crate) struct Services {
     pub(crate) api: Api,
+    /// If true, `api` rejects all calls.
+    pub(crate) is_paused: bool,
     pub(crate) backlogs: BacklogApi,
     /// Set if this replica runs an etcd member with mTLS.
     pub(crate) replicas: Option<ReplicasServer<ReplicasApi>>,
@@ -75,12 +78,15 @@ pub(crate) async fn serve(
     stopping: CancellationToken,
 ) -> Result<()> {
     let limit = CallLimit::new(MAX_CALLS, QUEUE_TIMEOUT).with_request_bytes(request_bytes);
+    let api = SchedulerServer::new(services.api);
+    let is_paused = services.is_paused;
     let server = trilby_net::grpc(limit)
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
-        .add_service(SchedulerServer::new(services.api))
+        .add_optional_service((!is_paused).then(|| api.clone()))
+        .add_optional_service(is_paused.then(|| InterceptedService::new(api, reject_while_paused)))
         .add_service(BacklogsServer::new(services.backlogs))
         .add_optional_service(services.replicas)
         .add_optional_service(services.exporter.map(ExportsServer::new))
@@ -93,4 +99,10 @@ pub(crate) async fn serve(
         result = server => result.context("failed to serve the gRPC API"),
         () = drain_timeout => Ok(()),
     }
+}
+
+fn reject_while_paused(_: Request<()>) -> Result<Request<()>, Status> {
+    Err(Status::unavailable(
+        "the scheduler is paused while its jobs are moved to another store",
+    ))
 }

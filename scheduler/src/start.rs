@@ -133,6 +133,9 @@ impl Scheduler {
         if !self.flags.etcd.etcd_in_process {
             report_workers(&self.flags);
         }
+        if self.flags.paused {
+            tracing::warn!("--paused is set, so sidecars cannot schedule or receive jobs");
+        }
         let stops = ShutdownTokens::default();
         let listener = server::listen(&self.flags, self.security.as_ref()).await?;
         let opened = self.open_store(&stops).await?;
@@ -160,6 +163,7 @@ impl Scheduler {
         let services = Services {
             backlogs: self.serve_backlogs(inventory, hosts.clone())?,
             api: self.api(store, dispatcher, hosts),
+            is_paused: self.flags.paused,
             replicas: opened.replicas,
             exporter: security.map(|security| exporter.only_for_backups(security)),
         };

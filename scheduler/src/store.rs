@@ -7,7 +7,7 @@ mod contract;
 pub(crate) mod etcd;
 pub(crate) mod postgres;
 
-use std::{fmt::Debug, sync::Arc};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -24,6 +24,10 @@ use crate::{
     dispatcher::DispatcherHandle,
     replicas::{Recovery, ReplicasApi},
 };
+
+/// Delay before a replica refuses a call that only one other replica can serve. daprd repeats the
+/// call at once, and keeps doing so until it has received that replica's address.
+pub(crate) const REDIRECT_DELAY: Duration = Duration::from_millis(200);
 
 /// The job store of this process.
 pub(crate) type Store = Arc<dyn JobStore>;
@@ -146,6 +150,12 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// Stores a job and its progress as a part of the unfinished `restore`. The job does not fire
     /// while that restore is unfinished.
     async fn import(&self, restore: &Restore, job: ExportedJob) -> Result<Import, Status>;
+
+    /// Waits until this replica has been cut off for so long that the [`Hosts`] may be outdated. A
+    /// store that withdraws the hosts in that case never returns.
+    async fn isolated(&self) {
+        std::future::pending().await
+    }
 
     /// Takes part in firing jobs until `stopping` is canceled, and then hands this replica's jobs
     /// over to the other replicas. Retries after every failure.

@@ -10,7 +10,7 @@ pub const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for which the leader may fire jobs after it has sent a successful renewal.
 pub const TERM: Duration = Duration::from_secs(8);
 /// Time after which a standby takes a lease that has not changed.
-const EXPIRY: Duration = Duration::from_secs(10);
+pub const EXPIRY: Duration = Duration::from_secs(10);
 
 /// The lease as it is stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -12,7 +12,8 @@
 //!
 //! The store must report writes and reads in the order in which it has executed them. It must also
 //! report a read before it completes any later [`Write`](crate::Write). A page therefore never
-//! contains a version that is older than the one in memory.
+//! contains a version that is older than the one in memory. A write must never move a job to an
+//! earlier position.
 
 mod index;
 mod limits;
@@ -40,7 +41,7 @@ const READ_AHEAD: SignedDuration = SignedDuration::from_secs(15);
 /// Maximum number of unanswered reads.
 const MAX_READS: usize = 8;
 /// Maximum number of consumers in one [`Read::Queues`].
-const MAX_CONSUMERS: usize = 100;
+const MAX_CONSUMERS: usize = 32;
 
 /// The names of the jobs that the caller must drop from memory before its next call.
 #[derive(Debug, Default)]
@@ -182,7 +183,7 @@ impl Horizon {
         else {
             return Evicted::default();
         };
-        job.position.due = due.as_microsecond();
+        job.position.due = job.position.due.max(due.as_microsecond());
         if job.is_inherited {
             return self.reload(now, name);
         }

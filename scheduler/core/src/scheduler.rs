@@ -12,7 +12,7 @@ use trilby_model::NamespacedName;
 pub use self::messages::{Command, Event};
 use crate::{
     backlog::Share,
-    engine::{Engine, StoredJob, Summary, Trigger},
+    engine::{Engine, StoredJob, Summary, Trigger, Write, WriteResult},
     horizon::{Horizon, Stage},
     job::Outcome,
     streams::{Output, StreamId, Streams, Subscription, TargetType},
@@ -76,12 +76,7 @@ impl Scheduler {
                 self.engine.delete(&name);
                 self.forget(now, &name);
             }
-            Event::Written { write, result } => {
-                let name = write.version.name.clone();
-                let next = self.engine.written(write, result);
-                self.commands.extend(next.map(Command::Write));
-                self.track(now, &name);
-            }
+            Event::Written { write, result } => self.written(now, write, result),
             Event::Opened {
                 stream,
                 subscription,
@@ -184,6 +179,18 @@ impl Scheduler {
         match self.engine.put(job) {
             Ok(write) => self.commands.extend(write.map(Command::Write)),
             Err(error) => self.commands.push(Command::Skip { name, error }),
+        }
+    }
+
+    fn written(&mut self, now: Timestamp, write: Write, result: WriteResult) {
+        let name = write.version.name.clone();
+        let has_conflicted = matches!(result, WriteResult::CounterModified(_));
+        let next = self.engine.written(write, result);
+        match next {
+            Some(next) => self.commands.push(Command::Write(next)),
+            // The other writer has stored a position that this replica does not know.
+            None if has_conflicted => self.reload(now, &name),
+            None => self.track(now, &name),
         }
     }
 

@@ -21,7 +21,7 @@ use self::{
     route::Route,
     subscription::MAX_LIMITS,
 };
-use crate::{engine::Trigger, job::Outcome, membership::Partition};
+use crate::{engine::Trigger, horizon::Size, job::Outcome, membership::Partition};
 
 /// Number of obsolete deliveries that a stream may keep in flight. A deleted reminder can still be
 /// running, so its delivery keeps counting toward the concurrency limits.
@@ -63,6 +63,8 @@ pub struct Streams {
     /// The streams of each app or actor type, keyed by the name prefix of its jobs.
     routes: HashMap<String, Route>,
     gates: HashMap<String, Gates<Handover>>,
+    /// A stream with this much in flight gets a job only if no other stream has less.
+    busy_size: Option<Size>,
     outputs: Vec<Output>,
 }
 
@@ -72,6 +74,8 @@ struct Stream {
     limits: Vec<(String, Limit)>,
     last_id: u64,
     in_flight: BTreeMap<u64, (Handover, Permit)>,
+    /// The size of the jobs in `in_flight`.
+    load: Size,
 }
 
 /// A due job and the time at which it was passed to [`Streams::deliver`].
@@ -79,6 +83,17 @@ struct Stream {
 struct Handover {
     trigger: Trigger,
     since: Timestamp,
+    bytes: usize,
+}
+
+// === impl Stream ===
+
+impl Stream {
+    fn complete(&mut self, id: u64) -> Option<(Handover, Permit)> {
+        let (handover, permit) = self.in_flight.remove(&id)?;
+        self.load.remove(handover.bytes);
+        Some((handover, permit))
+    }
 }
 
 // === impl Streams ===
@@ -121,6 +136,7 @@ impl Streams {
             limits,
             last_id: 0,
             in_flight: BTreeMap::new(),
+            load: Size::default(),
         };
         self.open.insert(stream, opened);
         // The new stream may have raised a limit.
@@ -130,6 +146,12 @@ impl Streams {
         Ok(consumers)
     }
 
+    /// Avoids streams that have `size` in flight. The horizon limits the jobs in flight, so a
+    /// sidecar that never responds would otherwise use up the share of the others.
+    pub(crate) fn avoid_above(&mut self, size: Size) {
+        self.busy_size = Some(size);
+    }
+
     /// Returns the number of open streams.
     pub fn count(&self) -> usize {
         self.open.len()
@@ -137,7 +159,9 @@ impl Streams {
 
     /// Returns the number of open streams that accept the jobs of `consumer`.
     pub(crate) fn count_of(&self, consumer: &str) -> usize {
-        self.routes.get(consumer).map_or(0, Route::len)
+        self.routes
+            .get(consumer)
+            .map_or(0, |route| route.streams().len())
     }
 
     pub(crate) fn consumers(&self) -> impl Iterator<Item = &str> {
@@ -159,6 +183,7 @@ impl Streams {
     /// the job as undeliverable if no stream accepts it.
     pub fn deliver(&mut self, now: Timestamp, trigger: Trigger) {
         let handover = Handover {
+            bytes: trigger.size(),
             trigger,
             since: now,
         };
@@ -182,7 +207,7 @@ impl Streams {
     /// Completes a delivery. Does nothing if the stream has no delivery in flight with this ID.
     pub fn acknowledge(&mut self, now: Timestamp, stream: StreamId, id: u64, outcome: Outcome) {
         let stream = self.open.get_mut(&stream);
-        if let Some((handover, permit)) = stream.and_then(|open| open.in_flight.remove(&id)) {
+        if let Some((handover, permit)) = stream.and_then(|open| open.complete(id)) {
             let consumer = handover.trigger.consumer().to_owned();
             self.resolve(now, handover, outcome);
             self.leave(&consumer, &permit);
@@ -280,8 +305,7 @@ impl Streams {
     }
 
     fn send(&mut self, now: Timestamp, handover: Handover, permit: Permit) {
-        let route = self.routes.get_mut(handover.trigger.consumer());
-        let next = route.and_then(Route::next);
+        let next = self.choose(handover.trigger.consumer());
         let open = next.and_then(|id| Some((id, self.open.get_mut(&id)?)));
         let Some((id, stream)) = open else {
             self.leave(handover.trigger.consumer(), &permit);
@@ -293,7 +317,22 @@ impl Streams {
             id: stream.last_id,
             trigger: handover.trigger.clone(),
         });
+        stream.load.add(handover.bytes);
         stream.in_flight.insert(stream.last_id, (handover, permit));
+    }
+
+    /// Returns the stream whose turn it is, or the least loaded stream if that one is busy.
+    fn choose(&mut self, consumer: &str) -> Option<StreamId> {
+        let route = self.routes.get_mut(consumer)?;
+        let next = route.next()?;
+        let load = |id: &StreamId| self.open.get(id).map(|open| open.load).unwrap_or_default();
+        let is_busy = |id: &StreamId| self.busy_size.is_some_and(|size| load(id).reaches(size));
+        if !is_busy(&next) {
+            return Some(next);
+        }
+        route
+            .streams()
+            .min_by_key(|id| (is_busy(id), load(id).jobs))
     }
 
     fn resolve(&mut self, now: Timestamp, handover: Handover, outcome: Outcome) {

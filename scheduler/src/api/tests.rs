@@ -15,6 +15,8 @@ use trilby_proto::scheduler::v1::{
     watch_jobs_request::WatchJobRequestType,
 };
 
+use std::time::Duration;
+
 use super::*;
 use crate::{
     Flags,

@@ -23,7 +23,7 @@ mod schema;
 mod session;
 mod url;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
@@ -56,14 +56,11 @@ use self::{
     session::Session,
 };
 pub(crate) use self::{connection::Connector, reports::Reports};
-use super::{Batches, Import, JobStore, Mark, Member, Subscribers};
+use super::{Batches, Import, JobStore, Mark, Member, REDIRECT_DELAY, Subscribers};
 use crate::metrics::Metrics;
 
 /// The name of the readiness condition for the database.
 pub(crate) const HEALTH_TARGET: &str = "scheduler-database";
-/// Delay before a standby refuses a write. daprd repeats the call at once, and keeps doing so until
-/// it has received the leader's address.
-const REDIRECT_DELAY: Duration = Duration::from_millis(200);
 /// Maximum length of an imported name, in bytes. PostgreSQL cannot index much longer names. Neither
 /// Dapr's scheduler nor this one stores such a name.
 const MAX_NAME_BYTES: usize = 2_000;
@@ -167,7 +164,8 @@ impl JobStore for PostgresStore {
     }
 
     async fn get(&self, name: &str) -> Result<Option<Bytes>, Status> {
-        let statement = "SELECT (SELECT record FROM trilby.jobs WHERE name = $1)";
+        let statement =
+            "SELECT (SELECT record FROM trilby.list($1, $1 || decode('00', 'hex'), 1, 1))";
         let rows = self
             .pool
             .query(statement, &[(&name.as_bytes(), Type::BYTEA)])
@@ -266,6 +264,10 @@ impl JobStore for PostgresStore {
             Outcome::Exists => Import::NameTaken,
             _ => Import::RestoreEnded,
         })
+    }
+
+    async fn isolated(&self) {
+        self.roles.lasting_outage().await;
     }
 
     async fn run(&self, subscribers: Subscribers, stopping: CancellationToken) {

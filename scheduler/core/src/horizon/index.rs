@@ -17,6 +17,10 @@ use crate::{
     restore,
 };
 
+/// Number of values to which concurrency keys are hashed. It limits the queues that an app can create.
+/// It is prime, so that all bits of the hash count.
+const KEY_BUCKETS: u64 = 1_021;
+
 /// Identifies a queue: `<consumer>/<app>/<concurrency key>/<restore>`.
 ///
 /// The app is the one that has to execute the jobs. The app and the key are hashed, and the restore
@@ -123,12 +127,8 @@ impl QueueId {
 
     fn new(consumer: &str, app: &NamespacedName, concurrency_key: &str, restore: u64) -> Self {
         let app = Self::infix(app);
-        // Folding the hash into 16 bits limits the number of queues that an app can create.
-        let parts = hash(concurrency_key).to_be_bytes();
-        let key = parts
-            .chunks(2)
-            .fold(0, |key, part| key ^ u16::from_be_bytes([part[0], part[1]]));
-        Self(format!("{consumer}{app}{key:04x}/{restore:x}").into())
+        let key = hash(concurrency_key) % KEY_BUCKETS;
+        Self(format!("{consumer}{app}{key:03x}/{restore:x}").into())
     }
 }
 
@@ -168,9 +168,12 @@ impl Position {
 impl IndexEntry {
     /// Indexes an encoded [`Job`] with its encoded [`Counter`], which is empty for a new job.
     ///
+    /// A job that is already due is indexed at `now`. daprd makes every step due at the start of its
+    /// workflow, so the steps of old workflows would otherwise always overtake those of new ones.
+    ///
     /// A job that is finished or cannot be scheduled is due at once. The engine then deletes or
     /// reports it. A job whose target is unknown gets a queue that no stream accepts.
-    pub fn new(composed: &str, record: &[u8], progress: &[u8]) -> Self {
+    pub fn new(composed: &str, record: &[u8], progress: &[u8], now: Timestamp) -> Self {
         let job = Job::decode(record).unwrap_or_default();
         let counter = Counter::decode(progress).ok();
         let counter = counter.filter(|counter| counter.job_partition_id == job.partition_id);
@@ -187,7 +190,7 @@ impl IndexEntry {
                 metadata.concurrency_key.as_deref().unwrap_or_default(),
                 restore::id_of(record).unwrap_or(0),
             ),
-            due: due.unwrap_or_default().as_microsecond(),
+            due: due.map_or(now, |due| due.max(now)).as_microsecond(),
             attempts: counter.attempts,
         }
     }
@@ -201,7 +204,7 @@ mod tests {
     fn the_stored_format_of_a_queue_id_does_not_change() {
         let app = NamespacedName::new("ns", "shop");
         let id = QueueId::new("app||ns||shop||", &app, "charge", 255);
-        assert_eq!(id.as_str(), "app||ns||shop||/46dc5e18/677f/ff");
+        assert_eq!(id.as_str(), "app||ns||shop||/46dc5e18/274/ff");
         assert_eq!(id.consumer(), "app||ns||shop||");
         assert!(QueueId::all_of(id.consumer()).contains(&id));
     }

@@ -29,12 +29,12 @@ pub struct Limits {
 // === impl Size ===
 
 impl Size {
-    pub(super) fn add(&mut self, bytes: usize) {
+    pub(crate) fn add(&mut self, bytes: usize) {
         self.jobs += 1;
         self.bytes += bytes;
     }
 
-    pub(super) fn remove(&mut self, bytes: usize) {
+    pub(crate) fn remove(&mut self, bytes: usize) {
         self.jobs -= 1;
         self.bytes -= bytes;
     }
@@ -44,7 +44,7 @@ impl Size {
         self
     }
 
-    pub(super) fn reaches(self, limit: Self) -> bool {
+    pub(crate) fn reaches(self, limit: Self) -> bool {
         self.jobs >= limit.jobs || self.bytes >= limit.bytes
     }
 

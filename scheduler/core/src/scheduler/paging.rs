@@ -14,6 +14,7 @@ impl Scheduler {
     pub(super) fn lead(&mut self, now: Timestamp, limits: Limits) {
         self.engine.resume();
         self.horizon.start(limits);
+        self.streams.avoid_above(limits.sent_per_stream);
         let consumers: Vec<_> = self.streams.consumers().map(str::to_owned).collect();
         self.count_streams(now, &consumers);
     }
@@ -82,6 +83,14 @@ impl Scheduler {
             Some(_) => return,
         };
         self.evict(evicted);
+    }
+
+    /// Evicts a job that is ready for its next delivery, so that it is read again.
+    pub(super) fn reload(&mut self, now: Timestamp, name: &str) {
+        if let Some((State::Queued, _)) = self.engine.state(name) {
+            let evicted = self.horizon.reload(now, name);
+            self.evict(evicted);
+        }
     }
 
     pub(super) fn set_stage(&mut self, now: Timestamp, name: &str, stage: Stage) {

@@ -17,8 +17,8 @@ impl Route {
         self.streams.push(stream);
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.streams.len()
+    pub(super) fn streams(&self) -> impl ExactSizeIterator<Item = StreamId> {
+        self.streams.iter().copied()
     }
 
     /// Removes a stream. Returns true if other streams remain.

@@ -97,8 +97,8 @@ fn a_due_job_displaces_later_jobs_from_a_full_queue() {
     assert_eq!(drain(&mut leader), ["now"]);
 }
 
-#[test]
-fn an_evicted_job_keeps_its_retry_interval() {
+/// Returns a leader whose only job has just failed, and is retried after 10 minutes.
+fn after_a_failure() -> Leader {
     let mut leader = Leader::new();
     leader.open(subscription("app", &[]));
     let (metadata, mut spec) = job("app");
@@ -114,6 +114,58 @@ fn an_evicted_job_keeps_its_retry_interval() {
     leader.put("flaky", (metadata, spec));
     leader.wait(0);
     leader.acknowledge(Outcome::Failed);
+    leader
+}
+
+#[test]
+fn a_job_whose_progress_a_previous_leader_has_stored_is_found_again() {
+    let mut leader = after_a_failure();
+    leader.preempt_write(jiff::SignedDuration::from_secs(5));
+    leader.wait(0);
+    leader.wait(600);
+    assert_eq!(drain(&mut leader), ["flaky"]);
+}
+
+#[test]
+fn the_steps_of_old_workflows_do_not_overtake_a_backlog() {
+    let mut leader = Leader::new();
+    leader.open(limited(&[(None, 1)]));
+    let step = |start: jiff::Timestamp| {
+        let (metadata, spec) = reminder("type", None);
+        let due_time = Some(start.to_string());
+        (metadata, Spec { due_time, ..spec })
+    };
+    let start = leader.now;
+    for number in 0..20 {
+        leader.put(&format!("old-{number}"), step(start));
+    }
+    leader.wait(1);
+    leader.put("new", step(leader.now));
+    let mut rounds = (0..30).map(|number| {
+        leader.wait(1);
+        leader.put(&format!("next-{number}"), step(start));
+        leader.acknowledge(Outcome::Success)
+    });
+    assert!(rounds.any(|name| name.as_deref() == Some("new")));
+}
+
+#[test]
+fn a_stream_that_never_responds_does_not_stop_the_others() {
+    let mut leader = Leader::new();
+    let hung = leader.open(subscription("app", &[]));
+    leader.open(subscription("app", &[]));
+    for number in 0..100 {
+        leader.put(&number.to_string(), job("app"));
+        leader.wait(0);
+        leader.sent.retain(|(stream, ..)| *stream != hung);
+        drain(&mut leader);
+    }
+    assert_eq!(leader.stored.len(), leader::LIMITS.sent_per_stream.jobs);
+}
+
+#[test]
+fn an_evicted_job_keeps_its_retry_interval() {
+    let mut leader = after_a_failure();
     leader.wait(0);
     assert_eq!(leader.in_memory(), 0);
     leader.wait(599);

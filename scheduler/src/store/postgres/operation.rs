@@ -4,6 +4,7 @@ use bytes::Bytes;
 use prost::Message;
 use tokio_postgres::{Row, types::Type};
 use trilby_proto::backup::v1::Job as ExportedJob;
+use trilby_runtime::now;
 use trilby_scheduler_core::{
     Event, Restore, StoredCounter, StoredJob, Write, WriteResult,
     engine::Change,
@@ -200,7 +201,7 @@ impl Operation {
     }
 
     fn storing(kind: &'static str, name: &str, record: Bytes, progress: &[u8]) -> Self {
-        let entry = IndexEntry::new(name, &record, progress);
+        let entry = IndexEntry::new(name, &record, progress, now());
         Self {
             queue: Some(entry.queue),
             due: entry.due,

@@ -13,6 +13,7 @@ use tokio::{sync::watch, time::timeout};
 use tonic::Status;
 use trilby_k8s::PodEvents;
 use trilby_runtime::Target;
+use trilby_scheduler_core::election::EXPIRY;
 
 use super::fault::{Cause, Fault};
 use crate::events;
@@ -117,6 +118,26 @@ impl Roles {
         let role = roles.wait_for(|role| condition(*role)).await;
         // The channel cannot close, because `self` has a sender.
         role.map_or(Role::Starting, |role| *role)
+    }
+
+    /// Waits until an outage has lasted so long that another replica may have become the leader.
+    pub(super) async fn lasting_outage(&self) {
+        // An outage that has already begun may be arbitrarily old.
+        let mut limit = if self.current().cause().is_some() {
+            OUTAGE_TIMEOUT
+        } else {
+            EXPIRY
+        };
+        loop {
+            self.wait_for(|role| role.cause().is_some()).await;
+            if timeout(limit, self.wait_for(Role::is_available))
+                .await
+                .is_err()
+            {
+                return;
+            }
+            limit = EXPIRY;
+        }
     }
 
     /// Runs a request once the database is available. Fails with `UNAVAILABLE` if an outage lasts,

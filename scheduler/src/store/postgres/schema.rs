@@ -24,8 +24,10 @@ const BEGIN_MIGRATION: &str = "
       END IF;
     END $$";
 
-/// Changes nothing, but needs the privileges that later writes need.
+/// Changes nothing, but needs the privileges that later writes need. Without the lock timeout, each
+/// reconnection would leave a server process behind while the table is locked.
 const PROBE_PRIVILEGES: &str = "
+    SET LOCAL lock_timeout = 5000;
     INSERT INTO trilby.jobs SELECT * FROM trilby.jobs WHERE false;
     UPDATE trilby.jobs SET due = due WHERE false;
     DELETE FROM trilby.jobs WHERE false;
@@ -89,4 +91,38 @@ async fn version(connection: &Connection) -> Result<usize, Fault> {
 fn number(row: &Row, column: &str) -> Result<usize, Fault> {
     let number: i32 = row.try_get(column)?;
     Ok(number.try_into().unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use trilby_cluster::Postgres;
+
+    use super::*;
+
+    #[test]
+    fn writes_find_their_job_by_name_after_an_empty_table_was_analyzed() {
+        let postgres = Postgres::start(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+        let fill = "INSERT INTO trilby.jobs
+            SELECT 0, n, 0, 0, 0, int4send(n), 'queue', NULL, '' FROM generate_series(1, 2000) n";
+        let schema = format!("CREATE SCHEMA trilby; {}", MIGRATIONS.concat());
+        for statement in [
+            &schema,
+            fill,
+            "DELETE FROM trilby.jobs",
+            "VACUUM ANALYZE",
+            fill,
+        ] {
+            postgres.sql(statement).unwrap();
+        }
+        let scans = postgres.sql(
+            r"SELECT count(*) || ' ' || pg_stat_get_xact_numscans('trilby.jobs_by_due'::regclass)
+              FROM trilby.write(0, 0, '{finish, count, delete-range}',
+                ARRAY[int4send(1), int4send(2), int4send(3)], NULL, '{0, 0, 0}', '{0, 0, 0}',
+                '{1, 2, 3}', '{0, 0, 0}', NULL, NULL, ARRAY[NULL, NULL, int4send(4)])
+              WHERE outcome = 'applied'",
+        );
+        assert_eq!(scans.unwrap().trim(), "3 0");
+    }
 }

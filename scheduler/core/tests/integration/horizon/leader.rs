@@ -64,7 +64,7 @@ impl Leader {
         self.revision += 1;
         let name = name::compose(&metadata, name).unwrap();
         let value = Job::new(spec, self.now, 7).unwrap().encode_to_vec();
-        let IndexEntry { queue, due, .. } = IndexEntry::new(&name, &value, &[]);
+        let IndexEntry { queue, due, .. } = IndexEntry::new(&name, &value, &[], self.now);
         let job = StoredJob {
             name: name.clone(),
             revision: self.revision,
@@ -158,6 +158,15 @@ impl Leader {
         true
     }
 
+    /// Stores the oldest write as a previous leader would have, with an earlier due time.
+    pub(super) fn preempt_write(&mut self, earlier_by: SignedDuration) {
+        let mut write = self.writes[0].clone();
+        if let Change::Count { due, .. } = &mut write.change {
+            *due -= earlier_by;
+        }
+        self.apply(&write);
+    }
+
     /// Reports the result of the oldest executed write, if there is one.
     pub(super) fn report(&mut self) -> bool {
         let result = self.results.pop_front();
@@ -188,12 +197,12 @@ impl Leader {
         }
     }
 
-    /// Checks that a delivery is for the stored version and the stored time, and overlaps no other.
+    /// Checks that a delivery is for the stored version, is due, and overlaps no other.
     fn check(&self, trigger: &Trigger) {
         let stored = &self.stored[&*trigger.version.name];
         assert_eq!(trigger.version.revision, stored.job.revision);
-        assert_eq!(trigger.due.as_microsecond(), stored.due);
-        assert!(trigger.due <= self.now);
+        assert!(trigger.due.as_microsecond() <= stored.due);
+        assert!(stored.due <= self.now.as_microsecond());
         let is_sent = self
             .sent
             .iter()
@@ -215,10 +224,15 @@ impl Leader {
         let revision = self.revision;
         match write.change {
             Change::Finish => drop(self.stored.remove(name)),
+            Change::Count { replaces, .. }
+                if replaces != stored.job.counter.as_ref().map_or(0, |it| it.revision) =>
+            {
+                return WriteResult::CounterModified(stored.job.counter.clone());
+            }
             Change::Count { counter, due, .. } => {
                 let value = counter.encode_to_vec();
                 stored.job.counter = Some(StoredCounter { revision, value });
-                stored.due = due.as_microsecond();
+                stored.due = stored.due.max(due.as_microsecond());
             }
         }
         WriteResult::Applied { revision }

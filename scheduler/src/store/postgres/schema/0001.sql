@@ -3,6 +3,9 @@
 -- The statements are functions, because PostgreSQL then keeps their plans even behind a connection
 -- pooler that does not support prepared statements. Names are bytea, so that they sort as in etcd
 -- and do not depend on the database's encoding.
+--
+-- `revision + 0` makes a statement find its job by name. If the table was empty when it was last
+-- analyzed, the planner would otherwise scan the whole index jobs_by_due for that revision.
 
 CREATE TABLE trilby.schema_version (
   version     integer NOT NULL,
@@ -14,7 +17,7 @@ INSERT INTO trilby.schema_version VALUES (1, 1);
 CREATE SEQUENCE trilby.revisions;
 
 CREATE TABLE trilby.jobs (
-  due              bigint NOT NULL,  -- the time of the next delivery, in Unix microseconds
+  due              bigint NOT NULL,  -- when to deliver the job, in Unix microseconds
   revision         bigint NOT NULL,  -- changes when the job is replaced
   counter_revision bigint NOT NULL,  -- changes with the counter; 0 if there is none
   attempts         bigint NOT NULL,  -- failed deliveries of the current tick
@@ -111,7 +114,7 @@ BEGIN
     END IF;
     jobs := jobs + 1;
     bytes := bytes + job.size;
-    DELETE FROM trilby.jobs WHERE name = job.name AND revision <= mark;
+    DELETE FROM trilby.jobs WHERE name = job.name AND revision + 0 <= mark;
     IF FOUND THEN
       deleted := array_append(deleted, job.name);
     END IF;
@@ -145,19 +148,21 @@ BEGIN
     deleted := NULL;
     CASE
     WHEN op.kind = 'finish' THEN
-      DELETE FROM trilby.jobs WHERE name = op.name AND revision = op.revision;
+      DELETE FROM trilby.jobs WHERE name = op.name AND revision + 0 = op.revision;
       IF NOT FOUND THEN
         outcome := 'job-modified';
       END IF;
 
     WHEN op.kind = 'count' THEN
+      -- A job only moves forward in its queue, so the leader can find it from any earlier position.
       UPDATE trilby.jobs
-      SET counter = op.counter, counter_revision = counter_revision + 1, due = op.due, attempts = op.attempts
-      WHERE name = op.name AND revision = op.revision AND counter_revision = op.counter_revision
+      SET counter = op.counter, counter_revision = counter_revision + 1,
+        due = greatest(due, op.due), attempts = op.attempts
+      WHERE name = op.name AND revision + 0 = op.revision AND counter_revision = op.counter_revision
       RETURNING counter_revision INTO new_revision;
       IF NOT FOUND THEN
         SELECT counter_revision, counter INTO new_revision, data
-        FROM trilby.jobs WHERE name = op.name AND revision = op.revision;
+        FROM trilby.jobs WHERE name = op.name AND revision + 0 = op.revision;
         outcome := CASE WHEN FOUND THEN 'counter-modified' ELSE 'job-modified' END;
       END IF;
 
