@@ -4,7 +4,7 @@ use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools};
+use trilby_cluster::{Group, Progress, Tools, postgres};
 
 use crate::build::{self, Profile};
 
@@ -37,6 +37,10 @@ pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
             &["chaos", "placement", "scheduler", "sentry"],
         )
     };
+    if chaos.options.iter().any(|option| option == "--postgres") {
+        // The test has no access to the network.
+        postgres::ensure(workspace)?;
+    }
     build::programs(workspace, profile, "the fault test", programs, Progress)?;
     let mut test = Command::new(profile.folder(workspace).join("chaos"));
     test.current_dir(workspace).args(&chaos.options);

@@ -21,6 +21,22 @@ pub(crate) enum Kind {
     FillDisk,
     /// Cut the network link between a sidecar and a scheduler
     CutSidecarScheduler,
+    /// Cut the scheduler leader off from PostgreSQL, but not from the sidecars
+    CutSchedulerDatabase,
+    /// Kill the PostgreSQL primary, and keep it down
+    KillDatabase,
+    /// Freeze the PostgreSQL primary
+    FreezeDatabase,
+    /// Cut the PostgreSQL primary off from all other nodes
+    IsolateDatabase,
+    /// Fill the disk of the PostgreSQL primary
+    FillDatabaseDisk,
+    /// Kill the synchronous PostgreSQL standby, and keep it down
+    KillStandby,
+    /// Kill the PostgreSQL primary, and promote its standby
+    PromoteStandby,
+    /// Promote the PostgreSQL standby while the old primary keeps running
+    SplitDatabase,
     /// Kill the placement leader, and keep it down
     KillPlacement,
     /// Freeze the placement leader
@@ -37,6 +53,40 @@ pub(crate) enum Kind {
     FreezeSidecar,
     /// Cut a sidecar off from all other nodes
     IsolateSidecar,
+}
+
+/// The store in which the schedulers keep their jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Store {
+    Etcd,
+    Postgres,
+}
+
+/// A fault or a step that may need a particular store.
+pub(crate) trait Selectable: clap::ValueEnum + Copy {
+    /// Returns the store that this value needs, or `None` if it works with both.
+    fn store(self) -> Option<Store>;
+}
+
+impl Selectable for Kind {
+    fn store(self) -> Option<Store> {
+        match self {
+            Self::KillEtcd
+            | Self::FreezeEtcd
+            | Self::PartitionEtcd
+            | Self::CutEtcdLink
+            | Self::FillDisk => Some(Store::Etcd),
+            Self::CutSchedulerDatabase
+            | Self::KillDatabase
+            | Self::FreezeDatabase
+            | Self::IsolateDatabase
+            | Self::FillDatabaseDisk
+            | Self::KillStandby
+            | Self::PromoteStandby
+            | Self::SplitDatabase => Some(Store::Postgres),
+            _ => None,
+        }
+    }
 }
 
 /// A way in which one tenant can try to degrade the scheduler for other tenants.
@@ -93,10 +143,26 @@ pub(crate) enum Step {
     Backup,
     /// Restart one replica of Dapr's scheduler
     DaprRestart,
-    /// Restart three replicas, one at a time
+    /// Restart three replicas, or two with --postgres, one at a time
     RollingUpdate,
     /// Destroy two of three replicas and their volumes, and recover
     Recover,
     /// Restart three replicas of Dapr's scheduler, one at a time
     DaprRollingUpdate,
+    /// Kill the leader of two replicas that use PostgreSQL
+    KillLeader,
+    /// Deliver a backlog of due jobs from PostgreSQL
+    Backlog,
+}
+
+impl Selectable for Step {
+    fn store(self) -> Option<Store> {
+        match self {
+            Self::Restore | Self::Restart | Self::RollingUpdate => None,
+            Self::KillLeader | Self::Backlog => Some(Store::Postgres),
+            Self::Backup | Self::DaprRestart | Self::Recover | Self::DaprRollingUpdate => {
+                Some(Store::Etcd)
+            }
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! The fault test, which injects one fault at a time and waits for recovery after each.
 
+mod database;
 mod fault;
 mod kind;
 
@@ -14,9 +15,9 @@ use self::kind::Roles;
 use crate::{
     catalog::Kind,
     check::check,
-    flags::{Flags, name, or_all},
+    flags::{Flags, name},
     history::{Event, History},
-    workload::{Workload, etcd},
+    workload::{Workload, etcd, postgres},
 };
 
 /// The interval of repeating jobs. The interval is shorter than a scheduler replica's 10 s lease.
@@ -40,6 +41,7 @@ struct Run<'r> {
 pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> Result<bool> {
     let seed = flags.seed.unwrap_or_else(|| rand::random::<u32>().into());
     println!("seed: {seed}");
+    let kinds = flags.for_store(&flags.faults)?;
     let mut run = Run {
         flags,
         testbed,
@@ -47,11 +49,11 @@ pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> 
         workload: start(testbed, history).await?,
         random: StdRng::seed_from_u64(seed),
     };
-    run.inject_faults().await?;
+    run.inject_faults(kinds).await?;
     let report = run.workload.finish().await;
     print!("\n{report}");
     let has_counters = report.counts.counter_writes > 0;
-    ensure!(has_counters, "failed to observe the counters in etcd");
+    ensure!(has_counters, "failed to observe the stored counters");
     Ok(report.violations.is_empty())
 }
 
@@ -60,10 +62,10 @@ async fn start(testbed: &Testbed, history: &History) -> Result<Workload> {
         fault::mount_small_volume(&testbed.volume(scheduler))?;
     }
     testbed.start(&[Node::Sentry]).await?;
-    let control_plane = [Node::SCHEDULERS, Node::PLACEMENTS].concat();
+    let control_plane = [testbed.schedulers(), &Node::PLACEMENTS].concat();
     testbed.start(&control_plane).await?;
     testbed.start(&Node::SIDECARS).await?;
-    let mut workload = Workload::start(history, &Node::SIDECARS, PERIOD).await?;
+    let mut workload = Workload::start(testbed, history, &Node::SIDECARS, PERIOD).await?;
     eventually(async || workload.probe().await).await?;
     workload.start_actor_calls();
     sleep(PERIOD).await;
@@ -73,9 +75,8 @@ async fn start(testbed: &Testbed, history: &History) -> Result<Workload> {
 impl Run<'_> {
     /// Injects the selected kinds of fault in random order. No kind is repeated until every kind
     /// has been injected.
-    async fn inject_faults(&mut self) -> Result<()> {
+    async fn inject_faults(&mut self, mut kinds: Vec<Kind>) -> Result<()> {
         let end = Instant::now() + self.flags.duration()?;
-        let mut kinds = or_all(&self.flags.faults).to_vec();
         loop {
             kinds.shuffle(&mut self.random);
             for &kind in &kinds {
@@ -104,10 +105,15 @@ impl Run<'_> {
     }
 
     /// Selects random targets for the next fault. Placement faults target the leader, because
-    /// followers serve no sidecars.
+    /// followers serve no sidecars. With PostgreSQL, the same applies to the scheduler.
     async fn draw_roles(&mut self) -> Result<Roles> {
         let mut schedulers = Node::SCHEDULERS;
         schedulers.shuffle(&mut self.random);
+        let databases = self.testbed.databases();
+        if databases.is_some() {
+            let leader = eventually(async || postgres::leader(self.testbed).await).await?;
+            schedulers.sort_by_key(|&replica| replica != leader);
+        }
         let mut placements = Node::PLACEMENTS;
         placements.shuffle(&mut self.random);
         let leader = eventually(async || self.placement_leader().await).await?;
@@ -115,6 +121,9 @@ impl Run<'_> {
         Ok(Roles {
             schedulers,
             placements,
+            databases: databases.map_or(Node::DATABASES, |databases| {
+                [databases.primary(), databases.standby()]
+            }),
             sidecar: Node::SIDECARS[self.random.random_range(0..Node::SIDECARS.len())],
         })
     }
@@ -171,12 +180,22 @@ impl Run<'_> {
         recovered.is_ok()
     }
 
-    async fn check_working(&self) -> Result<()> {
-        self.testbed.check_ready(&self.testbed.nodes()).await?;
+    /// Fails unless all members of the store have rejoined.
+    async fn check_store(&self) -> Result<()> {
+        if let Some(databases) = self.testbed.databases() {
+            postgres::leader(self.testbed).await?;
+            return postgres::check_standby(databases).await;
+        }
         for scheduler in Node::SCHEDULERS {
             let joined = etcd::check_membership(scheduler).await;
             joined.with_context(|| format!("{scheduler} has not rejoined"))?;
         }
+        Ok(())
+    }
+
+    async fn check_working(&self) -> Result<()> {
+        self.testbed.check_ready(&self.testbed.nodes()).await?;
+        self.check_store().await?;
         self.check_placement_streams().await?;
         self.workload.probe().await?;
         // The checker can detect a repeated delivery only after the job has caught up.

@@ -2,11 +2,11 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{Args, Parser};
-use trilby_testbed::{Node, Setup};
+use trilby_testbed::{DatabaseSetup, Node, Setup};
 
-use crate::catalog::{Attack, Kind, Step};
+use crate::catalog::{Attack, Kind, Selectable, Step, Store};
 
 /// The actor state store. daprd does not host actors without one.
 const STATE_STORE: &str = "\
@@ -24,6 +24,8 @@ const HOLD_FLAG: &str = "--unreachable-host-timeout=2m";
 const LIMIT_FLAGS: [&str; 2] = ["--tenant-limits", "--namespace-space-quota=64Mi"];
 /// The chart's shutdown delay. The chart's other flags for etcd equal the scheduler's defaults.
 const SHUTDOWN_DELAY_FLAG: &str = "--shutdown-delay-duration=3s";
+/// PostgreSQL's settings for the scale benchmark. The buffers hold the indexes of ten million jobs.
+const SCALE_SETTINGS: [&str; 2] = ["shared_buffers = 3GB", "wal_keep_size = 0"];
 
 /// Test real replicas with faults or a hostile tenant, or measure them with a million jobs
 #[derive(Debug, Parser)]
@@ -45,6 +47,9 @@ pub(crate) struct Flags {
     /// faults]
     #[arg(long, conflicts_with = "hostile_tenant")]
     pub(crate) fault_seconds: Option<u64>,
+    /// Store the jobs in PostgreSQL instead of etcd
+    #[arg(long, conflicts_with = "hostile_tenant")]
+    postgres: bool,
     /// Run a hostile tenant against the scheduler instead of injecting faults
     #[arg(long)]
     pub(crate) hostile_tenant: bool,
@@ -80,6 +85,9 @@ pub(crate) struct ScaleFlags {
     /// Store this many jobs
     #[arg(long, default_value_t = 1_000_000, requires = "scale")]
     pub(crate) jobs: u64,
+    /// Make this many jobs due at once in the step `backlog`
+    #[arg(long, default_value_t = 300_000, requires_all = ["scale", "postgres"])]
+    pub(crate) backlog_jobs: usize,
     /// Run only these steps, comma-separated. Without `restore`, use the volume that an earlier run
     /// has saved [default: all]
     #[arg(long, value_delimiter = ',', requires = "scale")]
@@ -105,6 +113,7 @@ impl Flags {
             tools: self.tools.clone(),
             output: self.output.clone(),
             state_store: STATE_STORE.into(),
+            postgres: self.postgres.then(|| self.database_setup()),
             ..Setup::default()
         };
         if self.hostile_tenant {
@@ -123,6 +132,41 @@ impl Flags {
         setup
             .placement_flags
             .extend_from_slice(&self.placement_flag);
+        setup
+    }
+
+    /// Returns the store in which the schedulers keep their jobs.
+    pub(crate) fn store(&self) -> Store {
+        if self.postgres {
+            Store::Postgres
+        } else {
+            Store::Etcd
+        }
+    }
+
+    /// Returns the selected faults or steps. If none is selected, returns all that work with the
+    /// store.
+    pub(crate) fn for_store<T: Selectable>(&self, selected: &[T]) -> Result<Vec<T>> {
+        let works = |value: &T| value.store().is_none_or(|store| store == self.store());
+        for value in selected {
+            let relation = if self.postgres {
+                "conflicts with"
+            } else {
+                "requires"
+            };
+            ensure!(works(value), "{} {relation} --postgres", name(value));
+        }
+        Ok(or_all(selected).iter().copied().filter(works).collect())
+    }
+
+    fn database_setup(&self) -> DatabaseSetup {
+        let mut setup = DatabaseSetup::default();
+        if self.scale.is_selected {
+            setup.settings = SCALE_SETTINGS.map(Into::into).into();
+        } else {
+            setup.has_standby = true;
+            setup.is_in_memory = true;
+        }
         setup
     }
 

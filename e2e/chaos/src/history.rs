@@ -25,7 +25,7 @@ pub(crate) enum Event {
     Acknowledged { job: String },
     /// A sidecar delivered a job or a reminder to its app.
     Delivered { job: String, sidecar: Node },
-    /// An etcd member reported a job's stored count of completed runs.
+    /// The store wrote a job's count of completed runs. A later write has a higher revision.
     Counted {
         job: String,
         revision: i64,
@@ -60,8 +60,7 @@ pub(crate) struct Ticks {
     pub(crate) period: Option<Duration>,
 }
 
-/// A shared, append-only list of the events in a test run. Events are listed in the order in which
-/// they were observed.
+/// A shared list of the events in a test run, sorted by time.
 #[derive(Clone, Debug)]
 pub(crate) struct History {
     /// The start time of the test run. The time is truncated to a whole second, because `@every`
@@ -114,6 +113,14 @@ impl History {
 
     pub(crate) fn record(&self, event: Event) {
         self.entries.lock().push((self.now(), event));
+    }
+
+    /// Records an event that happened at an earlier wall-clock time.
+    pub(crate) fn record_at(&self, timestamp: Timestamp, event: Event) {
+        let time = timestamp.duration_since(self.origin).unsigned_abs();
+        let mut entries = self.entries.lock();
+        let position = entries.partition_point(|(other, _)| *other <= time);
+        entries.insert(position, (time, event));
     }
 
     /// Records an event and prints it as a progress message.

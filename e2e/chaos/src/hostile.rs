@@ -35,7 +35,7 @@ pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> 
     testbed.start(&[Node::Sentry]).await?;
     testbed.start(&Node::SCHEDULERS).await?;
     testbed.start(&victim).await?;
-    let workload = Workload::start(history, &victim, PERIOD).await?;
+    let workload = Workload::start(testbed, history, &victim, PERIOD).await?;
     sleep(WARM_UP).await;
 
     let mut growth = Growth::baseline(testbed)?;

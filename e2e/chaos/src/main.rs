@@ -1,8 +1,8 @@
 //! Black-box tests of the scheduler and placement (docs/testing/fault-testing.md).
 //!
 //! ```text
-//! Testbed: sentry, schedulers with etcd, placement, daprds   (one network namespace each)
-//!   Workload: jobs, actor calls, a watch on etcd ---+
+//! Testbed: sentry, schedulers, their store, placement, daprds   (one network namespace each)
+//!   Workload: jobs, actor calls, stored counters ---+
 //!   faults, or a hostile tenant --------------------+--> History --> check --> Report
 //! ```
 //!

@@ -6,11 +6,14 @@
 //!                          └─ copy ─► Trilby, three replicas: rolling update, recovery
 //!                                       └─ volumes ─► Dapr, three replicas: rolling update
 //! ```
+//!
+//! [`postgres`] has the parts that run with `--postgres`.
 
 mod bulk;
 mod cluster;
 mod figures;
 mod memory;
+mod postgres;
 mod report;
 mod steps;
 
@@ -26,8 +29,8 @@ use trilby_testbed::{Node, Setup};
 
 use self::cluster::Cluster;
 use crate::{
-    catalog::Step,
-    flags::{Flags, or_all},
+    catalog::{Step, Store},
+    flags::Flags,
     on_testbed,
     workload::steady::SteadyLoad,
 };
@@ -44,16 +47,25 @@ enum Scheduler {
 #[derive(Debug)]
 struct Benchmark<'a> {
     flags: &'a Flags,
+    steps: Vec<Step>,
     /// The volume of one replica right after the restore. It is kept for later runs.
     saved_volume: PathBuf,
 }
 
 /// Runs the selected steps. Returns true if all of them finished, except Dapr's rolling update.
 pub(crate) async fn run(flags: &Flags) -> Result<bool> {
+    let volume = match flags.store() {
+        Store::Etcd => "volume",
+        Store::Postgres => "postgres",
+    };
     let benchmark = Benchmark {
         flags,
-        saved_volume: flags.output.join(format!("volume-{}", flags.scale.jobs)),
+        steps: flags.for_store(&flags.scale.steps)?,
+        saved_volume: flags.output.join(format!("{volume}-{}", flags.scale.jobs)),
     };
+    if flags.store() == Store::Postgres {
+        return benchmark.run_on_postgres().await;
+    }
     if benchmark.includes(&[Step::Restore]) {
         benchmark.restore().await?;
     }
@@ -166,8 +178,7 @@ impl Benchmark<'_> {
     }
 
     fn includes(&self, steps: &[Step]) -> bool {
-        let selected = or_all(&self.flags.scale.steps);
-        steps.iter().any(|step| selected.contains(step))
+        steps.iter().any(|step| self.steps.contains(step))
     }
 
     /// Announces a part of the benchmark, and returns its settings. `name` names its directory.

@@ -2,15 +2,17 @@
 
 mod apps;
 pub(crate) mod etcd;
+pub(crate) mod postgres;
 pub(crate) mod steady;
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::join_all;
+use prost::Message;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
-use trilby_testbed::{Http, Node, eventually, port};
+use trilby_testbed::{Http, Node, Testbed, eventually, port};
 
 pub(crate) use self::apps::serve_apps;
 use crate::{
@@ -52,6 +54,18 @@ struct Client {
     history: History,
 }
 
+/// A job's stored counter, reduced to the fields that the checker needs.
+#[derive(Message)]
+struct Counter {
+    #[prost(uint32, tag = "2")]
+    count: u32,
+}
+
+/// Returns the number of completed runs in a stored counter.
+fn stored_count(counter: &[u8]) -> Result<u64> {
+    Ok(Counter::decode(counter)?.count.into())
+}
+
 fn repeating_job(index: u64) -> String {
     format!("repeating-{index}")
 }
@@ -62,6 +76,7 @@ impl Workload {
     /// Schedules jobs that repeat every `period`, which must be a whole number of seconds. Then
     /// keeps scheduling one-shot jobs through each sidecar.
     pub(crate) async fn start(
+        testbed: &Testbed,
         history: &History,
         sidecars: &[Node],
         period: Duration,
@@ -72,8 +87,13 @@ impl Workload {
         };
         let mut callers = JoinSet::new();
         let mut watches = JoinSet::new();
-        for scheduler in Node::SCHEDULERS {
-            watches.spawn(etcd::watch_counters(scheduler, history.clone()));
+        if let Some(databases) = testbed.databases() {
+            postgres::audit_counters(databases).await?;
+            watches.spawn(postgres::watch_counters(databases.clone(), history.clone()));
+        } else {
+            for scheduler in Node::SCHEDULERS {
+                watches.spawn(etcd::watch_counters(scheduler, history.clone()));
+            }
         }
         eventually(async || client.reach_scheduler(Node::Sidecar(0)).await).await?;
         client.schedule_repeating_jobs(period).await?;

@@ -8,6 +8,7 @@
     reason = "any error fails the test, so callers do not distinguish errors"
 )]
 
+mod databases;
 mod http;
 mod member;
 mod names;
@@ -16,6 +17,7 @@ mod node;
 mod sandbox;
 mod testbed;
 
+pub use databases::{DatabaseSetup, Databases};
 pub use http::Http;
 pub use member::{Member, signal};
 pub use names::{APP_ID, APP_NAMESPACE, CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN};

@@ -28,12 +28,14 @@ pub mod port {
 pub enum Node {
     /// The CA.
     Sentry,
-    /// A scheduler replica with its etcd.
+    /// A scheduler replica, with its etcd unless it uses PostgreSQL.
     Scheduler(u8),
     /// A placement replica.
     Placement(u8),
     /// A daprd. All sidecars belong to one app.
     Sidecar(u8),
+    /// A PostgreSQL server, which belongs to the testbed's [`Databases`](crate::Databases).
+    Database(u8),
 }
 
 impl Node {
@@ -43,6 +45,8 @@ impl Node {
     pub const PLACEMENTS: [Self; 3] = [Self::Placement(0), Self::Placement(1), Self::Placement(2)];
     /// All sidecars.
     pub const SIDECARS: [Self; 3] = [Self::Sidecar(0), Self::Sidecar(1), Self::Sidecar(2)];
+    /// All PostgreSQL servers.
+    pub const DATABASES: [Self; 2] = [Self::Database(0), Self::Database(1)];
 
     /// Returns the third byte of the node's IPv4 subnet. Each node has its own subnet, which
     /// connects the node to the router.
@@ -52,6 +56,7 @@ impl Node {
             Self::Scheduler(index) => 10 + index,
             Self::Placement(index) => 20 + index,
             Self::Sidecar(index) => 30 + index,
+            Self::Database(index) => 40 + index,
         }
     }
 
@@ -96,6 +101,7 @@ impl fmt::Display for Node {
             Self::Scheduler(index) => write!(f, "scheduler-{index}"),
             Self::Placement(index) => write!(f, "placement-{index}"),
             Self::Sidecar(index) => write!(f, "sidecar-{index}"),
+            Self::Database(index) => write!(f, "database-{index}"),
         }
     }
 }

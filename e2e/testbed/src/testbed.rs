@@ -14,7 +14,13 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 use trilby_cluster::usage;
 
-use crate::{http::Http, member::Member, network, node::Node};
+use crate::{
+    databases::{DatabaseSetup, Databases},
+    http::Http,
+    member::Member,
+    network,
+    node::Node,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for a startup or a recovery. The timeout is longer than any retry backoff in daprd or
@@ -30,8 +36,10 @@ pub struct Setup {
     pub tools: PathBuf,
     /// The directory for logs and data. The files of the previous run are replaced.
     pub output: PathBuf,
-    /// If true, the scheduler has one replica instead of three.
+    /// If true, the scheduler has one replica instead of three, or of two with PostgreSQL.
     pub has_single_scheduler: bool,
+    /// The PostgreSQL servers in which the schedulers store their jobs. If `None`, they use etcd.
+    pub postgres: Option<DatabaseSetup>,
     /// If true, each scheduler serves the API of `trilby scheduler`. See [`Testbed::admin_directory`].
     pub has_admin_sockets: bool,
     /// Additional flags for each scheduler.
@@ -53,18 +61,20 @@ pub struct Testbed {
     pub(crate) work: PathBuf,
     logs: PathBuf,
     members: Mutex<BTreeMap<Node, Member>>,
+    pub(crate) databases: Option<Databases>,
     /// A client for the nodes' HTTP endpoints.
     pub http: Http,
 }
 
 impl Testbed {
-    /// Prepares the files, without starting any node.
+    /// Prepares the files, without starting any node except the PostgreSQL servers.
     pub fn create(setup: Setup) -> Result<Self> {
-        let testbed = Self {
+        let mut testbed = Self {
             work: empty_directory(&setup.output.join("work"))?,
             logs: empty_directory(&setup.output.join("logs"))?,
             setup,
             members: Mutex::default(),
+            databases: None,
             http: Http::default(),
         };
         command_lines::write_configuration(&testbed)?;
@@ -77,6 +87,9 @@ impl Testbed {
         // The scheduler looks for etcd in its own directory.
         for name in ["daprd", "scheduler/etcd"] {
             testbed.install(&tools.join(name))?;
+        }
+        if let Some(setup) = &testbed.setup.postgres {
+            testbed.databases = Some(Databases::start(setup, &testbed)?);
         }
         Ok(testbed)
     }
@@ -124,12 +137,19 @@ impl Testbed {
     pub fn schedulers(&self) -> &'static [Node] {
         if self.setup.has_single_scheduler {
             &[Node::Scheduler(0)]
+        } else if self.databases.is_some() {
+            &[Node::Scheduler(0), Node::Scheduler(1)]
         } else {
             &Node::SCHEDULERS
         }
     }
 
-    /// Returns the nodes that were started.
+    /// Returns the PostgreSQL servers, or `None` if the schedulers use etcd.
+    pub fn databases(&self) -> Option<&Databases> {
+        self.databases.as_ref()
+    }
+
+    /// Returns the nodes that were started, except the PostgreSQL servers.
     pub fn nodes(&self) -> Vec<Node> {
         self.members.lock().keys().copied().collect()
     }
@@ -183,6 +203,11 @@ impl Testbed {
         self.work.join(node.to_string())
     }
 
+    /// Returns the Unix socket on which a scheduler replica serves the API of `trilby scheduler`.
+    pub fn admin_socket(&self, node: Node) -> PathBuf {
+        self.admin_directory(node).join("run/admin.sock")
+    }
+
     /// Returns the path of the trust anchors file, which sentry writes when it starts.
     pub fn trust_anchors(&self) -> PathBuf {
         self.volume(Node::Sentry).join("ca.crt")
@@ -196,6 +221,7 @@ impl Drop for Testbed {
             // If this fails, the next testbed reports that the node exists.
             let _ = network::detach(node);
         }
+        self.databases = None;
         for node in Node::SCHEDULERS {
             // Fails if the volume is a plain directory.
             let _ = rustix::mount::unmount(self.volume(node), rustix::mount::UnmountFlags::DETACH);

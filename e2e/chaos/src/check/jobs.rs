@@ -2,7 +2,7 @@
 //!
 //! A job should be delivered once for each of its due times ("ticks"). A delivery does not identify
 //! its due time, so the checker compares only totals. For each job, it compares the number of due
-//! times so far, the number of deliveries, and the job's counter in etcd.
+//! times so far, the number of deliveries, and the job's stored counter.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -33,7 +33,7 @@ struct Job<'h> {
     /// Number of duplicate deliveries during each fault. The key is the fault's sequence number,
     /// that is, the number of faults injected before the delivery.
     repeats: BTreeMap<u64, u64>,
-    /// Values of the job's stored counter, keyed by etcd revision.
+    /// Values of the job's stored counter, keyed by the revision of the write.
     counts: BTreeMap<i64, u64>,
 }
 

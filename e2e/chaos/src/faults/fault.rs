@@ -9,12 +9,13 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 use trilby_cluster::output;
 use trilby_testbed::{Node, Testbed, network, signal};
 
+use super::database::DatabaseFault;
 use crate::history::{Event, History};
 
 /// The size of a scheduler's volume. The volume is stored in memory, so filling it uses this much
@@ -34,6 +35,7 @@ pub(super) enum Fault {
     Isolate(Node),
     /// Drops the packets between the first node and each node in the list.
     Cut(Node, Vec<Node>),
+    Database(Node, DatabaseFault),
 }
 
 impl Fault {
@@ -60,8 +62,12 @@ impl Fault {
             Self::KillEtcd(node) => keep_killing_etcd(testbed, node, duration).await,
             Self::FreezeEtcd(node) => freeze(testbed.etcd_pid(node)?, duration).await,
             Self::FillDisk(node) => fill(&testbed.volume(node), duration).await,
-            Self::Isolate(node) => cut(node, &all_except(node), duration).await,
+            Self::Isolate(node) => isolate(node, duration).await,
             Self::Cut(node, ref others) => cut(node, others, duration).await,
+            Self::Database(node, fault) => {
+                let databases = testbed.databases().context("the fault needs --postgres")?;
+                fault.hold(node, duration, databases).await
+            }
         }
     }
 }
@@ -74,6 +80,7 @@ impl fmt::Display for Fault {
             | Self::KillEtcd(node)
             | Self::FreezeEtcd(node)
             | Self::FillDisk(node)
+            | Self::Database(node, _)
             | Self::Isolate(node) => write!(f, "{node}"),
             Self::Cut(node, others) => {
                 let others: Vec<_> = others.iter().map(Node::to_string).collect();
@@ -110,7 +117,7 @@ async fn keep_killing_etcd(testbed: &Testbed, node: Node, duration: Duration) ->
 
 /// Keeps the volume full for `duration` by refilling it every second. Refilling is necessary
 /// because etcd frees its preallocated log space when it exits.
-async fn fill(volume: &Path, duration: Duration) -> Result<()> {
+pub(super) async fn fill(volume: &Path, duration: Duration) -> Result<()> {
     let path = volume.join("ballast");
     let end = Instant::now() + duration;
     let file = File::create(&path)?;
@@ -137,8 +144,11 @@ async fn cut(node: Node, others: &[Node], duration: Duration) -> Result<()> {
         .try_for_each(|&other| network::restore(node, other))
 }
 
-fn all_except(node: Node) -> Vec<Node> {
+/// Drops the packets between a node and all other nodes for `duration`.
+pub(super) async fn isolate(node: Node, duration: Duration) -> Result<()> {
     let replicas = [Node::SCHEDULERS, Node::PLACEMENTS, Node::SIDECARS];
-    let nodes = replicas.into_iter().flatten().chain([Node::Sentry]);
-    nodes.filter(|&other| other != node).collect()
+    let nodes = replicas.into_iter().flatten();
+    let nodes = nodes.chain(Node::DATABASES).chain([Node::Sentry]);
+    let others: Vec<_> = nodes.filter(|&other| other != node).collect();
+    cut(node, &others, duration).await
 }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use trilby_testbed::Node;
 
-use super::fault::Fault;
+use super::{database::DatabaseFault, fault::Fault};
 use crate::catalog::Kind;
 
 /// Default duration of a scheduler fault. A scheduler kills an unresponsive etcd after 60 s, and
 /// the fault lasts longer than that.
 const SCHEDULER_FAULT_DURATION: Duration = Duration::from_secs(70);
-/// Default duration of placement and sidecar faults. daprd waits 30 s for a table dissemination to
+/// Default duration of all other faults. daprd waits 30 s for a table dissemination to
 /// finish, and the fault lasts longer than that. The fault ends before placement's
 /// `--unreachable-host-timeout` expires. After that timeout, an actor may run on two hosts
 /// (docs/guides/high-availability.md).
@@ -21,6 +21,8 @@ const OTHER_FAULT_DURATION: Duration = Duration::from_secs(40);
 pub(super) struct Roles {
     pub(super) schedulers: [Node; 3],
     pub(super) placements: [Node; 3],
+    /// The PostgreSQL primary and its standby.
+    pub(super) databases: [Node; 2],
     pub(super) sidecar: Node,
 }
 
@@ -28,6 +30,7 @@ impl Kind {
     pub(super) fn fault(self, roles: &Roles) -> Fault {
         let [scheduler, peers @ ..] = roles.schedulers;
         let [leader, follower, _] = roles.placements;
+        let [primary, standby] = roles.databases;
         let sidecar = roles.sidecar;
         match self {
             Self::KillScheduler => Fault::Kill(scheduler),
@@ -39,6 +42,14 @@ impl Kind {
             Self::CutEtcdLink => Fault::Cut(scheduler, vec![peers[0]]),
             Self::FillDisk => Fault::FillDisk(scheduler),
             Self::CutSidecarScheduler => Fault::Cut(sidecar, vec![scheduler]),
+            Self::CutSchedulerDatabase => Fault::Cut(scheduler, roles.databases.into()),
+            Self::KillDatabase => Fault::Database(primary, DatabaseFault::Kill),
+            Self::FreezeDatabase => Fault::Database(primary, DatabaseFault::Freeze),
+            Self::IsolateDatabase => Fault::Isolate(primary),
+            Self::FillDatabaseDisk => Fault::Database(primary, DatabaseFault::FillDisk),
+            Self::KillStandby => Fault::Database(standby, DatabaseFault::Kill),
+            Self::PromoteStandby => Fault::Database(primary, DatabaseFault::Failover),
+            Self::SplitDatabase => Fault::Database(primary, DatabaseFault::SplitBrain),
             Self::KillPlacement => Fault::Kill(leader),
             Self::FreezePlacement => Fault::Freeze(leader),
             Self::IsolatePlacement => Fault::Isolate(leader),

@@ -1,4 +1,4 @@
-//! Generates the backup that fills the scheduler.
+//! Generates the jobs that fill the scheduler.
 
 use std::{
     fs::File,
@@ -24,6 +24,8 @@ use trilby_testbed::{APP_ID, APP_NAMESPACE};
 pub(super) const NAMESPACE_PREFIX: &str = "prod-";
 /// The only restored job that is due. It belongs to the sidecar's app and repeats.
 pub(super) const DUE_JOB: &str = "restored";
+/// The prefix of the names of the jobs that form a backlog.
+pub(super) const BACKLOG_PREFIX: &str = "backlog-";
 
 const NAMESPACES: u64 = 8;
 const ACTOR_TYPES: [&str; 3] = ["DeviceActor", "ShoppingCartActor", "SubscriptionActor"];
@@ -54,7 +56,8 @@ pub(super) fn write_backup(path: &Path, jobs: u64) -> Result<u64> {
     Ok(bytes as u64)
 }
 
-fn due_job(now: Timestamp) -> Result<Job> {
+/// Returns [`DUE_JOB`].
+pub(super) fn due_job(now: Timestamp) -> Result<Job> {
     let spec = Spec {
         schedule: Some("@every 10s".into()),
         payload: Some(job_payload(DUE_JOB.into())),
@@ -64,9 +67,26 @@ fn due_job(now: Timestamp) -> Result<Job> {
     job(&metadata, DUE_JOB, spec, now, None)
 }
 
+/// Returns a one-shot job of the sidecar's app that is due at `now`.
+pub(super) fn backlog_job(index: usize, now: Timestamp) -> Result<Job> {
+    let spec = Spec {
+        due_time: Some("0s".into()),
+        payload: Some(job_payload(format!("{index:0100}"))),
+        ..Spec::default()
+    };
+    let metadata = metadata(APP_NAMESPACE, APP_ID, Target::Job(TargetJob {}));
+    job(
+        &metadata,
+        &format!("{BACKLOG_PREFIX}{index}"),
+        spec,
+        now,
+        None,
+    )
+}
+
 /// Returns a job that is next due in one to two days. Of ten jobs, one is a one-shot job of an app,
 /// one is a repeating reminder that has fired, and eight are repeating reminders that have not.
-fn bulk_job(index: u64, now: Timestamp) -> Result<Job> {
+pub(super) fn bulk_job(index: u64, now: Timestamp) -> Result<Job> {
     let namespace = format!("{NAMESPACE_PREFIX}{}", rand::random_range(0..NAMESPACES));
     let id = format!("{:032x}", rand::random::<u128>());
     let data = format!(

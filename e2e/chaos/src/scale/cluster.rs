@@ -26,7 +26,7 @@ pub(super) struct Cluster<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) history: &'a History,
     /// The size that each replica reports when it has loaded the bulk jobs. `None` for Dapr's
-    /// scheduler, which has no such metric.
+    /// scheduler, which has no such metric, and with PostgreSQL, from which they are not loaded.
     pub(super) bulk_bytes: Option<u64>,
 }
 

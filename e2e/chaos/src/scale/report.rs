@@ -29,6 +29,15 @@ pub(super) fn delays(period: &str, figures: &Figures) {
     }
 }
 
+/// Prints the delays, the losses and the repeats during a failure.
+pub(super) fn losses(figures: &Figures) {
+    delays("meanwhile", figures);
+    let lost = format!("{} of {}", figures.lost_jobs, figures.acknowledged);
+    figure("acknowledged jobs lost", lost);
+    figure("ticks of one-second jobs lost", figures.lost_ticks);
+    figure("repeated deliveries", figures.repeats);
+}
+
 /// Prints how long after the start of the period, `since`, jobs fired again.
 pub(super) fn resumption(event: &str, since: Duration, figures: &Figures) {
     let elapsed = |time: Option<Duration>| time.map(|time| time.saturating_sub(since));

@@ -11,12 +11,12 @@ use super::{bulk, cluster::Cluster, report};
 use crate::workload::{etcd, steady};
 
 /// How long the delays are observed while nothing else happens.
-const REST: Duration = Duration::from_secs(15);
+pub(super) const REST: Duration = Duration::from_secs(15);
 /// How long the delays are still observed after a command, to include the ticks that it held up.
 const AFTERMATH: Duration = Duration::from_secs(2);
 /// After this time, every one-shot job that was acknowledged earlier is overdue.
-const ONE_SHOT_HORIZON: Duration = Duration::from_secs(18);
-const FIRST_REPLICA: Node = Node::Scheduler(0);
+pub(super) const ONE_SHOT_HORIZON: Duration = Duration::from_secs(18);
+pub(super) const FIRST_REPLICA: Node = Node::Scheduler(0);
 
 /// Restores the bulk jobs into a replica that has only the jobs of the load.
 pub(super) async fn restore(cluster: &Cluster<'_>, file: &Path) -> Result<()> {
@@ -103,12 +103,7 @@ pub(super) async fn recover(cluster: &Cluster<'_>) -> Result<()> {
     report::resumption("`recover`", start, &cluster.figures(start));
 
     sleep(ONE_SHOT_HORIZON).await;
-    let figures = cluster.figures(disaster);
-    report::delays("meanwhile", &figures);
-    let lost = format!("{} of {}", figures.lost_jobs, figures.acknowledged);
-    report::figure("acknowledged jobs lost", lost);
-    report::figure("ticks of one-second jobs lost", figures.lost_ticks);
-    report::figure("repeated deliveries", figures.repeats);
+    report::losses(&cluster.figures(disaster));
     cluster.report_memory()?;
     let file = cluster
         .testbed
@@ -118,7 +113,8 @@ pub(super) async fn recover(cluster: &Cluster<'_>) -> Result<()> {
     check_bulk_jobs(cluster, &file).await
 }
 
-async fn rest(cluster: &Cluster<'_>) {
+/// Reports the delays while nothing else happens.
+pub(super) async fn rest(cluster: &Cluster<'_>) {
     let start = cluster.history.now();
     sleep(REST).await;
     report::delays("at rest", &cluster.figures(start));

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt, stream};
-use prost::Message;
 use tokio::time::sleep;
 use tonic::transport::{Channel, Endpoint};
 use trilby_proto::etcd::{
@@ -15,17 +14,11 @@ use trilby_proto::etcd::{
 };
 use trilby_testbed::{JOB_PREFIX, Node, port};
 
+use super::stored_count;
 use crate::history::{Event, History};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A job's counter as stored in etcd, reduced to the fields that the checker needs.
-#[derive(Message)]
-struct Counter {
-    #[prost(uint32, tag = "2")]
-    count: u32,
-}
 
 /// Watches the etcd member of `scheduler`, and records every write to a job's counter. Continues to
 /// watch after the member restarts.
@@ -69,7 +62,7 @@ fn counted(counter: &KeyValue, prefix: &str) -> Result<Event> {
     Ok(Event::Counted {
         job: key.trim_start_matches(prefix).to_owned(),
         revision: counter.mod_revision,
-        count: Counter::decode(&*counter.value)?.count.into(),
+        count: stored_count(&counter.value)?,
     })
 }
 

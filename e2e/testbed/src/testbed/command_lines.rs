@@ -2,7 +2,7 @@
 
 use std::{fs, process::Command};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 
 use super::Testbed;
 use crate::{
@@ -32,6 +32,7 @@ pub(crate) fn command(node: Node, testbed: &Testbed) -> Result<Command> {
         Node::Scheduler(_) => ("./scheduler", scheduler(node, testbed)),
         Node::Placement(_) => ("./placement", placement(node, testbed)),
         Node::Sidecar(_) => ("./daprd", sidecar(node, testbed)),
+        Node::Database(_) => bail!("{node} is started when the testbed is created"),
     };
     let mut command = Command::new("ip");
     command.args(["netns", "exec", &node.to_string(), program]);
@@ -59,22 +60,30 @@ fn sentry(testbed: &Testbed) -> Vec<String> {
 }
 
 fn scheduler(node: Node, testbed: &Testbed) -> Vec<String> {
+    let mut own = match &testbed.databases {
+        Some(databases) => databases.scheduler_flags(),
+        None => etcd(node, testbed),
+    };
+    if testbed.setup.has_admin_sockets {
+        let socket = testbed.admin_socket(node);
+        own.push(format!("--admin-socket={}", socket.display()));
+    }
+    let extra = testbed.setup.scheduler_flags.clone();
+    [replica(node, testbed), own, extra].concat()
+}
+
+/// Returns the flags of a scheduler that runs an etcd member.
+fn etcd(node: Node, testbed: &Testbed) -> Vec<String> {
     let peers = list(testbed.schedulers(), |peer| {
         format!("{}=https://{}:2380", id(peer), dns_name(peer))
     });
-    let mut own = vec![
+    vec![
         format!("--etcd-initial-cluster={peers}"),
         format!("--etcd-data-dir={}", testbed.volume(node).display()),
         format!("--identity-directory-write={node}-tls"),
         // The test watches the stored counters.
         "--etcd-client-listen-address=0.0.0.0".into(),
-    ];
-    if testbed.setup.has_admin_sockets {
-        let socket = testbed.admin_directory(node).join("run/admin.sock");
-        own.push(format!("--admin-socket={}", socket.display()));
-    }
-    let extra = testbed.setup.scheduler_flags.clone();
-    [replica(node, testbed), own, extra].concat()
+    ]
 }
 
 fn placement(node: Node, testbed: &Testbed) -> Vec<String> {

@@ -1,0 +1,119 @@
+//! The measurements that are specific to PostgreSQL.
+
+use std::{collections::HashSet, time::Duration};
+
+use anyhow::{Result, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
+use jiff::Timestamp;
+use tokio::time::{sleep, timeout_at};
+use tonic::transport::Endpoint;
+use trilby_proto::backup::v1::{BeginRequest, ImportRequest, Job, restores_client::RestoresClient};
+
+use crate::{
+    history::{Entry, Event},
+    scale::{
+        bulk,
+        cluster::Cluster,
+        report,
+        steps::{FIRST_REPLICA, ONE_SHOT_HORIZON, REST},
+    },
+    workload::postgres::leader,
+};
+
+/// The number of jobs in one request, as in `trilby scheduler restore`.
+const BATCH_JOBS: usize = 2_000;
+/// The number of requests that are sent concurrently.
+const CONCURRENT_IMPORTS: usize = 6;
+
+/// Restores the bulk jobs without a backup file, which would need half as much disk as the table.
+pub(super) async fn restore(cluster: &Cluster<'_>) -> Result<()> {
+    let now = Timestamp::now();
+    let jobs = (0..cluster.flags.scale.jobs).map(|index| bulk::bulk_job(index, now));
+    let start = cluster.history.now();
+    import(cluster, jobs.chain([bulk::due_job(now)])).await?;
+    report::time("duration of the restore", cluster.elapsed(start));
+    report::delays("during the restore", &cluster.figures(start));
+    cluster.report_memory()
+}
+
+/// Kills the leader, and starts it again only after the standby has taken over.
+pub(super) async fn kill_leader(cluster: &Cluster<'_>) -> Result<()> {
+    println!("Loss of the leader");
+    let testbed = cluster.testbed;
+    let node = leader(testbed).await?;
+    let start = cluster.history.now();
+    testbed.member(node)?.kill()?;
+    // The deliveries from before the kill must not count as a steady load.
+    sleep(REST).await;
+    cluster.settle(cluster.deadline()).await?;
+    sleep(ONE_SHOT_HORIZON).await;
+    report::losses(&cluster.figures(start));
+    testbed.member(node)?.restart()?;
+    let is_ready = async || testbed.check_ready(&[node]).await;
+    cluster.wait(cluster.deadline(), is_ready).await?;
+    cluster.report_memory()
+}
+
+/// Makes many jobs of the sidecar's app due at once, and waits until the app has received them all.
+pub(super) async fn backlog(cluster: &Cluster<'_>) -> Result<()> {
+    let jobs = cluster.flags.scale.backlog_jobs;
+    println!("Backlog of {jobs} jobs");
+    let now = Timestamp::now();
+    // Restored jobs do not fire until the restore has finished.
+    import(
+        cluster,
+        (0..jobs).map(|index| bulk::backlog_job(index, now)),
+    )
+    .await?;
+    let start = cluster.history.now();
+    let is_drained = async || {
+        // Counting is too expensive for the usual polling interval.
+        sleep(Duration::from_secs(1)).await;
+        let deliveries = cluster
+            .history
+            .read(|entries| backlog_deliveries(entries).count());
+        ensure!(deliveries >= jobs, "{deliveries} jobs were delivered");
+        let names = |entries: &[Entry]| backlog_deliveries(entries).collect::<HashSet<_>>().len();
+        let missing = jobs - cluster.history.read(names);
+        ensure!(missing == 0, "{missing} jobs were not delivered");
+        Ok(deliveries - jobs)
+    };
+    let repeats = cluster.wait(cluster.deadline(), is_drained).await?;
+    report::time("time to deliver the backlog", cluster.elapsed(start));
+    report::figure("repeated deliveries of the backlog", repeats);
+    cluster.report_memory()?;
+    cluster.settle(cluster.deadline()).await?;
+    report::delays("of the same app", &cluster.figures(start));
+    Ok(())
+}
+
+fn backlog_deliveries(entries: &[Entry]) -> impl Iterator<Item = &str> {
+    entries.iter().filter_map(|(_, event)| match event {
+        Event::Delivered { job, .. } => job.strip_prefix(bulk::BACKLOG_PREFIX),
+        _ => None,
+    })
+}
+
+/// Stores jobs through the API that `trilby scheduler restore` uses.
+async fn import(cluster: &Cluster<'_>, jobs: impl Iterator<Item = Result<Job>>) -> Result<()> {
+    let socket = cluster.testbed.admin_socket(FIRST_REPLICA);
+    let endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()))?;
+    let mut client = RestoresClient::new(endpoint.connect().await?);
+    let begin = BeginRequest {
+        source: "the scale benchmark".into(),
+        ..BeginRequest::default()
+    };
+    let restore = client.begin(begin).await?.into_inner().restore;
+    let batches = stream::iter(jobs).chunks(BATCH_JOBS).map(Ok);
+    let imports = batches.try_for_each_concurrent(CONCURRENT_IMPORTS, |jobs| async {
+        let request = ImportRequest {
+            restore: restore.clone(),
+            jobs: jobs.into_iter().collect::<Result<_>>()?,
+        };
+        client.clone().import(request).await?;
+        anyhow::Ok(())
+    });
+    timeout_at(cluster.deadline(), imports).await??;
+    client.finish(restore.unwrap_or_default()).await?;
+    Ok(())
+}

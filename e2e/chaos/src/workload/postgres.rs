@@ -1,0 +1,98 @@
+//! Observes the schedulers' PostgreSQL database.
+//!
+//! Polling the jobs would miss a counter that is set back and advanced again. A trigger therefore
+//! copies every write of a counter, with its time, into a table of the test. The copy is committed
+//! and replicated together with the write.
+
+use std::{collections::HashSet, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
+use tokio::time::sleep;
+use trilby_testbed::{Databases, JOB_PREFIX, Node, Testbed, port};
+
+use super::stored_count;
+use crate::history::{Event, History};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+const CREATE_TRIGGER: &str = "
+    CREATE TABLE counter_writes (time timestamptz, name bytea, counter bytea);
+    CREATE FUNCTION copy_counter() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$
+    BEGIN
+        INSERT INTO public.counter_writes VALUES (clock_timestamp(), NEW.name, NEW.counter);
+        RETURN NULL;
+    END $$;
+    CREATE TRIGGER copy_counter AFTER UPDATE ON trilby.jobs
+        FOR EACH ROW EXECUTE FUNCTION copy_counter()";
+
+/// Returns the recent writes. A write becomes visible only when the standby has confirmed it, so
+/// the window is longer than a fault and the recovery from it.
+const SELECT_WRITES: &str = "
+    SELECT (extract(epoch FROM time) * 1000000)::bigint, encode(counter, 'hex'),
+        convert_from(name, 'UTF8')
+    FROM counter_writes WHERE time > now() - interval '5 minutes'";
+
+/// Installs the trigger. A scheduler must have created its schema.
+pub(super) async fn audit_counters(databases: &Databases) -> Result<()> {
+    databases.query(CREATE_TRIGGER).await.map(drop)
+}
+
+/// Records every write to a job's counter, at the time of the write.
+pub(super) async fn watch_counters(databases: Databases, history: History) {
+    let mut seen = HashSet::new();
+    loop {
+        // Faults interrupt the queries. The next successful query returns the writes in between.
+        let rows = databases.query(SELECT_WRITES).await.unwrap_or_default();
+        for row in rows.lines() {
+            if seen.insert(row.to_owned())
+                && let Some((time, event)) = counted(row)
+            {
+                history.record_at(time, event);
+            }
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Parses a row of [`SELECT_WRITES`]. Returns `None` for a reminder.
+fn counted(row: &str) -> Option<(Timestamp, Event)> {
+    let (microseconds, row) = row.split_once('|')?;
+    let (counter, name) = row.split_once('|')?;
+    let revision = microseconds.parse().ok()?;
+    let event = Event::Counted {
+        job: name.strip_prefix(JOB_PREFIX)?.to_owned(),
+        revision,
+        count: stored_count(&from_hex(counter)?).ok()?,
+    };
+    Some((Timestamp::from_microsecond(revision).ok()?, event))
+}
+
+fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let byte = |start| u8::from_str_radix(text.get(start..start + 2)?, 16).ok();
+    (0..text.len()).step_by(2).map(byte).collect()
+}
+
+/// Returns the scheduler that leads. Fails unless exactly one replica reports that it does.
+pub(crate) async fn leader(testbed: &Testbed) -> Result<Node> {
+    let mut leaders = Vec::new();
+    for &replica in testbed.schedulers() {
+        let url = replica.url(port::METRICS, "/metrics");
+        let metrics = testbed.http.get(&url).await?;
+        if metrics
+            .lines()
+            .any(|line| line == "trilby_scheduler_leader 1")
+        {
+            leaders.push(replica);
+        }
+    }
+    ensure!(leaders.len() < 2, "several schedulers lead: {leaders:?}");
+    leaders.pop().context("the scheduler has no leader")
+}
+
+/// Fails unless the primary has a synchronous standby.
+pub(crate) async fn check_standby(databases: &Databases) -> Result<()> {
+    let states = databases.query("SELECT sync_state FROM pg_stat_replication");
+    ensure!(states.await? == "sync", "the standby is not synchronous");
+    Ok(())
+}
