@@ -5,6 +5,7 @@ mod availability;
 mod conflicts;
 mod installation;
 mod isolation;
+mod job_store;
 mod keys;
 mod mesh;
 mod observability;
@@ -30,8 +31,9 @@ use trilby_model::Kind::{
 
 use crate::FactSource::{
     ApiKeys, BundleRepairs, Crds, CronJobs, DaemonSets, Deployments, DisruptionBudgets, Jobs,
-    Namespaces, NetworkPolicies, Nodes, Pods, Resources, SchedulerClaims, SecretReaders, Services,
-    SharedInstances, SidecarRollouts, StatefulSets, StorageClasses, TrustBundles, Webhooks,
+    Namespaces, NetworkPolicies, Nodes, Pods, Resources, SchedulerClaims, SchedulerWarnings,
+    SecretReaders, Services, SharedInstances, SidecarRollouts, StatefulSets, StorageClasses,
+    TrustBundles, Webhooks,
 };
 use crate::finding::Findings;
 use crate::{FactSource, Facts};
@@ -95,6 +97,12 @@ rules! {
     availability::volume_sizes finds [SchedulerVolumeSmall] checks [SchedulerClaims] needs [];
     availability::storage_classes finds [StorageClassNotFound, SchedulerVolumeNotExpandable]
         checks [SchedulerClaims] needs [StorageClasses, StatefulSets];
+    availability::outdated_volumes finds [SchedulerVolumeOutdated]
+        checks [SchedulerClaims] needs [StatefulSets];
+
+    job_store::paused finds [SchedulerPaused] checks [StatefulSets] needs [];
+    job_store::database finds [DatabaseUnavailable, DatabaseNotDurable]
+        checks [SchedulerWarnings] needs [StatefulSets, Pods];
 
     isolation::tenant_limits finds [TenantLimitsDisabled] checks [StatefulSets] needs [];
     isolation::actor_holds finds [ActorsMayRunTwice] checks [StatefulSets, Resources(Component)] needs [];
@@ -214,7 +222,11 @@ rules! {
 rules! {
     BEFORE_UPGRADES:
 
-    upgrade::services finds [ReleaseSkipped, SchedulerWillStop, SchedulerCannotScale, VolumeClaimsDiffer]
+    upgrade::services
+        finds [
+            ReleaseSkipped, SchedulerWillStop, SchedulerCannotScale, SchedulerStoreChanges,
+            VolumeClaimsDiffer
+        ]
         checks [Deployments, StatefulSets] needs [];
     values::ignored finds [ValueIgnored] checks [] needs [];
     values::registry finds [SidecarImageNotMirrored] checks [] needs [];

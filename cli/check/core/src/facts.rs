@@ -139,7 +139,8 @@ impl Facts {
     pub fn prune(&mut self, source: FactSource, existing: &BTreeSet<ObjectKey>) {
         let kind = source.resource_type().kind;
         let known = self.keys().chain(self.exceptions.keys());
-        let gone = known.filter(|key| key.kind == kind && !existing.contains(key));
+        let of_source = known.filter(|key| key.kind == kind && source.is_relevant(&key.name));
+        let gone = of_source.filter(|key| !existing.contains(key));
         for key in gone.cloned().collect::<Vec<_>>() {
             self.delete(&key);
         }

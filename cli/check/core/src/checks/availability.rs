@@ -6,8 +6,8 @@ use serde_json::Value;
 use trilby_config::Quantity;
 use trilby_diagnostics::Reason::{
     DrainBlocked, NoDisruptionBudget, NoPriorityClass, NoResourceRequests, ReplicasColocated,
-    SchedulerInMemory, SchedulerNotBackedUp, SchedulerVolumeNotExpandable, SchedulerVolumeSmall,
-    SingleReplica, StorageClassNotFound,
+    SchedulerInMemory, SchedulerNotBackedUp, SchedulerVolumeNotExpandable, SchedulerVolumeOutdated,
+    SchedulerVolumeSmall, SingleReplica, StorageClassNotFound,
 };
 
 use crate::facts::{OPERATOR, SCHEDULER};
@@ -34,8 +34,9 @@ pub(super) fn replicas(facts: &Facts, findings: &mut Findings) {
 
 pub(super) fn backups(facts: &Facts, findings: &mut Findings) {
     for scheduler in facts.schedulers().filter(|service| service.is_trilby()) {
-        // The operator of an external etcd has other means to back it up.
-        let is_embedded = scheduler.switch("etcd-embed") != Some(false);
+        // The operator of an external etcd or of a database has other means to back it up.
+        let is_embedded =
+            scheduler.switch("etcd-embed") != Some(false) && !scheduler.uses_postgres();
         let has_backups = scheduler.switch("serve-backups") == Some(true);
         if is_embedded && !has_backups && is_in_production(facts, &scheduler.key.namespace) {
             let message = "scheduled backups of the jobs and reminders are disabled";
@@ -139,9 +140,21 @@ pub(super) fn pod_specs(facts: &Facts, findings: &mut Findings) {
 }
 
 /// Returns the PVCs of the schedulers.
-fn claims(facts: &Facts) -> impl Iterator<Item = (&ObjectKey, &Value)> {
+fn all_claims(facts: &Facts) -> impl Iterator<Item = (&ObjectKey, &Value)> {
     let all = facts.objects(FactSource::SchedulerClaims);
     all.filter(|(_, claim)| claim["metadata"]["labels"]["app"] == SCHEDULER)
+}
+
+/// Returns the PVCs of the schedulers that use etcd.
+fn claims(facts: &Facts) -> impl Iterator<Item = (&ObjectKey, &Value)> {
+    all_claims(facts).filter(|(key, _)| !is_outdated(facts, key))
+}
+
+pub(super) fn outdated_volumes(facts: &Facts, findings: &mut Findings) {
+    for (key, _) in all_claims(facts).filter(|(key, _)| is_outdated(facts, key)) {
+        let message = "the scheduler uses PostgreSQL instead of this volume";
+        findings.add(SchedulerVolumeOutdated, key, message);
+    }
 }
 
 pub(super) fn volume_sizes(facts: &Facts, findings: &mut Findings) {
@@ -181,7 +194,15 @@ pub(super) fn storage_classes(facts: &Facts, findings: &mut Findings) {
 /// Returns true if the scheduler in the namespace of `claim` uses PVCs. A PVC can be left over from
 /// an earlier Helm release, while the current release stores jobs in memory.
 fn is_needed(facts: &Facts, claim: &ObjectKey) -> bool {
-    let mut schedulers = facts.services().filter(|service| service.name == SCHEDULER);
-    let scheduler = schedulers.find(|scheduler| scheduler.key.namespace == claim.namespace);
-    scheduler.is_some_and(|scheduler| scheduler.claim_template().is_object())
+    scheduler_of(facts, claim).is_some_and(|scheduler| scheduler.claim_template().is_object())
+}
+
+/// Returns true if `claim` is left over from before a move to PostgreSQL.
+fn is_outdated(facts: &Facts, claim: &ObjectKey) -> bool {
+    scheduler_of(facts, claim).is_some_and(Service::uses_postgres)
+}
+
+fn scheduler_of<'a>(facts: &'a Facts, claim: &ObjectKey) -> Option<Service<'a>> {
+    let mut schedulers = facts.schedulers();
+    schedulers.find(|scheduler| scheduler.key.namespace == claim.namespace)
 }

@@ -6,7 +6,8 @@ use std::str::FromStr;
 use serde_json::Value;
 use trilby_diagnostics::Reason::{
     ReleaseSkipped, ResourceWillBeIgnored, RollbackImpossible, SchedulerCannotScale,
-    SchedulerWillStop, SidecarsTooOld, TrustBundleWillBeEmptied, VolumeClaimsDiffer,
+    SchedulerStoreChanges, SchedulerWillStop, SidecarsTooOld, TrustBundleWillBeEmptied,
+    VolumeClaimsDiffer,
 };
 use trilby_model::{Kind, Release};
 
@@ -61,7 +62,19 @@ fn scheduler(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
         findings.add(SchedulerWillStop, scheduler.key, message);
         return;
     }
-    scheduler_replicas(target, scheduler, findings);
+    let message = match (scheduler.uses_postgres(), target.selects_postgres()) {
+        (true, true) => return,
+        (true, false) => "the scheduler uses PostgreSQL, but would use etcd after the upgrade",
+        (false, true) => "the scheduler uses etcd, but would use PostgreSQL after the upgrade",
+        (false, false) => {
+            scheduler_replicas(target, scheduler, findings);
+            return scheduler_volumes(target, scheduler, findings);
+        }
+    };
+    findings.add(SchedulerStoreChanges, scheduler.key, message);
+}
+
+fn scheduler_volumes(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
     let claim = &scheduler.claim_template()["spec"];
     let current = claim["resources"]["requests"]["storage"].as_str();
     let in_memory = target.parsed("/dapr_scheduler/cluster/inMemoryStorage") == Some(true);
@@ -196,6 +209,13 @@ impl Target {
     /// Returns true if the target is a version of Trilby's chart.
     pub(super) fn is_trilby(&self) -> bool {
         self.version.contains("trilby")
+    }
+
+    /// Returns true if the scheduler would store its jobs in PostgreSQL. Dapr's chart ignores the
+    /// value.
+    fn selects_postgres(&self) -> bool {
+        let secret = self.value("/dapr_scheduler/postgres/secretName").as_str();
+        self.is_trilby() && secret.is_some_and(|name| !name.is_empty())
     }
 
     fn value(&self, pointer: &str) -> &Value {

@@ -93,7 +93,9 @@ impl Facts {
     fn of_kind(&self, source: FactSource) -> impl Iterator<Item = (&ObjectKey, &Value)> {
         let kind = source.resource_type().kind;
         let range = self.others.range(ObjectKey::new(kind, "", "")..);
-        range.take_while(move |(key, _)| *key.kind == *kind)
+        range
+            .take_while(move |(key, _)| *key.kind == *kind)
+            .filter(move |(key, _)| source.is_relevant(&key.name))
     }
 
     /// Returns the namespaces that contain a control plane, as identified by injector webhooks.

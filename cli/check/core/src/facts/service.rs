@@ -71,14 +71,20 @@ impl<'a> Service<'a> {
     }
 
     /// Returns true if the service is available when it has the given number of ready pods.
-    /// Placement and the scheduler need a majority of their replicas. Other services need one pod.
+    /// Placement and a scheduler with etcd need a majority of their replicas. Other services need
+    /// one pod.
     pub fn works_with(self, pods: i64) -> bool {
-        let needs_majority = [PLACEMENT, SCHEDULER].contains(&self.name);
+        let needs_majority = [PLACEMENT, SCHEDULER].contains(&self.name) && !self.uses_postgres();
         if needs_majority {
             pods * 2 > self.replicas()
         } else {
             pods > 0
         }
+    }
+
+    /// Returns true if the service is a scheduler that stores its jobs in PostgreSQL.
+    pub(crate) fn uses_postgres(self) -> bool {
+        self.flag("postgres-url-file").is_some()
     }
 
     /// Returns false for the single pod that takes backups, on which no running app depends.

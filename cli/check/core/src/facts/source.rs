@@ -5,6 +5,8 @@ use trilby_crds::ResourceType;
 use trilby_model::Kind;
 use trilby_operator_core::service::WorkloadKind;
 
+use super::SCHEDULER;
+
 /// A kind of object that facts are read from. Each source is listed separately and can fail
 /// separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +49,8 @@ pub enum FactSource {
     Crds,
     /// Events in which sentry reports that it repaired a modified trust bundle.
     BundleRepairs,
+    /// The warnings that scheduler replicas have published as Events about their pods.
+    SchedulerWarnings,
     /// The `dapr-secret-reader` role bindings. Dapr's chart creates them to let pods read Secrets.
     SecretReaders,
     /// `NetworkPolicy` objects, to detect namespaces that have none.
@@ -70,6 +74,7 @@ impl FactSource {
             Self::Nodes,
             Self::Crds,
             Self::BundleRepairs,
+            Self::SchedulerWarnings,
             Self::SecretReaders,
             Self::NetworkPolicies,
             Self::SidecarRollouts,
@@ -139,7 +144,7 @@ impl FactSource {
                 "CustomResourceDefinition",
                 "customresourcedefinitions",
             ),
-            Self::BundleRepairs => ("", "v1", "Event", "events"),
+            Self::BundleRepairs | Self::SchedulerWarnings => ("", "v1", "Event", "events"),
             Self::SecretReaders => (
                 "rbac.authorization.k8s.io",
                 "v1",
@@ -165,17 +170,23 @@ impl FactSource {
             Self::SchedulerClaims => (None, Some("app=dapr-scheduler-server")),
             Self::Crds => (None, Some("app.kubernetes.io/part-of=dapr")),
             Self::BundleRepairs => (Some("reason=TrustBundleRepaired"), None),
+            Self::SchedulerWarnings => {
+                (Some("reportingComponent=dapr-scheduler,type=Warning"), None)
+            }
             Self::SecretReaders => (Some("metadata.name=dapr-secret-reader"), None),
             _ => (None, None),
         }
     }
 
     /// Returns true if the checks need the object with this name. This filter is needed because a
-    /// server may ignore the list selectors.
+    /// server may ignore the list selectors. It also separates the two sources of Events, whose
+    /// names begin with the name of their object.
     pub(super) fn is_relevant(self, name: &str) -> bool {
         match self {
             Self::TrustBundles => name == "dapr-trust-bundle",
             Self::SecretReaders => name == "dapr-secret-reader",
+            Self::BundleRepairs => !name.starts_with(SCHEDULER),
+            Self::SchedulerWarnings => name.starts_with(SCHEDULER),
             Self::Services => name.ends_with("-dapr"),
             _ => true,
         }

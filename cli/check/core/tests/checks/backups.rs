@@ -19,7 +19,7 @@ pub(crate) fn enable(cluster: &mut Cluster, ready: i64) {
     cluster.patch("Deployment dapr-system/dapr-scheduler-backups", &backups);
 }
 
-fn set_flag(cluster: &mut Cluster, flag: &str) {
+pub(crate) fn set_flag(cluster: &mut Cluster, flag: &str) {
     cluster.edit(SCHEDULER, |scheduler| {
         scheduler["spec"]["template"]["spec"]["containers"][0]["args"] = json!([flag]);
     });
@@ -29,6 +29,7 @@ fn set_flag(cluster: &mut Cluster, flag: &str) {
 #[case::no_backups("--etcd-embed=true", "1.18.2-trilby.2", true)]
 #[case::backups("--serve-backups", "1.18.2-trilby.2", false)]
 #[case::external_etcd("--etcd-embed=false", "1.18.2-trilby.2", false)]
+#[case::postgres("--postgres-url-file=/url", "1.18.2-trilby.2", false)]
 #[case::dapr("--etcd-embed=true", "1.18.2", false)]
 fn ha_mode_needs_backups(#[case] flag: &str, #[case] version: &str, #[case] expected: bool) {
     let mut cluster = Cluster::healthy();

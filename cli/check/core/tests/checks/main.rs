@@ -4,6 +4,7 @@
 
 mod backups;
 mod cluster;
+mod job_store;
 mod keys;
 mod mesh;
 mod opt_in;
@@ -749,6 +750,7 @@ fn every_reason_has_a_case() {
         include_str!("main.rs"),
         include_str!("mesh.rs"),
         include_str!("opt_in.rs"),
+        include_str!("job_store.rs"),
         include_str!("probes.rs"),
         include_str!("remedies.rs"),
         include_str!("rollouts.rs"),
