@@ -43,7 +43,7 @@ pub(crate) enum Command {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Rebuild the scheduler from one replica after most replicas have lost their volumes
+    /// Rebuild the scheduler's etcd from one replica after most replicas have lost their volumes
     ///
     /// Start the other replicas with empty volumes first. The command works on a copy of the
     /// surviving replica's data, and keeps the original.

@@ -40,7 +40,8 @@ async fn plan(replica: Channel, request: &RecoverRequest) -> Result<RecoveryPlan
         Err(CallError(status)) if status.code() == Code::Unimplemented => {
             bail!(
                 "this scheduler does not run an etcd cluster of its own, so it has no replica to \
-                 recover from; if its jobs are lost, restore a backup"
+                 recover from; if its jobs are lost, restore a backup. If it uses PostgreSQL, \
+                 recover the database instead; see docs/guides/scheduler-postgresql.md"
             )
         }
         plan => Ok(plan?.into_inner()),

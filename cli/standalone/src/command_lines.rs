@@ -10,7 +10,10 @@ use trilby_config::GoDuration;
 use trilby_scheduler::LimitFlags;
 use trilby_scheduler_backup::admin;
 
-use crate::peers::{Peers, address};
+use crate::{
+    job_store::{JobStore, etcd_data, jobs},
+    peers::{Peers, address},
+};
 
 const TEN_YEARS: &str = "87600h";
 
@@ -54,6 +57,8 @@ pub(crate) struct Settings<'s> {
     pub(crate) unreachable_host_timeout: Option<GoDuration>,
     /// Overrides the scheduler's limits for each namespace.
     pub(crate) limits: Option<&'s LimitFlags>,
+    /// `None` stores the jobs in the data directory.
+    pub(crate) job_store: Option<&'s JobStore>,
     /// If true, `trilby scheduler` can reach the scheduler through a socket in the data directory.
     pub(crate) has_admin_socket: bool,
 }
@@ -130,18 +135,47 @@ impl Settings<'_> {
 
     fn scheduler(&self) -> Vec<OsString> {
         let mut line = self.common("dapr-scheduler", self.ports.scheduler);
-        line.push(match self.ports.etcd {
+        if let Some(peers) = self.peers {
+            let address = peers.own_address(self.ports.scheduler);
+            line.push(flag("--id", &peers.own));
+            line.push(flag("--override-broadcast-host-port", address));
+        }
+        line.extend(self.postgres_flags().unwrap_or_else(|| self.etcd_flags()));
+        if self.job_store.is_some_and(|store| store.scheduler_paused) {
+            line.push("--paused".into());
+        }
+        if self.has_admin_socket {
+            line.push(flag("--admin-socket", admin::socket(self.data)));
+        }
+        let limits = self.limits.into_iter().flat_map(LimitFlags::arguments);
+        line.extend(limits.map(OsString::from));
+        line.extend(self.hold_flag());
+        line
+    }
+
+    fn postgres_flags(&self) -> Option<Vec<OsString>> {
+        let store = self.job_store?;
+        let mut line = vec![flag(
+            "--postgres-url-file",
+            store.postgres_url_file.as_ref()?,
+        )];
+        let ca_file = store.postgres_ca_file.as_ref();
+        line.extend(ca_file.map(|file| flag("--postgres-ca-file", file)));
+        Some(line)
+    }
+
+    fn etcd_flags(&self) -> Vec<OsString> {
+        let mut line = vec![match self.ports.etcd {
             Some(port) => flag("--etcd-client-port", port.to_string()),
             // The store has no authentication, so a port would bypass tokens and mTLS.
             None => flag("--etcd-client-socket", self.data.join("run/etcd.sock")),
-        });
+        }];
         line.extend(match self.peers {
             None => vec![
                 "--etcd-in-process".into(),
                 flag("--etcd-data-dir", jobs(self.data)),
             ],
             Some(peers) => vec![
-                flag("--id", &peers.own),
                 flag("--etcd-initial-cluster", peers.etcd()),
                 flag("--etcd-data-dir", etcd_data(self.data)),
                 flag("--etcd-migrate-from", jobs(self.data)),
@@ -149,18 +183,8 @@ impl Settings<'_> {
                     "--identity-directory-write",
                     self.data.join("etcd-certificate"),
                 ),
-                flag(
-                    "--override-broadcast-host-port",
-                    peers.own_address(self.ports.scheduler),
-                ),
             ],
         });
-        if self.has_admin_socket {
-            line.push(flag("--admin-socket", admin::socket(self.data)));
-        }
-        let limits = self.limits.into_iter().flat_map(LimitFlags::arguments);
-        line.extend(limits.map(OsString::from));
-        line.extend(self.hold_flag());
         line
     }
 
@@ -217,16 +241,6 @@ impl Settings<'_> {
         };
         address(host, port)
     }
-}
-
-/// Returns the directory in which a single-host control plane stores jobs.
-fn jobs(data: &Path) -> PathBuf {
-    data.join("jobs")
-}
-
-/// Returns the data directory of this host's etcd member in a multi-host control plane.
-pub(crate) fn etcd_data(data: &Path) -> PathBuf {
-    data.join("etcd")
 }
 
 /// Returns the directory in which sentry stores its keys and certificates.

@@ -13,6 +13,7 @@
 mod command_lines;
 mod control_plane;
 pub mod dev;
+mod job_store;
 mod join;
 mod peer_settings;
 mod peers;

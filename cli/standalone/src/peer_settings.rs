@@ -39,11 +39,16 @@ impl PeerSettings {
         let anchors =
             fs::read(&file).with_context(|| format!("failed to read {}", file.display()))?;
         let trust_domain = settings.certificates.as_ref().map(|mtls| mtls.trust_domain);
+        let store = match settings.job_store {
+            Some(store) if store.is_postgres() => "set",
+            _ => "not set",
+        };
         let all = [
             (PEERS, peers.entries()),
             ("trust-domain", trust_domain.unwrap_or_default().to_owned()),
             ("placement-port", settings.ports.placement.to_string()),
             ("scheduler-port", settings.ports.scheduler.to_string()),
+            ("postgres-url-file", store.to_owned()),
             (
                 CA,
                 format!("sha256:{:.12x}", Sha256::digest(anchors.trim_ascii())),

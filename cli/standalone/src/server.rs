@@ -5,13 +5,10 @@ mod credentials;
 
 use std::process::ExitCode;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::{Args, Subcommand};
 
-use crate::{
-    command_lines::etcd_data, control_plane::ControlPlane, join, peer_settings::PeerSettings,
-    status, systemd,
-};
+use crate::{control_plane::ControlPlane, join, peer_settings::PeerSettings, status, systemd};
 use config::{Config, ConfigFlag};
 use credentials::{JoinFlags, RevokeFlags, TokenFlags};
 
@@ -62,20 +59,18 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
 
 fn serve(config: Config) -> Result<ExitCode> {
     let peers = config.peers()?;
-    let member = etcd_data(&config.data_dir);
-    ensure!(
-        peers.is_some() || !member.exists(),
-        "this host was part of a multi-host control plane, and running it without peers would \
-         start a second control plane; set `peers` again, or remove {}, which deletes its jobs",
-        member.display()
-    );
+    config.job_store.check(&config.data_dir, peers.is_some())?;
     let control_plane = ControlPlane::new(&config.settings(peers.as_ref()))?;
+    config.job_store.record(&config.data_dir, peers.is_some())?;
     let mut service = control_plane.service();
     service.routes = service.routes.merge(join::routes(config.data_dir.clone()));
     Ok(trilby_runtime::run(
         service,
         async move |process| -> Result<()> {
             Box::pin(control_plane.start(process.clone())).await?;
+            if config.job_store.scheduler_paused {
+                status::publish_pause(&process);
+            }
             if let Some(peers) = &peers {
                 let settings = PeerSettings::new(&config.settings(Some(peers)), peers)?;
                 settings.publish(&process, config.ports.metrics);

@@ -10,18 +10,22 @@ use std::{
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use jiff::Timestamp;
+use prometheus_client::metrics::gauge::ConstGauge;
 use tokio::runtime::Builder;
 use trilby_config::GoDuration;
 use trilby_diagnostics::prometheus::series;
+use trilby_runtime::Process;
 
 use crate::{peer_settings::PeerSettings, probe};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const JOBS: &str = "trilby_scheduler_jobs";
+const PAUSED: &str = "trilby_server_scheduler_paused";
 /// The counts that the report shows. Each entry has the text to print, the metric name, and an
 /// optional value of the `state` label to filter by.
-const COUNTS: [(&str, &str, Option<&str>); 7] = [
+const COUNTS: [(&str, &str, Option<&str>); 8] = [
+    ("PAUSED schedulers", PAUSED, None),
     ("sidecars", "dapr_placement_runtimes_total", None),
     ("  with actors", "dapr_placement_actor_runtimes_total", None),
     ("jobs and reminders", JOBS, None),
@@ -43,7 +47,11 @@ const TIMESTAMPS: [(&str, &str); 2] = [
 
 /// Pairs of a `/healthz` check name and an explanation. The report shows the explanation instead of
 /// the name.
-const HEALTH_CHECKS: [(&str, &str); 2] = [
+const HEALTH_CHECKS: [(&str, &str); 3] = [
+    (
+        "scheduler-database",
+        "the PostgreSQL database (`journalctl -u trilby` shows the cause)",
+    ),
     (
         "scheduler-etcd-embed",
         "the job store (is the disk full, is a majority of hosts down, or is port 2380 blocked?)",
@@ -99,6 +107,13 @@ pub(crate) fn run(flags: &Flags) -> Result<ExitCode> {
     // Ignore errors: standard output may already be closed.
     let _ = stdout().write_all(report(&hosts).as_bytes());
     Ok(u8::from(!are_ready(&hosts)).into())
+}
+
+/// Makes the status show that the scheduler is paused. A paused scheduler is ready, because a move
+/// of the jobs needs its store.
+pub(crate) fn publish_pause(process: &Process) {
+    let help = "1 if the setting scheduler-paused is true";
+    process.metrics(|registry| registry.register(PAUSED, help, ConstGauge::new(1_i64)));
 }
 
 // === impl Flags ===

@@ -115,6 +115,7 @@ impl Flags {
             peers: None,
             unreachable_host_timeout: None,
             limits: None,
+            job_store: None,
             has_admin_socket: false,
         }
     }

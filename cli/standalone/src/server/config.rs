@@ -14,6 +14,7 @@ use trilby_scheduler::LimitFlags;
 
 use crate::{
     command_lines::{Certificates, Ports, Settings, trust_anchors},
+    job_store::JobStore,
     peers::Peers,
 };
 
@@ -60,6 +61,8 @@ pub(super) struct Config {
     pub(super) ports: Ports,
     #[command(flatten)]
     limits: LimitFlags,
+    #[command(flatten)]
+    pub(super) job_store: JobStore,
     /// Log messages of this level or higher to standard error
     #[arg(long, default_value = "info")]
     log_level: String,
@@ -145,6 +148,7 @@ impl Config {
             peers,
             unreachable_host_timeout: self.unreachable_host_timeout,
             limits: Some(&self.limits),
+            job_store: Some(&self.job_store),
             has_admin_socket: true,
         }
     }
@@ -197,6 +201,23 @@ mod tests {
         let config = Config::parse_file("namespace-write-rate: 8Mi\n").unwrap();
         let line = config.settings(None).command_lines().scheduler;
         assert!(line.contains(&"--namespace-write-rate=8Mi".into()));
+    }
+
+    #[test]
+    fn postgres_replaces_all_flags_of_etcd() {
+        let text =
+            "postgres-url-file: /url\npostgres-ca-file: /ca\nname: b\npeers: {a: x, b: y, c: z}";
+        let config = Config::parse_file(text).unwrap();
+        let peers = config.peers().unwrap();
+        let line = config.settings(peers.as_ref()).command_lines().scheduler;
+        for flag in [
+            "--postgres-url-file=/url",
+            "--postgres-ca-file=/ca",
+            "--override-broadcast-host-port=y:50006",
+        ] {
+            assert!(line.contains(&flag.into()), "{line:?}");
+        }
+        assert!(!format!("{line:?}").contains("etcd"), "{line:?}");
     }
 
     #[test]

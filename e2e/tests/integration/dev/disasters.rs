@@ -1,9 +1,10 @@
-//! Tests `trilby scheduler` with `trilby server`, as docs/guides/disaster-recovery.md describes it.
+//! Tests `trilby scheduler` with `trilby server`, as docs/guides/disaster-recovery.md and
+//! docs/guides/scheduler-postgresql.md describe it.
 
-use std::fs;
+use std::{fs, path::Path};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
+use trilby_cluster::{Postgres, until};
 
 use super::{
     APP_STARTED, SLIM, due,
@@ -45,6 +46,51 @@ fn a_backup_restores_the_jobs_of_a_single_host() {
     let printed = restore().unwrap();
     assert!(printed.starts_with("Restored 1 job "), "{printed}");
     wait_until_readable("localhost");
+}
+
+#[test]
+fn a_single_host_moves_its_jobs_to_postgresql() {
+    const PAUSED: &str = "scheduler-paused: true\n";
+    let Some(host) = run_isolated(&SLIM) else {
+        return;
+    };
+    let mut postgres = Postgres::start(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+    fs::write(host.home().join("url"), postgres.url()).unwrap();
+    let ca_file = postgres.ca_file();
+    let database = format!(
+        "postgres-url-file: url\npostgres-ca-file: {}\n",
+        ca_file.display()
+    );
+    let server = host.server();
+    host.enable_mtls();
+    host.manage_server(&["token", "--app-id=travel", "--folder=travel"]);
+    let _app = host.app("set -a; . travel/environment", APP_STARTED);
+    post(STORED_JOB, &later());
+    server.stop();
+    let refusal = "would switch the job store";
+    host.start_server(&database).wait_for_output(refusal);
+
+    let server = host.server_with(PAUSED);
+    assert!(host.server_status().contains("PAUSED"));
+    host.manage_jobs("data", &["backup", "saved"]).unwrap();
+    server.stop();
+    let server = host.server_with(&format!("{database}{PAUSED}"));
+    host.manage_jobs("data", &["restore", "saved"]).unwrap();
+    let recovery = host.manage_jobs("data", &["recover"]).unwrap_err();
+    assert!(recovery.to_string().contains("PostgreSQL"), "{recovery}");
+    server.stop();
+    fs::remove_dir_all(host.home().join("data/jobs")).unwrap();
+
+    // All other services start while the database is down.
+    postgres.stop().unwrap();
+    let _server = host.start_server(&database);
+    let waiting = "waiting for the PostgreSQL database (`journalctl -u trilby` shows the cause)\n";
+    let is_waiting = || Ok(host.server_status().contains(waiting).then_some(()));
+    until("only the database is missing", DEADLINE, is_waiting).unwrap();
+    postgres.restart().unwrap();
+    wait_until_readable("localhost");
+    post("/v1.0-alpha1/jobs/moved", &due());
+    wait_for_event(r#""job":"moved""#);
 }
 
 #[test]

@@ -173,9 +173,27 @@ impl Host {
 
     /// Starts `trilby server`, and waits until it is ready.
     pub(crate) fn server(&self) -> Running {
-        fs::write(self.home.path().join("config.yaml"), "data-dir: data\n").unwrap();
+        self.server_with("")
+    }
+
+    /// Starts `trilby server` with these additional settings.
+    pub(crate) fn start_server(&self, settings: &str) -> Running {
+        let config = format!("data-dir: data\n{settings}");
+        fs::write(self.home.path().join("config.yaml"), config).unwrap();
         let mut trilby = self.command(&self.bundle().join("trilby"));
-        let server = self.start("server", trilby.args(["server", "--config", "config.yaml"]));
+        self.start("server", trilby.args(["server", "--config", "config.yaml"]))
+    }
+
+    /// Returns the output of `trilby server status`, even if the server is not ready.
+    pub(crate) fn server_status(&self) -> String {
+        let mut trilby = self.command(&self.bundle().join("trilby"));
+        let status = trilby.args(["server", "status"]).output().unwrap();
+        String::from_utf8(status.stdout).unwrap()
+    }
+
+    /// Like [`Self::start_server`], but waits until the server is ready.
+    pub(crate) fn server_with(&self, settings: &str) -> Running {
+        let server = self.start_server(settings);
         let ready = until("trilby server is ready", DEADLINE, || {
             Ok(call("GET", 58080, "/healthz", &Value::Null).ok())
         });
