@@ -712,9 +712,25 @@ dapr_scheduler:
   logLevel: info
   # Image of the scheduler. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: scheduler}
-  # Number of scheduler replicas: 1, 3 or 5. `global.ha` does not affect it. You can change it on a
-  # running release. See docs/guides/scheduler-operations.md.
+  # Number of scheduler replicas: 1, 3 or 5 with etcd, and any number with PostgreSQL, where 2 are
+  # enough. `global.ha` does not affect it. You can change it on a running release. See
+  # docs/guides/scheduler-operations.md.
   replicaCount: 3
+  postgres:
+    # Name of an existing Secret with the URL of a PostgreSQL database. If set, the scheduler stores
+    # jobs in that database, and has no etcd and no volumes. To set or remove the value on an
+    # existing release, you must move the jobs. See docs/guides/scheduler-postgresql.md.
+    secretName: ""
+    # Key of the URL in the Secret `secretName`.
+    urlKey: url
+    # Name of an existing Secret with the CA certificate of the PostgreSQL server. It can be the
+    # same as `secretName`. If empty, the scheduler trusts the public CAs.
+    caSecretName: ""
+    # Key of the CA certificate (PEM) in the Secret `caSecretName`.
+    caKey: ca.crt
+  # Reject all calls of sidecars and fire no jobs, so that the jobs can be moved between etcd and
+  # PostgreSQL. Changing this value restarts the scheduler. See docs/guides/scheduler-postgresql.md.
+  paused: false
   # Port numbers of etcd to declare in the scheduler's Services and container spec. etcd always
   # listens on 2379 (clients) and 2380 (peers), regardless of these values.
   ports: {protocol: TCP, etcdGRPCClientPort: 2379, etcdGRPCPeerPort: 2380}
@@ -830,8 +846,8 @@ dapr_scheduler:
   # Annotations for the scheduler's two Services.
   service: {annotations: {}}
   # Create a PrometheusRule (Prometheus Operator) that alerts when the scheduler is down or has no
-  # quorum, its store is almost full, jobs are not delivered, or a backup is overdue. Set `labels`
-  # to match the rule selector of your Prometheus.
+  # quorum or leader, its store is almost full or unavailable, jobs are not delivered, or a backup
+  # is overdue. Set `labels` to match the rule selector of your Prometheus.
   alerts: {enabled: false, labels: {}}
   # Timing and thresholds of the scheduler's liveness probe.
   livenessProbe: {initialDelaySeconds: 10, periodSeconds: 5, failureThreshold: 3}

@@ -92,3 +92,31 @@
 - values:
     dapr_scheduler: {backups: {keep: 0}}
   error: "/dapr_scheduler/backups/keep"
+
+- values:
+    dapr_scheduler: {replicaCount: 2}
+  error: "must be 1, 3 or 5"
+
+- values:
+    dapr_scheduler: {postgres: {secretName: jobs}, replicaCount: 0}
+  error: "/dapr_scheduler/replicaCount"
+
+- values:
+    dapr_scheduler: {postgres: {secretName: jobs}, etcdEmbed: false}
+  error: "remove dapr_scheduler.etcdEmbed"
+
+- values:
+    dapr_scheduler: {postgres: {secretName: jobs}, etcdClientPasswordSecret: etcd}
+  error: "remove dapr_scheduler.etcdClientPasswordSecret"
+
+- values:
+    dapr_scheduler: {postgres: {secretName: jobs}, cluster: {inMemoryStorage: true}}
+  error: "remove dapr_scheduler.cluster.inMemoryStorage"
+
+- values:
+    dapr_scheduler: {postgres: {secretName: jobs}, overrideBroadcastHostPort: "jobs.example:443"}
+  error: "gives all replicas one address"
+
+- values:
+    dapr_scheduler: {postgres: {caSecretName: jobs-ca}}
+  error: "is set without a database"

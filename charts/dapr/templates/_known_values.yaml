@@ -223,10 +223,16 @@ dapr_scheduler:
   logLevel: ["other","info"]
   nodeSelector: ["object",{}]
   overrideBroadcastHostPort: ["other",""]
+  paused: ["boolean",false]
   ports:
     etcdGRPCClientPort: ["integer",2379]
     etcdGRPCPeerPort: ["integer",2380]
     protocol: ["other","TCP"]
+  postgres:
+    caKey: ["other","ca.crt"]
+    caSecretName: ["other",""]
+    secretName: ["other",""]
+    urlKey: ["other","url"]
   priorityClassName: ["other",""]
   readinessProbe:
     failureThreshold: ["integer",3]
@@ -235,7 +241,7 @@ dapr_scheduler:
     successThreshold: ["integer",null]
     terminationGracePeriodSeconds: ["integer",null]
     timeoutSeconds: ["integer",null]
-  replicaCount: ["other",3]
+  replicaCount: ["integer",3]
   resources: ["object",{}]
   securityContext:
     fsGroup: ["integer",null]

@@ -8,13 +8,13 @@ replicas: {{ int64 $count }}
 {{- end }}
 {{- end }}
 
-{{- /* Renders the labels and annotations of a pod. Takes a dict with root, app, service and
-annotations. Users cannot override the dapr.io/control-plane annotation, because sentry derives the
-service's SPIFFE ID from it. Users can override the labels and the annotation that exclude the pod
-from a service mesh. */}}
+{{- /* Renders the labels and annotations of a pod. Takes a dict with root, app, service,
+annotations and, optionally, labels. Users cannot override the dapr.io/control-plane annotation,
+because sentry derives the service's SPIFFE ID from it. Users can override the labels and the
+annotation that exclude the pod from a service mesh. */}}
 {{- define "trilby.podMetadata" -}}
 {{- $annotations := merge (dict "dapr.io/control-plane" .service) .annotations }}
-{{- $labels := deepCopy .root.Values.global.labels }}
+{{- $labels := merge (dict) (.labels | default dict) .root.Values.global.labels }}
 {{- if .root.Values.global.serviceMesh.excludeControlPlane }}
 {{- $labels = merge $labels (dict "sidecar.istio.io/inject" "false" "istio.io/dataplane-mode" "none") }}
 {{- $annotations = merge $annotations (dict "linkerd.io/inject" "disabled") }}

@@ -1,5 +1,6 @@
 {{- include "trilby.normalizeValues" . -}}
-{{- /* Rejects invalid combinations of values that the schema cannot express. Renders nothing. */}}
+{{- /* Rejects invalid combinations of values that the schema cannot express, and unsafe
+upgrades. Renders nothing. */}}
 {{- with include "trilby.daprImageValues" . }}
 {{- fail (printf "these values select images of Dapr's control plane, which this chart cannot run: %s. Remove them, or set them to a mirror of Trilby's images and a tag that contains \"trilby\"" .) }}
 {{- end }}
@@ -22,6 +23,43 @@
 {{- end }}
 {{- if .Values.global.scheduler.placement.enabled }}
 {{- fail "global.scheduler.placement.enabled is true, but this chart runs a separate placement service, which sidecars would use instead of the scheduler: set it to false (see docs/guides/migrate.md for the order of steps)" }}
+{{- end }}
+{{- $scheduler := .Values.dapr_scheduler }}
+{{- $replicas := int $scheduler.replicaCount }}
+{{- if $scheduler.postgres.secretName }}
+{{- $etcdValues := dict "etcdEmbed" (not $scheduler.etcdEmbed) "cluster.inMemoryStorage" $scheduler.cluster.inMemoryStorage }}
+{{- range $name, $value := merge $etcdValues (pick $scheduler "etcdClientEndpoints" "etcdClientUsername" "etcdClientPassword" "etcdClientPasswordSecret" "etcdClientTLSSecret") }}
+{{- if $value }}
+{{- fail (printf "dapr_scheduler.postgres.secretName selects PostgreSQL, but another value configures the storage of etcd: remove dapr_scheduler.%s" $name) }}
+{{- end }}
+{{- end }}
+{{- if and $scheduler.overrideBroadcastHostPort (gt $replicas 1) }}
+{{- fail "dapr_scheduler.overrideBroadcastHostPort gives all replicas one address, but with PostgreSQL sidecars must reach the leader: remove the value, or set dapr_scheduler.replicaCount to 1" }}
+{{- end }}
+{{- else if $scheduler.postgres.caSecretName }}
+{{- fail "dapr_scheduler.postgres.caSecretName is set without a database: set dapr_scheduler.postgres.secretName, or remove the value" }}
+{{- else if not (has $replicas (list 1 3 5)) }}
+{{- fail (printf "dapr_scheduler.replicaCount must be 1, 3 or 5, because etcd needs a majority of its members, but it is %d" $replicas) }}
+{{- end }}
+{{- /* Switching the job store must not strand jobs, or leave jobs behind that could fire later. These
+checks read the cluster, so `helm template` skips them. */}}
+{{- if .Values.global.scheduler.enabled }}
+{{- $store := include "scheduler.store" $scheduler }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace "dapr-scheduler-server" }}
+{{- $service := lookup "v1" "Service" .Release.Namespace "dapr-scheduler-server" }}
+{{- $runsOther := and $running (ne $store (dig "spec" "selector" "matchLabels" "trilby.dev/job-store" "etcd" $running)) }}
+{{- $usedOther := and $service (ne $store (dig "metadata" "annotations" "trilby.dev/job-store" "etcd" $service)) }}
+{{- $staysPaused := and $scheduler.paused (dig "metadata" "annotations" "trilby.dev/paused" "" $service) }}
+{{- if or $runsOther (and $usedOther (not $staysPaused)) }}
+{{- fail (printf "dapr_scheduler.postgres.secretName would switch the scheduler's job store to %s, which does not move its jobs, reminders and workflows: keep the current value, or follow the steps in docs/guides/scheduler-postgresql.md" $store) }}
+{{- end }}
+{{- if and $scheduler.postgres.secretName (not $scheduler.paused) }}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+{{- if and (hasPrefix "dapr-scheduler-data-dir-" .metadata.name) (not .metadata.deletionTimestamp) }}
+{{- fail (printf "the scheduler would use PostgreSQL, but a volume of its etcd still exists: PVC %s. Move its jobs if you need them, and then delete the PVC; see docs/guides/scheduler-postgresql.md" .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- if hasKey $sidecar.sidecarDefaults "trilby.dev/mode" }}
 {{- fail "dapr_sidecar_injector.sidecarDefaults must not contain trilby.dev/mode: set global.sharedInstances.defaultMode instead" }}

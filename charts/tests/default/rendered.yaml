@@ -454,31 +454,6 @@ rules:
     resources: [events]
     verbs: [create]
 ---
-# Source: dapr/charts/dapr_rbac/templates/scheduler.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: dapr-scheduler
-  namespace: dapr-system
-  labels:
-    app.kubernetes.io/component: 'rbac'
-    app.kubernetes.io/managed-by: 'Helm'
-    app.kubernetes.io/name: 'dapr'
-    app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
-rules:
-  - apiGroups: [""]
-    resources: [configmaps]
-    resourceNames: [dapr-trust-bundle]
-    verbs: [get]
-  - apiGroups: [events.k8s.io]
-    resources: [events]
-    verbs: [create]
-  - apiGroups: [apps]
-    resources: [statefulsets]
-    resourceNames: [dapr-scheduler-server]
-    verbs: [get]
----
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -500,6 +475,31 @@ rules:
   - apiGroups: [""]
     resources: [secrets, configmaps]
     verbs: [create]
+---
+# Source: dapr/charts/dapr_scheduler/templates/dapr_scheduler_role.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: dapr-scheduler
+  namespace: dapr-system
+  labels:
+    app.kubernetes.io/component: 'scheduler'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.1'
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [dapr-trust-bundle]
+    verbs: [get]
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [dapr-scheduler-server]
+    verbs: [get]
 ---
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -564,27 +564,6 @@ roleRef:
   kind: Role
   name: dapr-placement
 ---
-# Source: dapr/charts/dapr_rbac/templates/scheduler.yaml
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: dapr-scheduler
-  namespace: dapr-system
-  labels:
-    app.kubernetes.io/component: 'rbac'
-    app.kubernetes.io/managed-by: 'Helm'
-    app.kubernetes.io/name: 'dapr'
-    app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
-subjects:
-  - kind: ServiceAccount
-    name: dapr-scheduler
-    namespace: dapr-system
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: dapr-scheduler
----
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -605,6 +584,27 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: dapr-sentry
+---
+# Source: dapr/charts/dapr_scheduler/templates/dapr_scheduler_role.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: dapr-scheduler
+  namespace: dapr-system
+  labels:
+    app.kubernetes.io/component: 'scheduler'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.1'
+subjects:
+  - kind: ServiceAccount
+    name: dapr-scheduler
+    namespace: dapr-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: dapr-scheduler
 ---
 # Source: dapr/charts/dapr_operator/templates/dapr_operator_service.yaml
 apiVersion: v1
@@ -756,7 +756,8 @@ metadata:
 spec:
   clusterIP: None
   # etcd members must find each other before they are ready. Also, a replica that has no space for
-  # new jobs must stay reachable to deliver the existing ones.
+  # new jobs must stay reachable to deliver the existing ones. With PostgreSQL, sidecars must be able
+  # to start while the database is down.
   publishNotReadyAddresses: true
   selector:
     app: dapr-scheduler-server
@@ -802,7 +803,8 @@ metadata:
 spec:
   type: ClusterIP
   # etcd members must find each other before they are ready. Also, a replica that has no space for
-  # new jobs must stay reachable to deliver the existing ones.
+  # new jobs must stay reachable to deliver the existing ones. With PostgreSQL, sidecars must be able
+  # to start while the database is down.
   publishNotReadyAddresses: true
   selector:
     app: dapr-scheduler-server
@@ -1504,15 +1506,10 @@ spec:
             - --etcd-initial-cluster
             - "dapr-scheduler-server-0=https://dapr-scheduler-server-0.dapr-scheduler-server.dapr-system.svc.cluster.local:2380,dapr-scheduler-server-1=https://dapr-scheduler-server-1.dapr-scheduler-server.dapr-system.svc.cluster.local:2380,dapr-scheduler-server-2=https://dapr-scheduler-server-2.dapr-scheduler-server.dapr-system.svc.cluster.local:2380"
             - --etcd-embed=true
-            - --log-level
-            - "info"
-            - --enable-metrics
-            - --metrics-port
-            - "9090"
-            - --shutdown-delay-duration=3s
             - --etcd-client-port
             - "2379"
             - --etcd-data-dir=/var/run/data/dapr-scheduler/dapr-system/$(SCHEDULER_ID)
+            - --etcd-stateful-set=dapr-scheduler-server
             - --etcd-space-quota=9.2E
             - --etcd-compaction-mode=revision
             - --etcd-compaction-retention=10000
@@ -1525,6 +1522,12 @@ spec:
             - --etcd-experimental-bootstrap-defrag-threshold-megabytes=100
             - --etcd-initial-election-tick-advance=false
             - --etcd-metrics=basic
+            - --log-level
+            - "info"
+            - --enable-metrics
+            - --metrics-port
+            - "9090"
+            - --shutdown-delay-duration=3s
             - --tenant-limits=false
             - --namespace-space-quota=1Gi
             - --namespace-write-rate=2Mi
@@ -1535,7 +1538,6 @@ spec:
             - --mode=kubernetes
             - --job-list-port=50007
             - --admin-port=50009
-            - --etcd-stateful-set=dapr-scheduler-server
             - --workers=2048
             - --unreachable-host-timeout=0s
           env:

@@ -9,6 +9,7 @@ mod drift;
 mod dry_run;
 mod effects;
 mod injection;
+mod job_store;
 mod key_policies;
 mod known_values;
 mod messages;

@@ -23,6 +23,7 @@ mod rolling_restart;
 mod rollouts;
 mod rotation;
 mod scheduler;
+mod scheduler_postgresql;
 mod scheduler_scaling;
 mod secrets;
 mod services;

@@ -11,7 +11,7 @@ use crate::chart::{objects, of_kind, renderings::templates, workspace};
 
 const UNIT_TESTS: &str = include_str!("alerts.test.yaml");
 
-/// Values that enable every alert of the chart.
+/// Values that enable every alert of the chart, except those for PostgreSQL.
 const ALL_ALERTS: [&str; 11] = [
     "global.prometheus.appAlerts.enabled=true",
     "global.sharedInstances.enabled=true",
@@ -37,6 +37,15 @@ pub(crate) fn rules(values: &[&str]) -> Vec<Value> {
         .collect()
 }
 
+/// Returns the alert rules for both job stores, which one release never has together.
+pub(crate) fn all_rules() -> Vec<Value> {
+    let mut all = rules(&[]);
+    let mut for_postgres = rules(&["dapr_scheduler.postgres.secretName=jobs"]);
+    for_postgres.retain(|rule| !all.contains(rule));
+    all.extend(for_postgres);
+    all
+}
+
 /// Returns the alert names in the templates. Unlike [`rules`], this function also finds an alert
 /// that [`ALL_ALERTS`] does not enable.
 fn names_in_templates() -> BTreeSet<String> {
@@ -53,7 +62,7 @@ fn names_in_templates() -> BTreeSet<String> {
 
 #[test]
 fn promtool_accepts_the_unit_tests() {
-    let mut rules = rules(&[]);
+    let mut rules = all_rules();
     for rule in &mut rules {
         let summary = rule["annotations"]["summary"].take();
         rule["annotations"] = json!({"summary": summary});
@@ -88,7 +97,7 @@ fn every_alert_links_to_its_runbook() {
     let sections: BTreeSet<String> = headings.map(str::to_owned).collect();
     assert_eq!(sections, names_in_templates());
     let site = env!("CARGO_PKG_HOMEPAGE");
-    for rule in rules(&[]) {
+    for rule in all_rules() {
         let anchor = rule["alert"].as_str().unwrap().to_lowercase();
         let url = format!("{site}/reference/alerts.html#{anchor}");
         assert_eq!(rule["annotations"]["runbook_url"], url);

@@ -149,6 +149,33 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations: {summary: "The Dapr scheduler has no quorum and cannot deliver jobs"}
 
+  - name: the standby loses the database, and then the leader does
+    interval: 1m
+    input_series:
+      - series: 'trilby_scheduler_database_available{namespace="dapr-system", app="dapr-scheduler-server", pod="a"}'
+        values: 1x10 0x5
+      - series: 'trilby_scheduler_leader{namespace="dapr-system", app="dapr-scheduler-server", pod="a"}'
+        values: 1x10 0x5
+      - series: 'trilby_scheduler_database_available{namespace="dapr-system", app="dapr-scheduler-server", pod="b"}'
+        values: 1x5 0x10
+      - series: 'trilby_scheduler_leader{namespace="dapr-system", app="dapr-scheduler-server", pod="b"}'
+        values: 0x16
+      - series: 'trilby_scheduler_leader{namespace="other", app="dapr-scheduler-server", pod="a"}'
+        values: 1x16
+    alert_rule_test:
+      - {alertname: DaprSchedulerDatabaseUnavailable, eval_time: 5m, exp_alerts: []}
+      - alertname: DaprSchedulerDatabaseUnavailable
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: dapr-system, pod: b}
+            exp_annotations: {summary: "b cannot use its PostgreSQL database"}
+      - {alertname: DaprSchedulerHasNoLeader, eval_time: 10m, exp_alerts: []}
+      - alertname: DaprSchedulerHasNoLeader
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: dapr-system}
+            exp_annotations: {summary: "The Dapr scheduler has no leader and cannot deliver jobs"}
+
   - name: jobs become undeliverable
     interval: 1m
     input_series:

@@ -2,6 +2,7 @@
 
 mod backups;
 mod full;
+mod postgresql;
 mod rendering;
 
 use std::collections::BTreeSet;

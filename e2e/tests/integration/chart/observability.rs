@@ -125,7 +125,7 @@ fn dashboards_use_only_documented_metrics() {
 
 #[test]
 fn alert_rules_use_only_documented_metrics() {
-    let rules = crate::chart::alerts::rules(&[]);
+    let rules = crate::chart::alerts::all_rules();
     assert!(!rules.is_empty());
     for rule in rules {
         assert_metrics_exist(Path::new("rule"), rule["expr"].as_str().unwrap());

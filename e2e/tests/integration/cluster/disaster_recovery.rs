@@ -1,21 +1,18 @@
 //! Runs the commands of `docs/guides/disaster-recovery.md` while real sidecars receive jobs.
 
-use std::{
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::{process::Command, time::Duration};
 
 use anyhow::Result;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_cluster::{output, until};
-use trilby_e2e::{Apps, Install, Kube, Tutorial, disks, steps};
+use trilby_e2e::{Apps, Install, Kube, disks, steps};
 
 use crate::cluster::{
     rotation::restarts,
     scheduler_scaling::{events, wait_until_readable},
     stage::with_own_control_plane,
-    tutorials::use_local_cluster,
+    tutorials::{follow_guide, use_local_cluster},
 };
 
 const STORED_JOB: &str = "/v1.0-alpha1/jobs/stored";
@@ -61,11 +58,11 @@ fn jobs_survive_the_loss_of_most_and_of_all_volumes() {
     });
 }
 
-fn store(apps: &Apps<'_>, path: &str) {
+pub(crate) fn store(apps: &Apps<'_>, path: &str) {
     steps::post(apps, "front", path, &json!({"dueTime": "1h", "data": "x"})).unwrap();
 }
 
-fn start_recurring(apps: &Apps<'_>) {
+pub(crate) fn start_recurring(apps: &Apps<'_>) {
     let job = json!({"schedule": "@every 3s", "data": "x"});
     steps::post(apps, "front", "/v1.0-alpha1/jobs/tick", &job).unwrap();
     let path = "/v1.0/actors/counter/reminded/reminders/tick";
@@ -73,7 +70,7 @@ fn start_recurring(apps: &Apps<'_>) {
 }
 
 /// Waits until these jobs are readable, and the recurring job and the reminder have fired again.
-fn assert_jobs_work(apps: &Apps<'_>, stored: &[&str]) {
+pub(crate) fn assert_jobs_work(apps: &Apps<'_>, stored: &[&str]) {
     let stored: Vec<_> = stored.iter().map(ToString::to_string).collect();
     wait_until_readable(apps, &stored);
     for (app, event) in [
@@ -92,6 +89,11 @@ fn assert_jobs_work(apps: &Apps<'_>, stored: &[&str]) {
         let before = count().unwrap();
         until(event, DEADLINE, || Ok((count()? > before).then_some(()))).unwrap();
     }
+}
+
+/// Enables scheduled backups, and waits until the first one can be downloaded.
+pub(crate) fn assert_backups_work(install: &Install<'_>) {
+    Guide::new(install).back_up();
 }
 
 // === impl Guide ===
@@ -141,17 +143,8 @@ impl<'a> Guide<'a> {
 
     /// Runs a section of the guide, after it has replaced the texts that differ in this test.
     fn follow(&self, heading: &str, replacements: &[(&str, &str)]) {
-        let workspace = self.install.workspace;
-        let section = Tutorial::read_section(workspace, "disaster-recovery", heading).unwrap();
-        let namespace = self.control_plane.namespace();
-        let mut section = section.replace("dapr-system", namespace).unwrap();
-        for (from, to) in replacements {
-            section = section.replace(from, to).unwrap();
-        }
-        let started = Instant::now();
-        let result = section.run(|bash| use_local_cluster(bash.current_dir(&self.folder)));
-        result.unwrap_or_else(|error| panic!("{heading}: {error:#}"));
-        println!("{heading}: {:.0?}", started.elapsed());
+        let section = ("disaster-recovery", heading);
+        follow_guide(self.install, self.folder.path(), section, replacements);
     }
 
     /// Deletes the unused volumes. Otherwise, a replacement could copy the jobs from a pod that is

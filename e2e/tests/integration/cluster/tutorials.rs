@@ -1,6 +1,6 @@
 //! Runs the Kubernetes tutorials of the documentation site.
 
-use std::{env, process::Command};
+use std::{env, path::Path, process::Command, time::Instant};
 
 use trilby_e2e::{Apps, Install, Tutorial, disks};
 
@@ -76,4 +76,26 @@ pub(crate) fn use_local_cluster(command: &mut Command) {
     let path = env::join_paths(tools.into_iter().chain(env::split_paths(&path))).unwrap();
     command.env("PATH", path);
     command.env("KUBECONFIG", local_cluster().kubeconfig());
+}
+
+/// Runs a section of a guide in `folder` for the control plane of `install`, after it has replaced
+/// the texts that differ in the test.
+pub(crate) fn follow_guide(
+    install: &Install<'_>,
+    folder: &Path,
+    (guide, heading): (&str, &str),
+    replacements: &[(&str, &str)],
+) {
+    let section = Tutorial::read_section(install.workspace, guide, heading).unwrap();
+    let control_plane = install.kube.control_plane();
+    let mut section = section
+        .replace("dapr-system", control_plane.namespace())
+        .unwrap();
+    for (from, to) in replacements {
+        section = section.replace(from, to).unwrap();
+    }
+    let started = Instant::now();
+    let result = section.run(|bash| use_local_cluster(bash.current_dir(folder)));
+    result.unwrap_or_else(|error| panic!("{heading}: {error:#}"));
+    println!("{heading}: {:.0?}", started.elapsed());
 }

@@ -5,6 +5,4 @@
 ---
 {{ include "rbac.role" (dict "root" . "name" "dapr-scheduler" "account" "dapr-scheduler" "namespaced" false "rules" (include "rbac.schedulerRules" .)) }}
 {{- end }}
----
-{{ include "rbac.role" (dict "root" . "name" "dapr-scheduler" "account" "dapr-scheduler" "namespaced" true "rules" (list (include "rbac.trustBundleRules" .) (include "rbac.podEventRules" .) (include "rbac.schedulerScalingRules" .) | join "\n")) }}
 {{- end }}

@@ -44,7 +44,19 @@ than an argument, which every user who can read pods can see. */}}
 {{- end }}
 {{- end }}
 
+{{- /* Renders all arguments for the etcd store. Takes the scheduler's chart. */}}
 {{- define "scheduler.etcdArgs" -}}
+- --etcd-initial-cluster
+- {{ include "scheduler.peers" . | quote }}
+{{ include "scheduler.clientArgs" .Values }}
+- --etcd-client-port
+- "2379"
+- --etcd-data-dir={{ .Values.cluster.etcdDataDirPath }}/{{ .Release.Namespace }}/$(SCHEDULER_ID)
+- --etcd-stateful-set=dapr-scheduler-server
+{{ include "scheduler.etcdTuningArgs" .Values }}
+{{- end }}
+
+{{- define "scheduler.etcdTuningArgs" -}}
 - --etcd-space-quota={{ .etcdSpaceQuota }}
 - --etcd-compaction-mode={{ .etcdCompactionMode }}
 - --etcd-compaction-retention={{ .etcdCompactionRetention }}

@@ -6,6 +6,25 @@ spec:
     - name: dapr-scheduler-server
       rules:
         {{- include "trilby.serviceDownAlert" (dict "root" . "app" "dapr-scheduler-server") | nindent 8 }}
+        {{- $store := printf `{namespace=%q, app="dapr-scheduler-server"}` .Release.Namespace }}
+        {{- if .Values.postgres.secretName }}
+        - alert: DaprSchedulerDatabaseUnavailable
+          expr: max by (namespace, pod) (trilby_scheduler_database_available{{ $store }}) == 0
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ `"{{ $labels.pod }} cannot use its PostgreSQL database"` }}
+            description: The replica accepts and fires no jobs. Its DatabaseUnavailable Event names the cause and the remedy.
+            {{ include "trilby.runbook" "DaprSchedulerDatabaseUnavailable" }}
+        - alert: DaprSchedulerHasNoLeader
+          expr: absent(trilby_scheduler_leader{{ $store }} == 1)
+          for: 1m
+          labels: {severity: critical, namespace: {{ quote .Release.Namespace }}}
+          annotations:
+            summary: The Dapr scheduler has no leader and cannot deliver jobs
+            description: Jobs, reminders and workflows are blocked. Check the PostgreSQL database, and the Events of the scheduler pods.
+            {{ include "trilby.runbook" "DaprSchedulerHasNoLeader" }}
+        {{- else }}
         - alert: DaprSchedulerHasNoQuorum
           expr: sum(etcd_server_has_leader and on (instance) dapr_scheduler_sidecars_connected) < {{ div (int .Values.replicaCount) 2 | add1 }} or absent(dapr_scheduler_sidecars_connected)
           for: 1m
@@ -14,15 +33,6 @@ spec:
             summary: The Dapr scheduler has no quorum and cannot deliver jobs
             description: Jobs, reminders and workflows are blocked. Check that a majority of the scheduler pods is ready, and look for etcd errors in their logs.
             {{ include "trilby.runbook" "DaprSchedulerHasNoQuorum" }}
-        - alert: DaprJobsNotDelivered
-          expr: sum by (job_namespace, target) (trilby_scheduler_jobs{state=~"overdue|undeliverable"}) > 0
-          for: 10m
-          labels: {severity: warning}
-          annotations:
-            summary: {{ `"{{ $value }} jobs or reminders of {{ $labels.job_namespace }}/{{ $labels.target }} are not being delivered"` }}
-            description: The app responds too slowly, or none of its sidecars is connected to the scheduler. If the app was removed permanently, delete its jobs.
-            {{ include "trilby.runbook" "DaprJobsNotDelivered" }}
-        {{- $store := printf `{namespace=%q, app="dapr-scheduler-server"}` .Release.Namespace }}
         {{- $volume := include "scheduler.volumeBytes" . }}
         # The scheduler rejects jobs at 80% of etcd's quota, or of the volume without the space for
         # the write-ahead log. No metric has the size of the volume, so the rule uses the requested size.
@@ -38,6 +48,15 @@ spec:
             summary: {{ `"The job store of {{ $labels.pod }} is at {{ $value | humanizePercentage }} of its limit"` }}
             description: At the limit, the scheduler rejects new jobs, reminders and workflows. Delete jobs, enlarge the volume or increase the quota.
             {{ include "trilby.runbook" "DaprSchedulerStoreFilling" }}
+        {{- end }}
+        - alert: DaprJobsNotDelivered
+          expr: sum by (job_namespace, target) (trilby_scheduler_jobs{state=~"overdue|undeliverable"}) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ `"{{ $value }} jobs or reminders of {{ $labels.job_namespace }}/{{ $labels.target }} are not being delivered"` }}
+            description: The app responds too slowly, or none of its sidecars is connected to the scheduler. If the app was removed permanently, delete its jobs.
+            {{ include "trilby.runbook" "DaprJobsNotDelivered" }}
         - alert: DaprNamespaceJobsNearQuota
           expr: |-
             max by (job_namespace) (

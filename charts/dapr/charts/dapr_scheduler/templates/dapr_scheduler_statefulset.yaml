@@ -1,5 +1,9 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- if .Values.global.scheduler.enabled }}
+{{- $usesEtcd := not .Values.postgres.secretName }}
+{{- /* The selector is immutable. With this label in it, the API server refuses to switch the store of
+a running scheduler, even for a tool that renders the chart without the checks in checks.yaml. */}}
+{{- $storeLabel := ternary dict (dict "trilby.dev/job-store" "postgresql") $usesEtcd }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -15,7 +19,8 @@ spec:
   selector:
     matchLabels:
       app: dapr-scheduler-server
-  {{- if not .Values.cluster.inMemoryStorage }}
+      {{- include "trilby.includeIndented" (list "trilby.stringMap" $storeLabel 6) }}
+  {{- if and $usesEtcd (not .Values.cluster.inMemoryStorage) }}
   {{- /* volumeClaimTemplates is immutable, so an existing release must keep its storage size. */}}
   volumeClaimTemplates:
     - apiVersion: v1
@@ -33,7 +38,7 @@ spec:
   {{- end }}
   template:
     metadata:
-      {{- include "trilby.podMetadata" (dict "root" . "app" "dapr-scheduler-server" "service" "scheduler" "annotations" .Values.statefulsetAnnotations) | nindent 6 }}
+      {{- include "trilby.podMetadata" (dict "root" . "app" "dapr-scheduler-server" "service" "scheduler" "annotations" .Values.statefulsetAnnotations "labels" $storeLabel) | nindent 6 }}
     spec:
       serviceAccountName: dapr-scheduler
       {{- if not (kindIs "invalid" .Values.securityContext.fsGroup) }}
@@ -52,16 +57,17 @@ spec:
           args:
             - --id
             - $(SCHEDULER_ID)
-            - --etcd-initial-cluster
-            - {{ include "scheduler.peers" . | quote }}
-            {{- include "scheduler.clientArgs" .Values | nindent 12 }}
+            {{- if $usesEtcd }}
+            {{- include "scheduler.etcdArgs" . | nindent 12 }}
+            {{- else }}
+            {{- include "scheduler.postgresArgs" .Values.postgres | nindent 12 }}
+            {{- end }}
+            {{- if .Values.paused }}
+            - --paused
+            {{- end }}
             {{- include "trilby.logArgs" . | nindent 12 }}
             {{- include "trilby.metricsArgs" . | nindent 12 }}
             {{- include "trilby.shutdownArgs" . | nindent 12 }}
-            - --etcd-client-port
-            - "2379"
-            - --etcd-data-dir={{ .Values.cluster.etcdDataDirPath }}/{{ .Release.Namespace }}/$(SCHEDULER_ID)
-            {{- include "scheduler.etcdArgs" .Values | nindent 12 }}
             {{- include "trilby.includeIndented" (list "scheduler.limitArgs" .Values 12) }}
             - --tls-enabled
             - --trust-domain={{ .Values.global.mtls.controlPlaneTrustDomain }}
@@ -74,13 +80,12 @@ spec:
             {{- end }}
             {{- /* The port listens on loopback, so only port forwarding reaches it. */}}
             {{- /* A forwarded port already reaches the embedded etcd, but not an external one. */}}
-            {{- if or .Values.etcdEmbed .Values.backups.enabled }}
+            {{- if or .Values.etcdEmbed .Values.backups.enabled .Values.paused }}
             - --admin-port=50009
             {{- end }}
             {{- if .Values.backups.enabled }}
             - --serve-backups
             {{- end }}
-            - --etcd-stateful-set=dapr-scheduler-server
             {{- /* Namespaces are cluster-scoped, so a Role cannot let the scheduler watch them. */}}
             {{- if .Values.global.rbac.namespaced }}
             - --follow-namespaces=false
@@ -103,12 +108,14 @@ spec:
           ports:
             - containerPort: 50006
               protocol: {{ .Values.ports.protocol }}
+            {{- if $usesEtcd }}
             - name: etcd-client
               containerPort: {{ .Values.ports.etcdGRPCClientPort }}
               protocol: {{ .Values.ports.protocol }}
             - name: etcd-peer
               containerPort: {{ .Values.ports.etcdGRPCPeerPort }}
               protocol: {{ .Values.ports.protocol }}
+            {{- end }}
             {{- if .Values.backlog.enabled }}
             - name: backlog
               containerPort: 50008
@@ -118,10 +125,16 @@ spec:
           {{- include "trilby.container" (dict "root" . "healthz" 8080) | nindent 10 }}
           volumeMounts:
             {{- include "trilby.identityMounts" . | nindent 12 }}
+            {{- if $usesEtcd }}
             - name: dapr-scheduler-data-dir
               mountPath: {{ .Values.cluster.etcdDataDirPath }}/
             - name: dapr-scheduler-writeable-identity
               mountPath: /tmp
+            {{- else }}
+            - name: postgres
+              mountPath: /var/run/secrets/dapr.io/postgres
+              readOnly: true
+            {{- end }}
             {{- if .Values.etcdClientTLSSecret }}
             - name: etcd-client-tls
               mountPath: /var/run/secrets/dapr.io/etcd
@@ -141,8 +154,12 @@ spec:
             medium: Memory
             sizeLimit: {{ .Values.cluster.storageSize }}
         {{- end }}
+        {{- if $usesEtcd }}
         - name: dapr-scheduler-writeable-identity
           emptyDir: {}
+        {{- else }}
+        {{- include "scheduler.postgresVolume" .Values.postgres | nindent 8 }}
+        {{- end }}
         {{- with .Values.etcdClientTLSSecret }}
         - name: etcd-client-tls
           secret:

@@ -84,4 +84,6 @@ fn with_an_external_etcd_the_admin_port_is_open_only_on_request() {
     assert!(has_admin_port(&[]));
     assert!(!has_admin_port(&[external, endpoints]));
     assert!(has_admin_port(&[external, endpoints, ENABLED]));
+    let paused = "dapr_scheduler.paused=true";
+    assert!(has_admin_port(&[external, endpoints, paused]));
 }

@@ -1,0 +1,90 @@
+//! Checks against a real API server that a release can switch its job store only as
+//! `docs/guides/scheduler-postgresql.md` describes.
+
+use std::process::Command;
+
+use anyhow::Result;
+use serde_json::json;
+use trilby_cluster::{ApiServer, output};
+
+use crate::chart::{named, objects, workspace};
+
+const SCHEDULER: &str = "dapr-scheduler-server";
+const POSTGRES: &str = "dapr_scheduler.postgres.secretName=jobs";
+const PAUSED: &str = "dapr_scheduler.paused=true";
+const CLAIM: &str = "dapr-scheduler-data-dir-dapr-scheduler-server-0";
+const WOULD_SWITCH: &str = "would switch the scheduler's job store";
+
+#[test]
+fn helm_switches_the_store_only_in_the_steps_of_the_guide() {
+    let folder = tempfile::tempdir().unwrap();
+    let api = &ApiServer::start(&workspace(), folder.path()).unwrap();
+    upgrade(api, &[]).unwrap();
+    create_claim(api);
+    assert_refused(api, &[POSTGRES], WOULD_SWITCH);
+
+    upgrade(api, &[PAUSED]).unwrap();
+    assert_refused(api, &[PAUSED, POSTGRES], WOULD_SWITCH);
+    delete(api, "statefulset", SCHEDULER);
+    assert_refused(api, &[POSTGRES], WOULD_SWITCH);
+    upgrade(api, &[PAUSED, POSTGRES]).unwrap();
+    assert_refused(api, &[POSTGRES], CLAIM);
+    delete(api, "pvc", CLAIM);
+    upgrade(api, &[POSTGRES]).unwrap();
+
+    // `dapr upgrade` drops all values like this.
+    assert_refused(api, &[], WOULD_SWITCH);
+    delete(api, "statefulset", SCHEDULER);
+    assert_refused(api, &[PAUSED], WOULD_SWITCH);
+    upgrade(api, &[PAUSED, POSTGRES]).unwrap();
+    delete(api, "statefulset", SCHEDULER);
+    upgrade(api, &[PAUSED]).unwrap();
+}
+
+/// `GitOps` tools render the chart without its checks. With in-memory storage, neither
+/// `StatefulSet` has volume claim templates, which are also immutable.
+#[test]
+fn the_api_server_refuses_to_switch_the_store_of_a_running_scheduler() {
+    let folder = tempfile::tempdir().unwrap();
+    let api = ApiServer::start(&workspace(), folder.path()).unwrap();
+    output(api.kubectl().args(["create", "namespace", "dapr-system"])).unwrap();
+    let apply = |value| {
+        let scheduler = named(&objects(&[value]), "StatefulSet", SCHEDULER).to_string();
+        api.apply("scheduler", &scheduler)
+    };
+    apply("dapr_scheduler.cluster.inMemoryStorage=true").unwrap();
+    let error = format!("{:#}", apply(POSTGRES).unwrap_err());
+    assert!(error.contains("is invalid"), "{error}");
+}
+
+fn upgrade(api: &ApiServer, values: &[&str]) -> Result<String> {
+    let mut helm = Command::new(workspace().join(".cache/bin/helm"));
+    helm.env("KUBECONFIG", api.kubeconfig());
+    helm.args(["upgrade", "--install", "--reset-values", "dapr"]);
+    helm.arg(workspace().join("charts/dapr"));
+    helm.args(["--namespace=dapr-system", "--create-namespace"]);
+    output(helm.args(values.iter().flat_map(|value| ["--set", value])))
+}
+
+#[track_caller]
+fn assert_refused(api: &ApiServer, values: &[&str], text: &str) {
+    let error = format!("{:#}", upgrade(api, values).unwrap_err());
+    assert!(error.contains(text), "{error}");
+    assert!(error.contains("scheduler-postgresql.md"), "{error}");
+}
+
+/// Creates a PVC as the `StatefulSet` controller would.
+fn create_claim(api: &ApiServer) {
+    let claim = json!({
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": CLAIM, "namespace": "dapr-system"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+    });
+    api.apply("claim", &claim.to_string()).unwrap();
+}
+
+fn delete(api: &ApiServer, kind: &str, name: &str) {
+    let flags = ["--namespace=dapr-system", "--wait=false"];
+    output(api.kubectl().args(["delete", kind, name]).args(flags)).unwrap();
+}
