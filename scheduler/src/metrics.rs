@@ -223,6 +223,12 @@ impl Metrics {
         }
     }
 
+    /// Counts due jobs that no stream accepts, and that were therefore not read from the store.
+    pub(crate) fn undeliverable(&self, target: TargetType, jobs: u32) {
+        let counter = self.undelivered.get_or_create(&label(Some(target)));
+        counter.inc_by(jobs.into());
+    }
+
     pub(crate) fn gate(&self, metric: GateMetric) {
         let label = |gate| ByGate {
             concurrency_key: self.gates.of(gate),

@@ -184,7 +184,13 @@ impl Scheduler {
         };
         if let Some(connector) = self.flags.postgres() {
             let usage = self.usage.clone();
-            let store = PostgresStore::new(connector, member, usage, self.metrics.clone());
+            let store = PostgresStore::new(
+                connector,
+                member,
+                self.security.clone(),
+                usage,
+                self.metrics.clone(),
+            );
             self.process.metrics(|registry| store.register(registry));
             return Ok(Opened {
                 reports: Some(store.reports()),

@@ -114,8 +114,9 @@ impl Engine {
         self.phase = Phase::Stopped;
     }
 
-    /// Fires all jobs that are in memory, without a load.
+    /// Takes ownership of all jobs, and fires those that are in memory without a load.
     pub(crate) fn resume(&mut self) {
+        self.partition = Partition { index: 0, count: 1 };
         self.phase = Phase::Loaded;
     }
 

@@ -14,6 +14,7 @@ mod batch;
 mod connection;
 mod fault;
 mod leadership;
+mod lookout;
 mod operation;
 mod pool;
 mod reports;
@@ -50,6 +51,7 @@ use self::{
     connection::only,
     fault::{Cause, Fault},
     leadership::Leadership,
+    lookout::Lookout,
     operation::{Operation, Outcome, Reply},
     pool::Pool,
     role::{Role, Roles},
@@ -57,7 +59,7 @@ use self::{
 };
 pub(crate) use self::{connection::Connector, reports::Reports};
 use super::{Batches, Import, JobStore, Mark, Member, REDIRECT_DELAY, Subscribers};
-use crate::metrics::Metrics;
+use crate::{metrics::Metrics, security::Security};
 
 /// The name of the readiness condition for the database.
 pub(crate) const HEALTH_TARGET: &str = "scheduler-database";
@@ -71,6 +73,7 @@ pub(crate) struct PostgresStore {
     connector: Connector,
     member: Member,
     roles: Roles,
+    lookout: Arc<Lookout>,
     pool: Pool,
     reports: Reports,
     requests: UnboundedSender<Request>,
@@ -86,6 +89,7 @@ impl PostgresStore {
     pub(crate) fn new(
         connector: Connector,
         member: Member,
+        security: Option<Security>,
         usage: Arc<parking_lot::Mutex<Usage>>,
         metrics: Metrics,
     ) -> Self {
@@ -94,6 +98,7 @@ impl PostgresStore {
         let pool = || Pool::new(connector.clone(), roles.clone());
         let (requests, queued) = mpsc::unbounded_channel();
         Self {
+            lookout: Arc::new(Lookout::new(security)),
             pool: pool(),
             // Slow reports have their own connections, so that they delay no sidecar.
             reports: Reports {
@@ -274,17 +279,26 @@ impl JobStore for PostgresStore {
         self.roles.set(Role::Starting);
         let mut requests = self.queued.lock().await;
         let censuses = self.reports.take_censuses(subscribers.dispatcher.clone());
+        let lookout = self
+            .lookout
+            .run(subscribers.hosts.subscribe(), &self.member.address);
         let session = Session {
             connector: &self.connector,
             requests: &mut requests,
             dispatcher: subscribers.dispatcher.source(),
-            leadership: Leadership::new(self.member.clone(), subscribers, self.roles.clone()),
+            leadership: Leadership::new(
+                self.member.clone(),
+                subscribers,
+                self.roles.clone(),
+                self.lookout.clone(),
+            ),
             pod_events: &self.member.pod_events,
             is_full: false,
         };
         tokio::select! {
             () = session.run(&stopping) => {}
             never = censuses => match never {},
+            never = lookout => match never {},
         }
     }
 }

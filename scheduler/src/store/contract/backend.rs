@@ -101,6 +101,7 @@ async fn with_postgres(test: impl AsyncFnOnce(Store)) {
     let store = PostgresStore::new(
         connector,
         Member::for_tests(),
+        None,
         Arc::default(),
         Metrics::default(),
     );

@@ -1,6 +1,6 @@
 //! Takes, renews and releases the lease, and tells the dispatcher and the sidecars who the leader is.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use tokio::{
     sync::mpsc::UnboundedReceiver,
@@ -17,6 +17,7 @@ use trilby_scheduler_core::{
 use super::{
     connection::Connection,
     fault::{Cause, Fault},
+    lookout::Lookout,
     role::{Role, Roles},
 };
 use crate::{
@@ -45,6 +46,7 @@ pub(super) struct Leadership {
     member: Member,
     subscribers: Subscribers,
     roles: Roles,
+    lookout: Arc<Lookout>,
     candidate: Candidate,
     token: i64,
     started: Instant,
@@ -62,13 +64,19 @@ struct Term {
 // === impl Leadership ===
 
 impl Leadership {
-    pub(super) fn new(member: Member, subscribers: Subscribers, roles: Roles) -> Self {
+    pub(super) fn new(
+        member: Member,
+        subscribers: Subscribers,
+        roles: Roles,
+        lookout: Arc<Lookout>,
+    ) -> Self {
         let token = rand::random();
         Self {
             candidate: Candidate::new(token, member.address.clone()),
             member,
             subscribers,
             roles,
+            lookout,
             token,
             started: Instant::now(),
             term: None,
@@ -152,11 +160,19 @@ impl Leadership {
     }
 
     async fn campaign(&mut self, connection: &Connection) -> Result<(), Fault> {
+        let lost = self.lookout.take_lost();
         let lease = read_lease(connection).await?;
+        if lost.is_some() && lost == lease.address {
+            self.candidate.suspect(&lease);
+        }
         match self.candidate.decide(self.started.elapsed(), &lease) {
             Decision::Acquire => return self.acquire(connection, &lease).await,
             Decision::Follow(address) => {
                 self.advertise(address);
+                self.roles.set(Role::Standby);
+            }
+            Decision::StandIn => {
+                self.advertise(&self.member.address);
                 self.roles.set(Role::Standby);
             }
             Decision::Conflict => {

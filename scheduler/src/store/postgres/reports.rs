@@ -2,7 +2,7 @@
 //! cannot answer them, because it holds only the jobs that are due soon.
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     convert::Infallible,
     sync::Arc,
     time::Duration,
@@ -23,6 +23,7 @@ use trilby_scheduler_core::{
     engine::{JobState, JobStatus, OVERDUE_AFTER, Summary},
     horizon::{Position, QueueId},
     name,
+    streams::TargetType,
 };
 
 use super::{
@@ -59,6 +60,9 @@ pub(crate) struct Reports {
     pub(super) usage: Arc<Mutex<Usage>>,
     pub(super) metrics: Metrics,
 }
+
+/// The number of undeliverable jobs of each consumer that has any.
+type Undeliverable = HashMap<String, u32>;
 
 /// Jobs that have the same queue and the same state.
 struct Group {
@@ -115,11 +119,12 @@ impl Reports {
 
     /// Keeps the metrics and the usage of all jobs up to date while this replica is the leader.
     pub(super) async fn take_censuses(&self, dispatcher: DispatcherHandle) -> Infallible {
+        let mut undeliverable = Undeliverable::new();
         loop {
             self.roles.wait_for(|role| role == Role::Leader).await;
             let started = Instant::now();
             // The pool logs a failure, and the previous counts remain.
-            let _ = self.take_census(&dispatcher).await;
+            let _ = self.take_census(&dispatcher, &mut undeliverable).await;
             let pause = started.elapsed() * CENSUS_PAUSE_FACTOR;
             tokio::select! {
                 () = sleep(pause.clamp(CENSUS_INTERVAL, MAX_CENSUS_INTERVAL)) => {}
@@ -130,7 +135,11 @@ impl Reports {
         }
     }
 
-    async fn take_census(&self, dispatcher: &DispatcherHandle) -> Result<(), Status> {
+    async fn take_census(
+        &self,
+        dispatcher: &DispatcherHandle,
+        undeliverable: &mut Undeliverable,
+    ) -> Result<(), Status> {
         let now = now();
         let rows = self
             .pool
@@ -158,8 +167,26 @@ impl Reports {
             summary.add(group.state, jobs, group.due);
         }
         *self.usage.lock() = usage;
+        *undeliverable = self.count_undeliverable(&summaries, undeliverable);
         self.metrics.stored.set(summaries);
         Ok(())
+    }
+
+    /// Adds the jobs that have become undeliverable since the previous census to Dapr's counter.
+    fn count_undeliverable(
+        &self,
+        summaries: &BTreeMap<&str, Summary>,
+        previous: &Undeliverable,
+    ) -> Undeliverable {
+        let mut current = Undeliverable::new();
+        for (&consumer, summary) in summaries {
+            if let Some(&jobs) = summary.jobs.get(&JobState::Undeliverable) {
+                let added = jobs.saturating_sub(previous.get(consumer).copied().unwrap_or(0));
+                self.metrics.undeliverable(TargetType::of(consumer), added);
+                current.insert(consumer.to_owned(), jobs);
+            }
+        }
+        current
     }
 }
 
