@@ -11,7 +11,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of failures that are reported in detail.
 const MAX_REPORTED_FAILURES: usize = 20;
 
-/// Specification of a load test. Calls are sent at a constant rate, regardless of response times.
+/// Specification of a load test. By default, calls are sent at a constant rate, regardless of response
+/// times.
 #[derive(Deserialize)]
 pub(crate) struct Load {
     /// URLs to call in round-robin order. A URL that starts with a slash is a path on daprd.
@@ -26,6 +27,8 @@ pub(crate) struct Load {
     /// Calls per second.
     rate: u32,
     seconds: u32,
+    /// If set, a call waits while this many calls are in flight.
+    max_in_flight: Option<usize>,
 }
 
 /// Result of a load test.
@@ -50,9 +53,13 @@ pub(crate) async fn run(sidecar: &Sidecar, load: Load) -> Outcome {
     // Catch up on missed ticks, to keep the requested rate.
     tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut calls = JoinSet::new();
+    let mut completed = Vec::new();
     let total = usize::try_from(load.rate * load.seconds).unwrap_or(usize::MAX);
     for (number, url) in load.urls.iter().cycle().take(total).enumerate() {
         tick.tick().await;
+        if load.max_in_flight.is_some_and(|max| calls.len() >= max) {
+            completed.extend(calls.join_next().await.and_then(Result::ok));
+        }
         let body = load.body.as_ref();
         let body = body.map(|body| body.replace('#', &number.to_string()));
         let sidecar = sidecar.clone();
@@ -60,7 +67,7 @@ pub(crate) async fn run(sidecar: &Sidecar, load: Load) -> Outcome {
         calls.spawn(call(sidecar, PlannedCall { number, url, body }, start));
     }
     let mut outcome = Outcome::default();
-    let mut completed = calls.join_all().await;
+    completed.extend(calls.join_all().await);
     completed.sort_unstable_by_key(|call| call.planned.number);
     for call in completed {
         outcome.add(call, load.keep);

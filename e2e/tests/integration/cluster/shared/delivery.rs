@@ -114,7 +114,11 @@ fn count_calls_per_pod(apps: &Apps<'_>, app: &str) -> BTreeMap<String, usize> {
     };
     until("a sidecar finds the shared daprd", TIMEOUT, ready).unwrap();
     let url = format!("{DAPR}/invoke/{app}/method/hello");
-    let load = json!({"urls": [url], "rate": 200, "seconds": 10, "keep": true});
+    // Above 100 calls in flight, daprd opens another connection to a gRPC app. It fails these calls
+    // if the handshake takes a second (`pkg/api/grpc/manager`), as it can on a busy host.
+    let load = json!({
+        "urls": [url], "rate": 200, "seconds": 10, "max_in_flight": 80, "keep": true,
+    });
     let outcome = load::run(apps, "front", &load);
     assert_eq!(outcome["failed"], 0, "{outcome}");
     let mut counts = BTreeMap::new();
