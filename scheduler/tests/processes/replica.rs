@@ -108,6 +108,12 @@ impl Replica {
         self.restart();
     }
 
+    /// Restarts the scheduler without a flag.
+    pub(crate) fn restart_without(&mut self, flag: &str) {
+        self.flags.retain(|existing| existing != flag);
+        self.restart();
+    }
+
     pub(crate) fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().unwrap();

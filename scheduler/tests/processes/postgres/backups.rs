@@ -1,7 +1,10 @@
 //! Tests the move of jobs between the stores, with a backup and a restore.
 
 use futures::TryStreamExt;
-use tonic::transport::{Channel, Endpoint};
+use tonic::{
+    Code,
+    transport::{Channel, Endpoint},
+};
 use trilby_cluster::free_ports;
 use trilby_proto::backup::v1::{
     BeginRequest, ExportRequest, ImportRequest, Job, exports_client::ExportsClient,
@@ -102,4 +105,30 @@ async fn jobs_move_from_etcd_through_a_standby_and_back_with_their_progress() {
     copy(standby.admin_port, destination_port).await;
     run_tick(&destination, destination_port, "third").await;
     assert_eq!(export(destination_port).await.len(), 4);
+}
+
+#[tokio::test]
+async fn a_paused_scheduler_serves_backups_and_restores_but_no_sidecar() {
+    let database = Installation::new();
+    let running = database.start().await;
+    running.schedule(job("due")).await.unwrap();
+    drop(running);
+
+    let paused = database.launch_with(&["--paused"]);
+    paused.wait_for_health(200).await;
+    let refused = paused.schedule(job("refused")).await.unwrap_err();
+    let stream = Jobs::take(&mut paused.client().await, "app").await;
+    for status in [refused, stream.err().unwrap()] {
+        assert_eq!(status.code(), Code::Unavailable, "{status}");
+        assert!(status.message().contains("paused"), "{status}");
+    }
+    let jobs = export(paused.admin_port).await;
+    assert_eq!(jobs.len(), 1);
+
+    let target = Installation::new();
+    let mut scheduler = target.launch_with(&["--paused"]);
+    scheduler.wait_for_health(200).await;
+    restore(scheduler.admin_port, jobs).await;
+    scheduler.replica.restart_without("--paused");
+    assert_eq!(Jobs::open(&scheduler).await.succeed().await, "due");
 }

@@ -5,10 +5,13 @@ use std::time::Duration;
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
 use tonic::Code;
+use trilby_cluster::postgres::ROLE;
+use trilby_proto::scheduler::v1::WatchHostsRequest;
 
 use super::installation::{Installation, Scheduler};
 use crate::{
     deployment::eventually,
+    replica::DEADLINE,
     sidecar::{Jobs, job, later},
 };
 
@@ -54,6 +57,23 @@ async fn the_standby_delivers_only_what_the_leader_left(#[case] stop: fn(&mut Sc
     leader.wait_for_leader(&standby).await;
 }
 
+/// daprd does not switch replicas while a call waits for a dead one, so it must learn early where to
+/// send new calls.
+#[tokio::test]
+async fn the_standby_stands_in_for_a_dead_leader_without_its_lease() {
+    let database = Installation::new();
+    let (mut leader, standby) = leader_and_standby(&database).await;
+    leader.replica.kill();
+    standby.wait_for_leader(&standby).await;
+    let status = standby.schedule(job("refused")).await.unwrap_err();
+    assert_eq!(status.code(), Code::Cancelled, "{status}");
+
+    // The leader returns before its lease has expired.
+    leader.replica.restart();
+    standby.wait_for_leader(&leader).await;
+    leader.schedule_eventually(job("new")).await;
+}
+
 #[tokio::test]
 async fn a_terminated_leader_releases_its_lease() {
     let database = Installation::new();
@@ -93,4 +113,27 @@ async fn a_leader_that_was_frozen_neither_writes_nor_fires() {
     assert!(!new.names().await.contains("stale"));
     let delivery = timeout(Duration::from_millis(500), stale_jobs.try_next()).await;
     assert!(!matches!(delivery, Ok(Ok(Some(_)))), "{delivery:?}");
+}
+
+/// daprd asks another replica for the leader only after its `WatchHosts` stream has been closed.
+#[tokio::test]
+async fn a_leader_that_alone_has_lost_the_database_lets_its_sidecars_go() {
+    let database = Installation::new();
+    let old = database.start().await;
+    let backends = format!("SELECT array_agg(pid) FROM pg_stat_activity WHERE usename = '{ROLE}'");
+    let backends = database.sql(&backends);
+    let new = database.start().await;
+    let hosts = old.client().await.watch_hosts(WatchHostsRequest {}).await;
+    let mut hosts = hosts.unwrap().into_inner();
+    assert!(hosts.message().await.unwrap().is_some());
+
+    // The standby keeps its open connection.
+    database.set_url("invalid");
+    database.sql(&format!(
+        "SELECT pg_terminate_backend(unnest('{backends}'::int[]))"
+    ));
+    let next = timeout(DEADLINE, hosts.message()).await.unwrap();
+    assert_eq!(next.unwrap(), None);
+    new.schedule_eventually(job("new")).await;
+    assert_eq!(Jobs::open(&new).await.succeed().await, "new");
 }

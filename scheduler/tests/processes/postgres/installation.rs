@@ -92,6 +92,11 @@ impl Installation {
 
     /// Starts a replica without waiting for it.
     pub(super) fn launch(&self) -> Scheduler {
+        self.launch_with(&[])
+    }
+
+    /// Like [`Self::launch`], with additional flags.
+    pub(super) fn launch_with(&self, extra_flags: &[&str]) -> Scheduler {
         let log = NamedTempFile::new().unwrap();
         let [admin_port, job_list_port] = free_ports().unwrap();
         let mut flags = self.flags();
@@ -101,6 +106,7 @@ impl Installation {
             format!("--admin-port={admin_port}"),
             format!("--job-list-port={job_list_port}"),
         ]);
+        flags.extend(extra_flags.iter().map(ToString::to_string));
         Scheduler {
             replica: Replica::with(flags, &[]),
             admin_port,
