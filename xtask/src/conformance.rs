@@ -9,6 +9,7 @@
 //! directory.
 
 pub(crate) mod e2e;
+mod postgres;
 mod report;
 
 use std::{
@@ -51,12 +52,13 @@ printf '%s\n' "$rendered" | awk 'BEGIN { RS = "---\n" }
 
 /// Arguments of `cargo xtask conformance`.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct Conformance {
     /// Regular expression that selects test cases by name, such as `operator/api/getconfiguration`.
     /// With --e2e, a part of a suite's name [default: all that apply to the control plane]
     focus: Option<String>,
     /// Run Dapr's end-to-end suites on the local cluster, instead of its integration suite
-    #[arg(long, conflicts_with_all = ["originals", "all_in_one", "parallel"])]
+    #[arg(long, conflicts_with_all = ["originals", "all_in_one", "postgres", "parallel"])]
     e2e: bool,
     /// Test Dapr's binaries instead of Trilby's, for comparison
     #[arg(long)]
@@ -64,6 +66,9 @@ pub(crate) struct Conformance {
     /// Run placement, scheduler and sentry from the all-in-one `trilby` binary
     #[arg(long, conflicts_with = "originals")]
     all_in_one: bool,
+    /// Store the scheduler's jobs in PostgreSQL, and skip the cases that depend on etcd
+    #[arg(long, conflicts_with = "originals")]
+    postgres: bool,
     /// Number of test cases to run in parallel
     #[arg(long, default_value_t = 4)]
     parallel: u8,
@@ -89,6 +94,8 @@ pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
             staging.copy(&trilby, &format!("served/{name}"))?;
         }
     }
+    let start_database = || postgres::start(workspace, &staging);
+    let _database = args.postgres.then(start_database).transpose()?;
     let log = workspace.join(".cache/conformance/log.txt");
     let report = staging.run(args, &log)?;
     println!("{report}");
@@ -179,10 +186,17 @@ impl StagingDir {
     fn run(&self, args: &Conformance, log: &Path) -> Result<Report> {
         let mut report = Report::default();
         let mut log = File::create(log)?;
-        let focus = args.focus.as_deref().unwrap_or(DEFAULT);
-        self.run_once(focus, args.parallel, &mut report, &mut log)?;
+        let default = if args.postgres {
+            postgres::DEFAULT
+        } else {
+            DEFAULT
+        };
+        let focus = args.focus.as_deref().unwrap_or(default);
+        let mut suite = self.command(focus, args.parallel);
+        suite.args(args.postgres.then(postgres::skip_flag));
+        Self::run_once(suite, &mut report, &mut log)?;
         for name in report.unfinished() {
-            self.run_once(&format!("^{name}$"), 1, &mut report, &mut log)?;
+            Self::run_once(self.command(&format!("^{name}$"), 1), &mut report, &mut log)?;
         }
         if report.is_empty() {
             bail!("no test case matches {focus}");
@@ -190,17 +204,8 @@ impl StagingDir {
         Ok(report)
     }
 
-    fn run_once(
-        &self,
-        focus: &str,
-        parallel: u8,
-        report: &mut Report,
-        log: &mut File,
-    ) -> Result<()> {
-        let mut child = self
-            .command(focus, parallel)
-            .spawn()
-            .context("failed to start the suite")?;
+    fn run_once(mut suite: Command, report: &mut Report, log: &mut File) -> Result<()> {
+        let mut child = suite.spawn().context("failed to start the suite")?;
         let lines = BufReader::new(
             child
                 .stdout

@@ -18,7 +18,7 @@ pub(crate) struct Report {
 
 /// Prefix of all test case names. The suite is a single Go test, and each case is a subtest. The
 /// steps of a case are nested subtests under `run`.
-const SUITE: &str = "Test_Integration/";
+pub(super) const SUITE: &str = "Test_Integration/";
 
 /// The case that expects a metric of the Go runtime. The report still lists it as failed.
 const NEEDS_GO_RUNTIME: &str = "scheduler/metrics/goroutines";

@@ -1,0 +1,48 @@
+//! Runs the suite's schedulers on PostgreSQL, through the wrapper in `e2e/on-postgres`.
+
+use std::{fs, path::Path};
+
+use anyhow::Result;
+use trilby_cluster::{
+    Postgres, Progress,
+    postgres::{Options, ROLE},
+};
+
+use super::{StagingDir, report::SUITE};
+use crate::build::{self, Profile};
+
+/// Default filter, which selects the test cases that use a scheduler.
+pub(super) const DEFAULT: &str =
+    "^(scheduler|actors|daprd/(workflow|jobs|scheduler|metadata/scheduler|actors))/";
+const WRAPPER: &str = "on-postgres";
+const SKIPPED: &str = include_str!("skipped-with-postgres.txt");
+
+/// Starts a server, and puts the wrapper in the place of the staged scheduler.
+pub(super) fn start(workspace: &Path, staging: &StagingDir) -> Result<Postgres> {
+    let label = "the scheduler's wrapper";
+    build::programs(workspace, Profile::Release, label, &[WRAPPER], Progress)?;
+    let options = Options {
+        // Each case drops its database, which forces a checkpoint.
+        settings: vec!["fsync = off".into(), "max_connections = 300".into()],
+        ..Options::default()
+    };
+    let server = Postgres::start_with(workspace, options)?;
+    server.sql(&format!("ALTER ROLE {ROLE} CREATEDB"))?;
+    let served = staging.folder.join("served");
+    fs::create_dir(served.join("postgres"))?;
+    fs::write(served.join("postgres/url"), server.url())?;
+    fs::rename(served.join("scheduler"), served.join("postgres/scheduler"))?;
+    staging.copy(&server.ca_file(), "served/postgres/ca.crt")?;
+    let wrapper = Profile::Release.folder(workspace).join(WRAPPER);
+    staging.copy(&wrapper, "served/scheduler")?;
+    Ok(server)
+}
+
+/// Returns the suite's flag that skips the cases that do not apply to PostgreSQL.
+pub(super) fn skip_flag() -> String {
+    let is_case = |line: &&str| !line.is_empty() && !line.starts_with('#');
+    // Go matches each part of a name separately.
+    let pattern = |case| format!("^{SUITE}{case}$").replace('/', "$/^");
+    let patterns: Vec<_> = SKIPPED.lines().filter(is_case).map(pattern).collect();
+    format!("-test.skip={}", patterns.join("|"))
+}
