@@ -22,6 +22,8 @@ use crate::inventory::Inventory;
 /// A list occupies the dispatcher or the database, which also deliver the jobs. The next list waits for this
 /// multiple of the time that the previous list took.
 const PAUSE_FACTOR: u32 = 20;
+/// Maximum pause between two lists. After a longer pause, the next request would time out.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum time that a request waits for its turn and for the list.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of idle connections.
@@ -53,12 +55,12 @@ async fn respond(State(lists): State<Lists>, uri: Uri) -> Result<Json<JobList>, 
         sleep_until(*next).await;
         let started = Instant::now();
         // The pause must also apply if the client disconnects before the list is complete.
-        *next = started + TIMEOUT / 2;
+        *next = started + MAX_PAUSE;
         let list = lists
             .inventory
             .list(JobSearch::parse(uri.query().unwrap_or_default()))
             .await;
-        *next = Instant::now() + started.elapsed() * PAUSE_FACTOR;
+        *next = Instant::now() + (started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE);
         list
     };
     let list = timeout(TIMEOUT, list).await.ok().flatten();

@@ -168,12 +168,12 @@ impl Position {
 impl IndexEntry {
     /// Indexes an encoded [`Job`] with its encoded [`Counter`], which is empty for a new job.
     ///
-    /// A job that is already due is indexed at `now`. daprd makes every step due at the start of its
-    /// workflow, so the steps of old workflows would otherwise always overtake those of new ones.
+    /// A job that is due before its `arrival` is indexed at that time. daprd makes every step due at
+    /// the start of its workflow, so old workflows would otherwise always overtake new ones.
     ///
     /// A job that is finished or cannot be scheduled is due at once. The engine then deletes or
     /// reports it. A job whose target is unknown gets a queue that no stream accepts.
-    pub fn new(composed: &str, record: &[u8], progress: &[u8], now: Timestamp) -> Self {
+    pub fn new(composed: &str, record: &[u8], progress: &[u8], arrival: Timestamp) -> Self {
         let job = Job::decode(record).unwrap_or_default();
         let counter = Counter::decode(progress).ok();
         let counter = counter.filter(|counter| counter.job_partition_id == job.partition_id);
@@ -190,7 +190,7 @@ impl IndexEntry {
                 metadata.concurrency_key.as_deref().unwrap_or_default(),
                 restore::id_of(record).unwrap_or(0),
             ),
-            due: due.map_or(now, |due| due.max(now)).as_microsecond(),
+            due: due.map_or(arrival, |due| due.max(arrival)).as_microsecond(),
             attempts: counter.attempts,
         }
     }

@@ -1,6 +1,7 @@
 //! The changes that the SQL function `trilby.write` executes, and their results.
 
 use bytes::Bytes;
+use jiff::Timestamp;
 use prost::Message;
 use tokio_postgres::{Row, types::Type};
 use trilby_proto::backup::v1::Job as ExportedJob;
@@ -103,12 +104,12 @@ pub(super) async fn execute(
 impl Operation {
     /// Stores a job unless its name exists. Only the leader can do this.
     pub(super) fn create(name: &str, record: Bytes) -> Self {
-        Self::storing("create", name, record, &[])
+        Self::new_job("create", name, record)
     }
 
     /// Stores a job without progress. Only the leader can do this.
     pub(super) fn replace(name: &str, record: Bytes) -> Self {
-        Self::storing("replace", name, record, &[])
+        Self::new_job("replace", name, record)
     }
 
     /// Deletes a job. Only the leader can do this.
@@ -153,7 +154,9 @@ impl Operation {
     /// no fence, because the leader does not read the job until the restore has finished.
     pub(super) fn import(restore: &Restore, mut job: ExportedJob) -> Self {
         restore.mark(&mut job.record);
-        let import = Self::storing("import", &job.name, job.record.into(), &job.progress);
+        // A restored job has been waiting since its due time, so it keeps that place in its queue.
+        let entry = IndexEntry::new(&job.name, &job.record, &job.progress, Timestamp::UNIX_EPOCH);
+        let import = Self::storing("import", &job.name, job.record.into(), entry);
         let counter = Some(job.progress).filter(|progress| !progress.is_empty());
         Self {
             revision: Some(restore.id.cast_signed()),
@@ -200,8 +203,12 @@ impl Operation {
         }
     }
 
-    fn storing(kind: &'static str, name: &str, record: Bytes, progress: &[u8]) -> Self {
-        let entry = IndexEntry::new(name, &record, progress, now());
+    fn new_job(kind: &'static str, name: &str, record: Bytes) -> Self {
+        let entry = IndexEntry::new(name, &record, &[], now());
+        Self::storing(kind, name, record, entry)
+    }
+
+    fn storing(kind: &'static str, name: &str, record: Bytes, entry: IndexEntry) -> Self {
         Self {
             queue: Some(entry.queue),
             due: entry.due,

@@ -151,6 +151,13 @@ fn claims(facts: &Facts) -> impl Iterator<Item = (&ObjectKey, &Value)> {
 }
 
 pub(super) fn outdated_volumes(facts: &Facts, findings: &mut Findings) {
+    // During a move, the volumes may still have the only copy of the jobs.
+    if facts
+        .schedulers()
+        .any(|scheduler| scheduler.switch("paused") == Some(true))
+    {
+        return;
+    }
     for (key, _) in all_claims(facts).filter(|(key, _)| is_outdated(facts, key)) {
         let message = "the scheduler uses PostgreSQL instead of this volume";
         findings.add(SchedulerVolumeOutdated, key, message);

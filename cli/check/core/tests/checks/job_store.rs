@@ -63,6 +63,12 @@ fn a_leftover_volume_is_outdated_whatever_its_size() {
     set_flag(&mut cluster, POSTGRES);
     cluster.patch(CLAIM, &json!({"status": {"capacity": {"storage": "1Gi"}}}));
     assert_eq!(cluster.names(), ["SchedulerVolumeOutdated"].into());
+
+    cluster.edit(SCHEDULER, |scheduler| {
+        scheduler["spec"]["template"]["spec"]["containers"][0]["args"] =
+            json!([POSTGRES, "--paused"]);
+    });
+    assert_eq!(cluster.names(), ["SchedulerPaused"].into());
 }
 
 #[test]

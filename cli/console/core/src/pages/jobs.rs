@@ -61,7 +61,8 @@ pub(crate) fn jobs(view: View<'_>, query: &Query, responses: &[PodResponse]) -> 
     let rows = counts
         .iter()
         .map(|(target, counts)| row(view, *target, counts));
-    let errors = scheduler_errors(view, responses);
+    let mut errors = scheduler_errors(view, responses);
+    errors.extend(missing_leader(responses));
     let empty_text = if !counts.is_empty() {
         "No app or actor type matches. To search for a job by name, select its app first."
     } else if errors.is_empty() {
@@ -91,11 +92,24 @@ fn scheduler_errors(view: View<'_>, responses: &[PodResponse]) -> Vec<Part> {
     Vec::from_iter(is_partial.then(|| Part::Note(Tone::Warning, text.to_owned())))
 }
 
-fn count(responses: &[PodResponse]) -> BTreeMap<Target<'_>, Counts> {
-    let texts = responses
+/// Returns a note if the replicas use PostgreSQL and none is the leader, which alone reports jobs.
+fn missing_leader(responses: &[PodResponse]) -> Option<Part> {
+    let gauges = metrics(responses).flat_map(|text| series(text, "trilby_scheduler_leader"));
+    let is_leader = gauges.map(|(_, value)| value).max()?;
+    let text = "The scheduler has no leader, so no jobs fire or are listed. The jobs remain in \
+                PostgreSQL. If this lasts, run `trilby check` to see why the database is unavailable.";
+    (is_leader == 0).then(|| Part::Note(Tone::Critical, text.to_owned()))
+}
+
+/// Returns the metrics of each replica that has responded.
+fn metrics(responses: &[PodResponse]) -> impl Iterator<Item = &str> {
+    responses
         .iter()
-        .filter_map(|response| response.text.as_deref().ok());
-    let all = |name| texts.clone().flat_map(move |text| series(text, name));
+        .filter_map(|response| response.text.as_deref().ok())
+}
+
+fn count(responses: &[PodResponse]) -> BTreeMap<Target<'_>, Counts> {
+    let all = |name| metrics(responses).flat_map(move |text| series(text, name));
     let mut counts = BTreeMap::<_, Counts>::new();
     for (labels, jobs) in all("trilby_scheduler_jobs") {
         let state = STATES

@@ -643,6 +643,21 @@ trilby_scheduler_next_due_timestamp{job_namespace="shop",target="dapr.internal.s
 }
 
 #[test]
+fn a_scheduler_without_a_leader_is_not_shown_as_having_no_jobs() {
+    let mut cluster = two_teams();
+    let app = json!({"app": "dapr-scheduler-server"});
+    let pod = json!({"metadata": {"labels": app}, "spec": {"containers": []}, "status": {"phase": "Running"}});
+    cluster.patch("Pod dapr-system/a", &pod);
+    let page = |is_leader: u8| {
+        let metrics = format!("trilby_scheduler_leader {is_leader}\n");
+        let console = Console::new(&cluster, Rights::all());
+        console.get("/jobs", |_| Ok(metrics.clone())).unwrap().0
+    };
+    assert!(page(0).contains("has no leader") && !page(0).contains("No jobs found"));
+    assert!(!page(1).contains("has no leader"));
+}
+
+#[test]
 fn missing_permission_is_reported_instead_of_healthy_state() {
     let mut pods_only = Rights::default();
     pods_only.everywhere.insert(Permission::Pods);
