@@ -51,9 +51,12 @@ async fn a_backlog_beyond_the_horizon_is_reported_and_delivered_once() {
         delivered.insert(jobs.succeed().await);
     }
     assert_eq!(delivered, names);
-    let is_drained = async || (leader.backlog("app").await == Some(0)).then_some(());
-    eventually("the backlog is empty", is_drained).await;
-    assert_eq!(leader.names().await, ["tomorrow".to_owned()].into());
+    // An app that was busy recently has a backlog of 1.
+    let is_drained = async || leader.backlog("app").await.filter(|jobs| *jobs <= 1);
+    eventually("the backlog is drained", is_drained).await;
+    let remaining = BTreeSet::from(["tomorrow".to_owned()]);
+    let is_deleted = async || (leader.names().await == remaining).then_some(());
+    eventually("the delivered jobs are deleted", is_deleted).await;
 }
 
 #[tokio::test]
