@@ -20,6 +20,7 @@ const HOST_DETECTION_TIME: Duration = Duration::from_secs(30);
 #[command(name = "scheduler", version)]
 // The flattened `trilby_runtime::Flags` would create a second argument group with this name.
 #[group(skip)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Flags {
     /// Port for the gRPC server
     #[arg(long, default_value_t = 50006)]

@@ -45,6 +45,9 @@ pub(crate) struct MemoryBounds {
     pub(crate) subscriptions: usize,
     /// Total size of the jobs that are being written to a namespace's streams.
     pub(crate) deliveries: usize,
+    /// HTTP/2 flow control window of a connection. h2 closes a connection that has more than one
+    /// small unread frame per 512 bytes of this window, and each acknowledgment is such a frame.
+    pub(crate) connection_window: u32,
     /// Average size of etcd's Raft log entries ([`trilby_scheduler_core::maintenance::padding`]).
     pub(crate) log_entry: usize,
 }
@@ -82,12 +85,15 @@ impl MemoryBounds {
         requests: 2 * GIB,
         subscriptions: GIB,
         deliveries: 256 * MIB,
+        // The windows of a sidecar's three streams hold fewer acknowledgments than this allows.
+        connection_window: 64 << 20,
         log_entry: 128 * KIB,
     };
     const TIGHT: Self = Self {
         requests: 64 * MIB,
         subscriptions: 64 * MIB,
         deliveries: 32 * MIB,
+        connection_window: 1 << 20,
         log_entry: 8 * KIB,
     };
 }

@@ -22,6 +22,7 @@ use crate::{
     api::{Api, QUEUE_TIMEOUT},
     backlog::BacklogApi,
     flags::Flags,
+    limits::MemoryBounds,
     replicas::ReplicasApi,
     security::Security,
 };
@@ -33,10 +34,9 @@ const MAX_CALLS: usize = 60_000;
 /// quickly redelivered to another sidecar.
 const PING_INTERVAL: Duration = Duration::from_secs(3);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
-/// HTTP/2 flow control window per stream, in bytes. If the stream and connection windows were
-/// smaller, uploading a job of several megabytes would be slow.
+/// HTTP/2 flow control window per stream, in bytes. If it were smaller, uploading a job of several
+/// megabytes would be slow.
 const STREAM_WINDOW: u32 = 256 * 1024;
-const CONNECTION_WINDOW: u32 = 1024 * 1024;
 /// Maximum time to drain connections at shutdown. Without this limit, a client that stops reading
 /// would delay the shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -70,21 +70,21 @@ pub(crate) async fn listen(flags: &Flags, security: Option<&Security>) -> Result
 }
 
 /// Serves requests until `stopping` is canceled, then drains the connections for up to five
-/// seconds. The requests in progress of each namespace may take `request_bytes`.
+/// seconds.
 pub(crate) async fn serve(
     listener: Listener,
     services: Services,
-    request_bytes: usize,
+    memory: MemoryBounds,
     stopping: CancellationToken,
 ) -> Result<()> {
-    let limit = CallLimit::new(MAX_CALLS, QUEUE_TIMEOUT).with_request_bytes(request_bytes);
+    let limit = CallLimit::new(MAX_CALLS, QUEUE_TIMEOUT).with_request_bytes(memory.requests);
     let api = SchedulerServer::new(services.api);
     let is_paused = services.is_paused;
     let server = trilby_net::grpc(limit)
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
+        .initial_connection_window_size(memory.connection_window)
         .add_optional_service((!is_paused).then(|| api.clone()))
         .add_optional_service(is_paused.then(|| InterceptedService::new(api, reject_while_paused)))
         .add_service(BacklogsServer::new(services.backlogs))

@@ -167,8 +167,8 @@ impl Scheduler {
             replicas: opened.replicas,
             exporter: security.map(|security| exporter.only_for_backups(security)),
         };
-        let request_bytes = self.flags.limits.limits().memory.requests;
-        let served = server::serve(listener, services, request_bytes, stops.left);
+        let memory = self.flags.limits.limits().memory;
+        let served = server::serve(listener, services, memory, stops.left);
         self.process.spawn("server", served);
         serving.ready();
         Ok(())

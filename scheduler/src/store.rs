@@ -151,10 +151,13 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// while that restore is unfinished.
     async fn import(&self, restore: &Restore, job: ExportedJob) -> Result<Import, Status>;
 
+    /// Waits until the [`Hosts`] reflect what has happened before this call.
+    async fn confirm_hosts(&self) {}
+
     /// Waits until this replica has been cut off for so long that the [`Hosts`] may be outdated. A
     /// store that withdraws the hosts in that case never returns.
     async fn isolated(&self) {
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 
     /// Takes part in firing jobs until `stopping` is canceled, and then hands this replica's jobs

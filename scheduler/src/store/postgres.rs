@@ -126,13 +126,13 @@ impl PostgresStore {
 
     /// Executes operations in the session's next transaction.
     async fn submit(&self, operations: Vec<Operation>) -> Result<Vec<Reply>, Status> {
-        let (replies, replied) = oneshot::channel();
+        let (replies, response) = oneshot::channel();
         // The receiver is a field of `self`, so sending cannot fail.
         let _ = self.requests.send(Request {
             operations,
             replies,
         });
-        replied.await.map_err(|_| Cause::Unreachable.status())?
+        response.await.map_err(|_| Cause::Unreachable.status())?
     }
 
     async fn submit_one(&self, operation: Operation) -> Result<Reply, Status> {
@@ -271,6 +271,12 @@ impl JobStore for PostgresStore {
         })
     }
 
+    async fn confirm_hosts(&self) {
+        if self.roles.current() == Role::Standby {
+            sleep(lookout::REACTION_TIME).await;
+        }
+    }
+
     async fn isolated(&self) {
         self.roles.lasting_outage().await;
     }
@@ -281,7 +287,7 @@ impl JobStore for PostgresStore {
         let censuses = self.reports.take_censuses(subscribers.dispatcher.clone());
         let lookout = self
             .lookout
-            .run(subscribers.hosts.subscribe(), &self.member.address);
+            .run(subscribers.hosts.clone(), &self.member.address);
         let session = Session {
             connector: &self.connector,
             requests: &mut requests,

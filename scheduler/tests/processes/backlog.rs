@@ -50,3 +50,23 @@ async fn every_replica_reports_the_whole_backlog_or_fails() {
     })
     .await;
 }
+
+/// A sidecar that works off a backlog sends each acknowledgment in its own HTTP/2 frame.
+#[tokio::test]
+async fn a_burst_of_acknowledgments_does_not_close_the_connection() {
+    let [replica] = Replica::cluster(&[]);
+    replica.wait_for_hosts(1).await;
+    let mut client = replica.client().await;
+    let mut jobs = Jobs::open(&replica).await;
+    client.schedule_job(job("before")).await.unwrap();
+    assert_eq!(jobs.succeed().await, "before");
+
+    let frozen = replica.freeze();
+    for id in 1_000..11_000 {
+        jobs.acknowledge(id).await;
+        tokio::task::yield_now().await;
+    }
+    drop(frozen);
+    client.schedule_job(job("after")).await.unwrap();
+    assert_eq!(jobs.succeed().await, "after");
+}

@@ -28,10 +28,10 @@ pub(super) fn start(workspace: &Path, staging: &StagingDir) -> Result<Postgres> 
     };
     let server = Postgres::start_with(workspace, options)?;
     server.sql(&format!("ALTER ROLE {ROLE} CREATEDB"))?;
-    let served = staging.folder.join("served");
-    fs::create_dir(served.join("postgres"))?;
-    fs::write(served.join("postgres/url"), server.url())?;
-    fs::rename(served.join("scheduler"), served.join("postgres/scheduler"))?;
+    let folder = staging.folder.join("served");
+    fs::create_dir(folder.join("postgres"))?;
+    fs::write(folder.join("postgres/url"), server.url())?;
+    fs::rename(folder.join("scheduler"), folder.join("postgres/scheduler"))?;
     staging.copy(&server.ca_file(), "served/postgres/ca.crt")?;
     let wrapper = Profile::Release.folder(workspace).join(WRAPPER);
     staging.copy(&wrapper, "served/scheduler")?;

@@ -7,7 +7,7 @@ use anyhow::Result;
 use super::{DATABASE, PASSWORD, Postgres, ROLE, programs, server::Server, url};
 use crate::ports::free_ports;
 
-/// A `PgBouncer` in transaction mode. Dropping this value stops it.
+/// A PgBouncer in transaction mode. Dropping this value stops it.
 #[derive(Debug)]
 pub struct PgBouncer {
     _server: Server,

@@ -1,4 +1,4 @@
-//! Installs and runs the programs of Debian's PostgreSQL and `PgBouncer` packages.
+//! Installs and runs the programs of Debian's PostgreSQL and PgBouncer packages.
 
 use std::{
     fs::{self, File},

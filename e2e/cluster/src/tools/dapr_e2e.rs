@@ -50,7 +50,7 @@ pub(super) const SHORT: [Build; 2] = [
     ],
 ];
 
-/// The other suites that need only Go apps, Redis and `PostgreSQL`, slowest first.
+/// The other suites that need only Go apps, Redis and PostgreSQL, slowest first.
 pub(super) const LONG: [Build; 2] = [
     suites![
         "actor_features",

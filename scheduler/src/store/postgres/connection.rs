@@ -62,7 +62,7 @@ impl Connector {
             Some(file) => read_certificates(file).await?,
             None => rustls_native_certs::load_native_certs().certs,
         };
-        let connecting = url.config.connect(tls(roots));
+        let connecting = Box::pin(url.config.connect(tls(roots)));
         let (client, socket) = within(TIMEOUT, connecting).await?;
         let mut driver = JoinSet::new();
         driver.spawn(socket);

@@ -160,8 +160,8 @@ impl Leadership {
     }
 
     async fn campaign(&mut self, connection: &Connection) -> Result<(), Fault> {
-        let lost = self.lookout.take_lost();
         let lease = read_lease(connection).await?;
+        let lost = self.lookout.take_lost();
         if lost.is_some() && lost == lease.address {
             self.candidate.suspect(&lease);
         }
@@ -176,7 +176,7 @@ impl Leadership {
                 self.roles.set(Role::Standby);
             }
             Decision::Conflict => {
-                self.fail(&Fault::new(Cause::SharedDatabase, &self.member.address))
+                self.fail(&Fault::new(Cause::SharedDatabase, &self.member.address));
             }
         }
         Ok(())

@@ -7,15 +7,15 @@
 use std::{convert::Infallible, future::pending, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::{sync::watch, time::sleep};
 use tonic::Status;
 use trilby_proto::scheduler::v1::{WatchHostsRequest, scheduler_client::SchedulerClient};
 
-use crate::{
-    security::{Security, connect_to_replica},
-    store::Hosts,
-};
+use crate::security::{Security, connect_to_replica};
 
+/// How long a standby delays its first list on a new stream. A sidecar that has lost the leader
+/// reconnects at once, and must not be faster than the lookout.
+pub(super) const REACTION_TIME: Duration = Duration::from_millis(100);
 /// Interval between attempts to connect to the leader.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -41,26 +41,32 @@ impl Lookout {
         self.lost.lock().take()
     }
 
-    /// Watches each host in `hosts` other than this replica.
-    pub(super) async fn run(&self, mut hosts: Hosts, own_address: &str) -> Infallible {
+    /// Watches the advertised leader, and advertises this replica as soon as that leader is lost.
+    pub(super) async fn run(
+        &self,
+        hosts: watch::Sender<Option<Vec<String>>>,
+        own_address: &str,
+    ) -> Infallible {
+        let mut changes = hosts.subscribe();
         loop {
-            let advertised = hosts.borrow_and_update().clone().unwrap_or_default();
+            let advertised = changes.borrow_and_update().clone().unwrap_or_default();
             let leader = advertised.iter().find(|address| *address != own_address);
             tokio::select! {
-                Ok(()) = hosts.changed() => {}
-                never = self.watch(leader) => match never {},
+                biased;
+                Ok(()) = changes.changed() => {}
+                () = self.wait_for_loss(leader) => {
+                    *self.lost.lock() = leader.cloned();
+                    hosts.send_replace(Some(vec![own_address.to_owned()]));
+                }
             }
         }
     }
 
-    async fn watch(&self, leader: Option<&String>) -> Infallible {
+    async fn wait_for_loss(&self, leader: Option<&String>) {
         let Some(leader) = leader else {
             return pending().await;
         };
-        loop {
-            if self.hold_stream(leader).await.is_ok() {
-                *self.lost.lock() = Some(leader.clone());
-            }
+        while self.hold_stream(leader).await.is_err() {
             sleep(RETRY_INTERVAL).await;
         }
     }

@@ -101,12 +101,13 @@ async fn a_leader_that_was_frozen_neither_writes_nor_fires() {
     sleep(Duration::from_millis(500)).await;
 
     let frozen = old.freeze();
-    let stale_write = tokio::spawn(async move { client.schedule_job(later("stale")).await });
+    let mut stale_write = tokio::task::JoinSet::new();
+    stale_write.spawn(async move { client.schedule_job(later("stale")).await });
     new.wait_for_leader(&new).await;
     assert_eq!(Jobs::open(&new).await.next().await.unwrap().name, "soon");
     drop(frozen);
 
-    let status = stale_write.await.unwrap().unwrap_err();
+    let status = stale_write.join_all().await.remove(0).unwrap_err();
     let retryable = [Code::Cancelled, Code::Unavailable];
     assert!(retryable.contains(&status.code()), "{status}");
     old.wait_for_leader(&new).await;
