@@ -5,7 +5,7 @@ use std::{path::Path, process::Command};
 
 use anyhow::Result;
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools, debian, python};
+use trilby_cluster::{Group, Progress, Tools, debian, postgres, python};
 
 use crate::{
     build::{self, Profile},
@@ -24,6 +24,9 @@ pub(crate) struct Parity {
     /// Run only the scenarios about pods, on the local cluster
     #[arg(long, conflicts_with = "scenarios")]
     pods: bool,
+    /// Store Trilby's jobs in PostgreSQL, and run only the scenarios without Kubernetes
+    #[arg(long, conflicts_with = "pods")]
+    postgres: bool,
 }
 
 /// Runs the selected scenarios.
@@ -31,9 +34,14 @@ pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
     let mut result = Ok(());
     if !args.pods {
         let mut parity = command(workspace, Profile::Release, Group::Originals)?;
+        if args.postgres {
+            // The suite has no access to the network.
+            postgres::ensure(workspace)?;
+            parity.arg("--postgres");
+        }
         result = run_command(parity.args(&args.scenarios), REMEDY);
     }
-    if args.scenarios.is_empty() {
+    if args.scenarios.is_empty() && !args.postgres {
         Tools::ensure(workspace, &[Group::Originals], Progress)?;
         while_running(workspace, false, || {
             run_command(&mut local::nextest(workspace, "parity", 1)?, REMEDY)

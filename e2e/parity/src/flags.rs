@@ -13,6 +13,9 @@ pub(crate) struct Flags {
     /// Run a short selection of scenarios, and do not compare durations
     #[arg(long, conflicts_with = "scenarios")]
     pub(crate) quick: bool,
+    /// Store Trilby's jobs in PostgreSQL with a synchronous standby, instead of etcd
+    #[arg(long)]
+    pub(crate) postgres: bool,
     #[command(flatten)]
     pub(crate) paths: Paths,
 }

@@ -52,7 +52,7 @@ async fn compare_all(flags: &Flags) -> Result<bool> {
 
 async fn play(flags: &Flags, scenario: Scenario, control_plane: ControlPlane) -> Result<Outcome> {
     let outcome = async {
-        let setup = setup(&flags.paths, scenario, control_plane);
+        let setup = setup(flags, scenario, control_plane);
         let mut run = Run::start(&flags.paths, setup).await?;
         scenario.play(&mut run).await
     };

@@ -51,7 +51,7 @@ impl Run {
         redis.args(["--save", "", "--protected-mode", "no"]);
         run.spawn("redis", redis)?;
         run.testbed.start(&[Node::Sentry]).await?;
-        let services = [&Node::SCHEDULERS[..], &[Node::Placement(0)]].concat();
+        let services = [run.testbed.schedulers(), &[Node::Placement(0)]].concat();
         run.testbed.start(&services).await?;
         run.add_host(Node::Sidecar(0)).await?;
         run.warm_up().await?;

@@ -1,8 +1,8 @@
 //! The testbed of a scenario on one of the two control planes.
 
-use trilby_testbed::{Node, Setup};
+use trilby_testbed::{DatabaseSetup, Node, Setup};
 
-use crate::{paths::Paths, scenarios::Scenario};
+use crate::{flags::Flags, scenarios::Scenario};
 
 /// The control plane under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,7 +11,8 @@ pub(crate) enum ControlPlane {
     Trilby,
 }
 
-pub(crate) fn setup(paths: &Paths, scenario: Scenario, control_plane: ControlPlane) -> Setup {
+pub(crate) fn setup(flags: &Flags, scenario: Scenario, control_plane: ControlPlane) -> Setup {
+    let paths = &flags.paths;
     let redis = Node::Sentry.gateway();
     let setup = Setup {
         programs: paths.dapr.clone(),
@@ -33,6 +34,10 @@ spec:
         ControlPlane::Dapr => setup,
         ControlPlane::Trilby => scenario.opt_in(Setup {
             programs: paths.trilby.clone(),
+            postgres: flags.postgres.then(|| DatabaseSetup {
+                has_standby: true,
+                ..DatabaseSetup::default()
+            }),
             ..setup
         }),
     }

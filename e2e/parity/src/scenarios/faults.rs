@@ -2,25 +2,28 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::time::sleep;
-use trilby_testbed::{Node, signal};
+use trilby_testbed::{Node, Testbed, port, signal};
 
 use crate::{outcome::Outcome, run::Run};
 
-/// Kills all schedulers while they hold jobs, and starts Dapr's scheduler on their volumes.
+/// Kills all schedulers while they hold jobs, and starts Dapr's scheduler on their volumes. Dapr's
+/// scheduler cannot use PostgreSQL, so with that store the same schedulers start again.
 pub(super) async fn crash_and_rollback(run: &mut Run) -> Result<Outcome> {
     let batch = json!({"name": "job", "count": 200, "due_seconds": 15, "spread_seconds": 2});
     run.submit("jobs", batch).await?;
-    for scheduler in Node::SCHEDULERS {
+    for &scheduler in run.testbed.schedulers() {
         run.testbed.member(scheduler)?.kill()?;
     }
-    run.testbed.install(&run.dapr.join("scheduler"))?;
+    if run.testbed.databases().is_none() {
+        run.testbed.install(&run.dapr.join("scheduler"))?;
+    }
     // A replica's etcd exits shortly after the replica, and holds its ports until then.
     sleep(Duration::from_secs(1)).await;
-    for scheduler in Node::SCHEDULERS {
+    for &scheduler in run.testbed.schedulers() {
         run.testbed.member(scheduler)?.restart()?;
     }
     run.finish().await
@@ -31,10 +34,22 @@ pub(super) async fn scheduler_crash(run: &mut Run) -> Result<Outcome> {
     let batch = json!({"name": "timed", "count": 100, "steps": 3, "due_seconds": 1});
     run.submit("workflows", batch).await?;
     run.wait_until(|outcome| outcome.ran >= 150).await?;
-    run.testbed.member(Node::Scheduler(1))?.kill()?;
+    let scheduler = firing_scheduler(&run.testbed).await?;
+    run.testbed.member(scheduler)?.kill()?;
     sleep(Duration::from_secs(1)).await;
-    run.testbed.member(Node::Scheduler(1))?.restart()?;
+    run.testbed.member(scheduler)?.restart()?;
     run.finish().await
+}
+
+/// Returns a scheduler that fires jobs. With PostgreSQL, only the leader does.
+async fn firing_scheduler(testbed: &Testbed) -> Result<Node> {
+    let Some(databases) = testbed.databases() else {
+        return Ok(Node::Scheduler(1));
+    };
+    let address = databases.query("SELECT address FROM trilby.lease").await?;
+    let is_leader = |node: &Node| node.address(port::SCHEDULER) == address;
+    let leader = Node::SCHEDULERS.into_iter().find(is_leader);
+    leader.with_context(|| format!("no scheduler has the leader's address {address:?}"))
 }
 
 /// Freezes one of two hosts and replaces the other, before their reminders are due.
