@@ -24,12 +24,17 @@ pub(crate) struct Bench {
     /// Measure the latency of clients during a flood of idle connections
     #[arg(long, conflicts_with_all = ["services", "workloads", "check"])]
     flood: bool,
+    /// Run this measurement of the scheduler with PostgreSQL
+    #[arg(long, value_name = "TEST", value_parser = ["workflows", "churn", "recovery"],
+          conflicts_with_all = ["services", "workloads", "check", "flood"])]
+    postgres: Option<String>,
 }
 
 /// Builds the binaries and runs the benchmark.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     let is_separate = |service: &str| ["proxy", "console", "standalone"].contains(&service);
     let arguments = match &*bench.services {
+        _ if let Some(test) = &bench.postgres => vec!["postgres".into(), test.clone()],
         _ if bench.flood => vec!["flood".into()],
         _ if bench.check => vec!["--quick".into(), "--check".into()],
         [service] if is_separate(service) => vec![service.clone()],
@@ -58,6 +63,7 @@ fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
         &[
             Group::Kubernetes,
             Group::Originals,
+            Group::Daprd,
             Group::SuiteDaprd,
             Group::Etcd,
         ],

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
 use http::Uri;
 
 use crate::service::Service;
@@ -54,6 +54,22 @@ pub(crate) enum Mode {
     Console,
     /// Measure how a flood of idle connections delays legitimate clients
     Flood(FloodFlags),
+    /// Measure the scheduler with PostgreSQL as its job store
+    Postgres {
+        /// The measurement to run
+        test: PostgresTest,
+    },
+}
+
+/// The measurements of the scheduler with PostgreSQL.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum PostgresTest {
+    /// Compare workflows and reminders with Dapr's scheduler and its etcd
+    Workflows,
+    /// Write jobs for an hour, and fail unless the size of the table levels off
+    Churn,
+    /// Restore workflow state and jobs to ten points in time, and fail if a workflow stalls
+    Recovery,
 }
 
 /// The targets and the size of a connection flood.

@@ -7,6 +7,7 @@
 //! Report: a table, a chart and JSON; with --check, a comparison with limits.yaml
 //!
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
+//! postgres: the scheduler on PostgreSQL: workflows next to Dapr, churn, point-in-time recovery
 //! flood: Trilby only, the latency of each port during a flood of idle connections
 //! ```
 //!
@@ -61,6 +62,7 @@ async fn run(flags: &flags::Flags) -> Result<()> {
         Some(flags::Mode::Standalone) => standalone::run(&flags.workspace, flags.idle_time()).await,
         Some(flags::Mode::Console) => console::run(&flags.workspace, flags.idle_time()).await,
         Some(flags::Mode::Flood(args)) => flood::run(&flags.workspace, args).await,
+        Some(flags::Mode::Postgres { test }) => workloads::postgres::run(flags, *test).await,
         None => report::run(flags).await,
     }
 }

@@ -22,9 +22,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<()> {
         fs::canonicalize(&flags.workspace).context("failed to open the workspace directory")?;
     let limits = limits::read(&workspace)?;
     let (rows, load_averages) = measure_all(&workspace, flags).await?;
-    print!("{}", table(&rows));
-    println!("The ratio is Trilby's result divided by Dapr's. For a rate, higher is better.");
-    println!("Load average at the start and after each part: {load_averages:?}");
+    print(&rows, &load_averages);
     let json = serde_json::to_string_pretty(&describe(&rows, flags, &load_averages))?;
     let directory = workspace.join(".cache/bench");
     write(&directory, "results.json", &json)?;
@@ -63,10 +61,17 @@ fn write(directory: &Path, name: &str, content: &str) -> Result<()> {
 }
 
 /// Returns the host's one-minute load average. A busy host inflates all measured times.
-fn load_average() -> Result<f64> {
+pub(crate) fn load_average() -> Result<f64> {
     let text = fs::read_to_string("/proc/loadavg")?;
     let first = text.split(' ').next().unwrap_or_default();
     first.parse().context("failed to parse /proc/loadavg")
+}
+
+/// Prints the rows as a table, followed by the host's load averages during the measurements.
+pub(crate) fn print(rows: &[Row], load_averages: &[f64]) {
+    print!("{}", table(rows));
+    println!("The ratio is Trilby's result divided by Dapr's. For a rate, higher is better.");
+    println!("Load average at the start and after each part: {load_averages:?}");
 }
 
 fn table(rows: &[Row]) -> String {

@@ -10,6 +10,7 @@
 mod actors;
 mod control_plane;
 mod deployment;
+pub(crate) mod postgres;
 mod reminders;
 mod sidecar;
 mod workflows;
@@ -58,22 +59,35 @@ async fn compare<const N: usize>(
     control_planes: [ControlPlane; N],
     rounds: usize,
 ) -> Result<[Vec<Figure>; N]> {
-    let mut results = control_planes.map(|_| Vec::new());
-    for _ in 0..rounds {
-        for (control_plane, results) in control_planes.into_iter().zip(&mut results) {
-            let deployment = deploy(workspace, control_plane).await?;
-            let mut figures = workflows::run(&deployment, DURATION).await?;
-            figures.extend(reminders::run(&deployment, DURATION).await?);
-            figures.extend(workflows::run_large(&deployment, DURATION).await?);
-            results.push(figures);
-        }
-    }
-    let mut results = results.map(|rounds| Figure::medians(&rounds));
+    let mut results = compare_schedulers(workspace, control_planes, rounds).await?;
     for (control_plane, figures) in control_planes.into_iter().zip(&mut results) {
         let deployment = deploy(workspace, control_plane).await?;
         figures.extend(actors::run(&deployment).await?);
     }
     Ok(results)
+}
+
+/// Like [`compare`], but runs only the workloads that use the scheduler.
+async fn compare_schedulers<const N: usize>(
+    workspace: &Path,
+    control_planes: [ControlPlane; N],
+    rounds: usize,
+) -> Result<[Vec<Figure>; N]> {
+    let mut results = control_planes.map(|_| Vec::new());
+    for _ in 0..rounds {
+        for (control_plane, results) in control_planes.into_iter().zip(&mut results) {
+            let deployment = deploy(workspace, control_plane).await?;
+            let mut figures = workflows::run(&deployment, DURATION).await?;
+            let rate = figures[0].value;
+            Progress.note(&format!(
+                "{control_plane:?}: {rate:.0} workflows per second"
+            ));
+            figures.extend(reminders::run(&deployment, DURATION).await?);
+            figures.extend(workflows::run_large(&deployment, DURATION).await?);
+            results.push(figures);
+        }
+    }
+    Ok(results.map(|rounds| Figure::medians(&rounds)))
 }
 
 /// Starts a control plane, an app and the app's sidecar. Then waits until the app has completed

@@ -2,7 +2,7 @@
 //! usage includes its etcd.
 
 mod replicas;
-mod sidecar;
+pub(crate) mod sidecar;
 
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
-//! Starts a control plane without mTLS: one placement replica and one or three scheduler replicas.
+//! Starts a control plane without mTLS: one placement replica and up to three scheduler replicas.
 
 use std::{fs, path::Path, time::Duration};
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use trilby_cluster::free_ports;
+use trilby_cluster::{Postgres, free_ports, postgres::Options};
 
 use crate::{
     running::{Launch, Running},
@@ -20,18 +20,44 @@ pub(super) enum ControlPlane {
     Trilby(usize),
     /// A single `trilby dev` process with the embedded store.
     TrilbyDev,
+    /// Trilby's services with one scheduler replica, and a PostgreSQL server.
+    TrilbyOnPostgres,
+    /// Trilby's services with two scheduler replicas, and a PostgreSQL server with a synchronous
+    /// standby.
+    TrilbyOnReplicatedPostgres,
 }
 
 /// A running control plane. It is killed when this value is dropped.
 #[derive(Debug)]
 pub(super) struct RunningControlPlane {
+    /// The processes. The first one is a scheduler.
     processes: Vec<Running>,
-    /// The arguments that connect daprd to this control plane.
-    pub(super) daprd_arguments: String,
+    /// The database servers that were started for this control plane.
+    databases: Vec<Postgres>,
+    pub(super) ports: Ports,
+}
+
+/// The ports at which daprd reaches a control plane.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ports {
+    pub(super) placement: u16,
+    /// The port of the first scheduler replica. daprd discovers the other replicas through it.
+    pub(super) scheduler: u16,
 }
 
 /// The name of a program, and its arguments.
 type Command = (&'static str, String);
+
+const DAPR_PROGRAMS: &str = ".cache/bin/original";
+const TRILBY_PROGRAMS: &str = "target/release";
+
+/// Returns the options of a database server that has PostgreSQL's default settings.
+pub(super) fn database_options() -> Options {
+    Options {
+        settings: vec!["shared_buffers = 128MB".into()],
+        ..Options::default()
+    }
+}
 
 // === impl ControlPlane ===
 
@@ -43,40 +69,40 @@ impl ControlPlane {
         workspace: &Path,
         directory: &Path,
     ) -> Result<RunningControlPlane> {
-        let [placement, scheduler] = free_ports()?;
+        let ports = Ports::free()?;
         let (programs, commands) = match self {
-            Self::Dapr(replicas) => (
-                ".cache/bin/original",
-                services(directory, placement, scheduler, replicas)?,
-            ),
-            Self::Trilby(replicas) => (
-                "target/release",
-                services(directory, placement, scheduler, replicas)?,
-            ),
-            Self::TrilbyDev => (
-                "target/release",
-                vec![dev(directory, placement, scheduler)?],
-            ),
+            Self::Dapr(replicas) => (DAPR_PROGRAMS, services(directory, ports, replicas, "")?),
+            Self::Trilby(replicas) => (TRILBY_PROGRAMS, services(directory, ports, replicas, "")?),
+            Self::TrilbyDev => (TRILBY_PROGRAMS, vec![dev(directory, ports)?]),
+            Self::TrilbyOnPostgres => return with_databases(workspace, directory, false).await,
+            Self::TrilbyOnReplicatedPostgres => {
+                return with_databases(workspace, directory, true).await;
+            }
         };
         // Trilby's scheduler looks for etcd in its own directory.
         fs::copy(
             workspace.join(".cache/bin/scheduler/etcd"),
             directory.join("etcd"),
         )?;
-        for (name, _) in &commands {
-            fs::copy(workspace.join(programs).join(name), directory.join(name))?;
-        }
-        let processes = commands
-            .into_iter()
-            .map(|command| start(directory, command));
-        Ok(RunningControlPlane {
-            processes: try_join_all(processes).await?,
-            daprd_arguments: format!(
-                "--placement-host-address=127.0.0.1:{placement} \
-                 --scheduler-host-address=127.0.0.1:{scheduler}"
-            ),
-        })
+        RunningControlPlane::start(&workspace.join(programs), directory, commands, ports).await
     }
+}
+
+async fn with_databases(
+    workspace: &Path,
+    directory: &Path,
+    has_standby: bool,
+) -> Result<RunningControlPlane> {
+    let mut databases = vec![Postgres::start_with(workspace, database_options())?];
+    if has_standby {
+        databases.push(databases[0].start_standby(database_options())?);
+    }
+    let replicas = databases.len();
+    let running = RunningControlPlane::on(&databases[0], workspace, directory, replicas).await?;
+    Ok(RunningControlPlane {
+        databases,
+        ..running
+    })
 }
 
 async fn start(directory: &Path, (name, arguments): Command) -> Result<Running> {
@@ -89,7 +115,11 @@ async fn start(directory: &Path, (name, arguments): Command) -> Result<Running> 
     Ok(launch.start_healthy(healthz).await?.0)
 }
 
-fn dev(directory: &Path, placement: u16, scheduler: u16) -> Result<Command> {
+fn dev(directory: &Path, ports: Ports) -> Result<Command> {
+    let Ports {
+        placement,
+        scheduler,
+    } = ports;
     let [etcd] = free_ports()?;
     let directory = directory.display();
     let arguments = format!(
@@ -99,13 +129,16 @@ fn dev(directory: &Path, placement: u16, scheduler: u16) -> Result<Command> {
     Ok(("trilby", arguments))
 }
 
-/// Returns the commands that start placement and the scheduler replicas. `scheduler` is the port of
-/// the first scheduler replica. daprd discovers the other replicas through that replica.
+/// Returns the commands that start the scheduler replicas and placement. Each scheduler also gets
+/// `scheduler_flags`.
 fn services(
     directory: &Path,
-    placement: u16,
-    scheduler: u16,
+    Ports {
+        placement,
+        scheduler,
+    }: Ports,
     replicas: usize,
+    scheduler_flags: &str,
 ) -> Result<Vec<Command>> {
     let [raft] = free_ports()?;
     let directory = directory.display();
@@ -119,7 +152,7 @@ fn services(
         let arguments = format!(
             "--id=s{id} --port={port} --override-broadcast-host-port=127.0.0.1:{port} \
              --etcd-initial-cluster={peers} --etcd-data-dir={directory}/data-{id} \
-             --etcd-client-port={etcd}"
+             --etcd-client-port={etcd} {scheduler_flags}"
         );
         ("scheduler", arguments)
     });
@@ -127,13 +160,71 @@ fn services(
     Ok(schedulers.chain([("placement", arguments)]).collect())
 }
 
+// === impl Ports ===
+
+impl Ports {
+    fn free() -> Result<Self> {
+        let [placement, scheduler] = free_ports()?;
+        Ok(Self {
+            placement,
+            scheduler,
+        })
+    }
+}
+
 // === impl RunningControlPlane ===
 
 impl RunningControlPlane {
+    /// Starts Trilby's services with this number of scheduler replicas, which store their jobs in
+    /// `database`.
+    pub(super) async fn on(
+        database: &Postgres,
+        workspace: &Path,
+        directory: &Path,
+        replicas: usize,
+    ) -> Result<Self> {
+        let url_file = directory.join("postgres-url");
+        fs::write(&url_file, database.url())?;
+        let flags = format!(
+            "--postgres-url-file={} --postgres-ca-file={}",
+            url_file.display(),
+            database.ca_file().display()
+        );
+        let ports = Ports::free()?;
+        let commands = services(directory, ports, replicas, &flags)?;
+        Self::start(&workspace.join(TRILBY_PROGRAMS), directory, commands, ports).await
+    }
+
+    /// Copies the programs into `directory`, starts them, and waits until they are healthy.
+    async fn start(
+        programs: &Path,
+        directory: &Path,
+        commands: Vec<Command>,
+        ports: Ports,
+    ) -> Result<Self> {
+        for (name, _) in &commands {
+            fs::copy(programs.join(name), directory.join(name))?;
+        }
+        let processes = commands
+            .into_iter()
+            .map(|command| start(directory, command));
+        Ok(Self {
+            processes: try_join_all(processes).await?,
+            databases: Vec::new(),
+            ports,
+        })
+    }
+
+    /// Returns the process ID of the first scheduler replica.
+    pub(super) fn scheduler_pid(&self) -> u32 {
+        self.processes[0].pid()
+    }
+
     /// Returns the total CPU time that the control plane's processes have used so far, including
-    /// etcd.
+    /// etcd or PostgreSQL.
     pub(super) fn cpu(&self) -> Result<Duration> {
-        let processes = self.processes.iter();
-        processes.map(|process| usage::cpu(process.pid())).sum()
+        let services = self.processes.iter().map(|process| Ok(process.pid()));
+        let pids = services.chain(self.databases.iter().map(Postgres::pid));
+        pids.map(|pid| usage::cpu(pid?)).sum()
     }
 }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::{
     control_plane::{ControlPlane, RunningControlPlane},
-    sidecar::Sidecar,
+    sidecar::{Sidecar, StateStore},
 };
 use crate::figures::Figure;
 
@@ -31,7 +31,14 @@ impl Deployment {
     pub(super) async fn start(workspace: &Path, control_plane: ControlPlane) -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let control_plane = control_plane.start(workspace, directory.path()).await?;
-        let sidecar = Sidecar::start(workspace, directory.path(), &control_plane, true).await?;
+        let sidecar = Sidecar::start(
+            workspace,
+            directory.path(),
+            &control_plane,
+            StateStore::InMemory,
+            true,
+        )
+        .await?;
         Ok(Self {
             sidecar,
             control_plane,
@@ -46,6 +53,7 @@ impl Deployment {
             &self.workspace,
             self.directory.path(),
             &self.control_plane,
+            StateStore::InMemory,
             false,
         )
         .await

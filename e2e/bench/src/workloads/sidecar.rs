@@ -1,4 +1,4 @@
-//! Runs the test app and its daprd. daprd uses an in-memory state store.
+//! Runs the test app and its daprd.
 
 use std::{cell::Cell, fs, path::Path, time::Duration};
 
@@ -11,9 +11,10 @@ use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::TokioExecutor,
 };
+use serde_json::{Value, json};
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
-use trilby_cluster::free_ports;
+use trilby_cluster::{Postgres, free_ports};
 
 use super::control_plane::RunningControlPlane;
 use crate::{
@@ -22,13 +23,15 @@ use crate::{
     usage,
 };
 
-const STATE_STORE: &str = "\
-apiVersion: dapr.io/v1alpha1
-kind: Component
-metadata: {name: workflows}
-spec: {type: state.in-memory, version: v1, metadata: [{name: actorStateStore, value: 'true'}]}
-";
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The actor state store of a sidecar.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum StateStore<'p> {
+    InMemory,
+    /// The table `state` in the database of the scheduler's jobs.
+    Postgres(&'p Postgres),
+}
 
 /// A running daprd and its app. Both are killed when this value is dropped.
 #[derive(Debug)]
@@ -42,6 +45,35 @@ pub(super) struct Sidecar {
     next_id: Cell<u64>,
 }
 
+// === impl StateStore ===
+
+impl StateStore<'_> {
+    /// Returns the path of a daprd build that includes the component.
+    fn daprd(self) -> &'static str {
+        match self {
+            Self::InMemory => ".cache/bin/original/daprd",
+            Self::Postgres(_) => ".cache/bin/daprd",
+        }
+    }
+
+    fn manifest(self) -> Value {
+        let mut metadata = vec![json!({"name": "actorStateStore", "value": "true"})];
+        let spec = match self {
+            Self::InMemory => {
+                json!({"type": "state.in-memory", "version": "v1", "metadata": metadata})
+            }
+            Self::Postgres(database) => {
+                metadata.push(json!({"name": "connectionString", "value": database.url()}));
+                json!({"type": "state.postgresql", "version": "v2", "metadata": metadata})
+            }
+        };
+        json!({
+            "apiVersion": "dapr.io/v1alpha1", "kind": "Component",
+            "metadata": {"name": "workflows"}, "spec": spec,
+        })
+    }
+}
+
 // === impl Sidecar ===
 
 impl Sidecar {
@@ -50,20 +82,26 @@ impl Sidecar {
         workspace: &Path,
         directory: &Path,
         control_plane: &RunningControlPlane,
+        state_store: StateStore<'_>,
         hosts_workflows: bool,
     ) -> Result<Self> {
         let [app_port, http_port, grpc, internal, metrics] = free_ports()?;
         let directory = directory.join(format!("sidecar-{http_port}"));
         let resources = directory.join("resources");
         fs::create_dir_all(&resources)?;
-        fs::write(resources.join("store.yaml"), STATE_STORE)?;
+        fs::write(
+            resources.join("store.yaml"),
+            serde_yaml::to_string(&state_store.manifest())?,
+        )?;
         let ports =
             format!("--app-port={app_port} --dapr-http-port={http_port} --dapr-grpc-port={grpc}");
         let daprd = format!(
-            "--app-id=travel --log-level=warn --resources-path={} {ports} {} \
+            "--app-id=travel --log-level=warn --resources-path={} {ports} \
+             --placement-host-address=127.0.0.1:{} --scheduler-host-address=127.0.0.1:{} \
              --dapr-internal-grpc-port={internal} --metrics-port={metrics}",
             resources.display(),
-            control_plane.daprd_arguments,
+            control_plane.ports.placement,
+            control_plane.ports.scheduler,
         );
         let app = format!("--host-workflows={hosts_workflows} {ports}");
         let start = |program: &str, arguments: &str| {
@@ -76,7 +114,7 @@ impl Sidecar {
         let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{grpc}"))?;
         let mut sidecar = Self {
             _app: start("target/release/testapp", &app)?,
-            daprd: start(".cache/bin/original/daprd", &daprd)?,
+            daprd: start(state_store.daprd(), &daprd)?,
             app_port,
             http_port,
             http: Client::builder(TokioExecutor::new()).build_http(),

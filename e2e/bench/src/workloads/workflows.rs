@@ -58,6 +58,20 @@ pub(super) async fn run_large(deployment: &Deployment, duration: Duration) -> Re
     deployment.measure("200 KiB workflow", load).await
 }
 
+/// Runs a mix of workflows for `duration`: sequential activities, parallel activities, and timers
+/// of one second between activities.
+pub(super) async fn run_mixed(sidecar: &Sidecar, duration: Duration) -> Result<()> {
+    let kinds = [("chain", "5"), ("fan", "5"), ("trip", "1")];
+    let clients = kinds.map(|(name, input)| {
+        [Client {
+            sidecar,
+            name,
+            input,
+        }; CLIENTS]
+    });
+    call_all(&mut clients.concat(), duration).await.map(drop)
+}
+
 // === impl Client ===
 
 impl<'s> Client<'s> {

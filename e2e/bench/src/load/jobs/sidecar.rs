@@ -31,7 +31,7 @@ pub(super) struct Sidecar {
 pub(super) struct Lister(SchedulerClient<Channel>);
 
 /// A sidecar that receives jobs and acknowledges each one as successful.
-pub(super) struct Consumer {
+pub(crate) struct Consumer {
     client: SchedulerClient<Channel>,
     results: mpsc::Sender<WatchJobsRequest>,
     sent: mpsc::Receiver<WatchJobsRequest>,
@@ -43,7 +43,8 @@ async fn client(dialer: &Dialer) -> Result<SchedulerClient<Channel>> {
     ))
 }
 
-fn metadata() -> JobMetadata {
+/// Returns the metadata of all jobs.
+pub(crate) fn metadata() -> JobMetadata {
     JobMetadata {
         app_id: APP.into(),
         namespace: NAMESPACE.into(),
@@ -51,6 +52,28 @@ fn metadata() -> JobMetadata {
             r#type: Some(Type::Job(TargetJob {})),
         }),
         ..JobMetadata::default()
+    }
+}
+
+/// Returns a job that fires once, after `delay`.
+pub(crate) fn due_in(delay: Duration) -> Job {
+    Job {
+        due_time: Some(format!("{}ms", delay.as_millis())),
+        ..Job::default()
+    }
+}
+
+/// Returns the request that creates or overwrites a job, with a payload of typical size.
+pub(crate) fn schedule_request(name: String, mut job: Job) -> ScheduleJobRequest {
+    job.data = Some(prost_types::Any {
+        type_url: "type.googleapis.com/google.protobuf.BytesValue".into(),
+        value: vec![b'a'; PAYLOAD_BYTES],
+    });
+    ScheduleJobRequest {
+        name,
+        job: Some(job),
+        metadata: Some(metadata()),
+        overwrite: true,
     }
 }
 
@@ -74,21 +97,8 @@ impl Sidecar {
     /// Schedules a new job. `due` is the delay until the job fires.
     pub(super) async fn schedule(&mut self, due: Duration) -> Result<()> {
         self.count += 1;
-        let data = prost_types::Any {
-            type_url: "type.googleapis.com/google.protobuf.BytesValue".into(),
-            value: vec![b'a'; PAYLOAD_BYTES],
-        };
-        let job = Job {
-            due_time: Some(format!("{}ms", due.as_millis())),
-            data: Some(data),
-            ..Job::default()
-        };
-        let request = ScheduleJobRequest {
-            name: format!("{}-{}", self.name, self.count),
-            job: Some(job),
-            metadata: Some(metadata()),
-            overwrite: true,
-        };
+        let name = format!("{}-{}", self.name, self.count);
+        let request = schedule_request(name, due_in(due));
         self.client.schedule_job(request).await?;
         Ok(())
     }
@@ -125,6 +135,10 @@ impl Caller for Lister {
 
 impl Consumer {
     pub(super) async fn connect(dialer: &Dialer) -> Result<Self> {
+        Self::new(client(dialer).await?).await
+    }
+
+    pub(crate) async fn new(client: SchedulerClient<Channel>) -> Result<Self> {
         let (mut results, sent) = mpsc::channel(16);
         let initial = WatchJobsRequestInitial {
             app_id: APP.into(),
@@ -135,7 +149,7 @@ impl Consumer {
             .send(request(WatchJobRequestType::Initial(initial)))
             .await?;
         Ok(Self {
-            client: client(dialer).await?,
+            client,
             results,
             sent,
         })
@@ -143,7 +157,7 @@ impl Consumer {
 
     /// Returns a stream that yields one item per received job. Dapr's scheduler sends no response
     /// on the gRPC stream until it has a job to deliver.
-    pub(super) fn jobs(mut self) -> impl Stream<Item = Result<()>> {
+    pub(crate) fn jobs(mut self) -> impl Stream<Item = Result<()>> {
         try_stream! {
             let mut jobs = self.client.watch_jobs(self.sent).await?.into_inner();
             loop {

@@ -1,0 +1,139 @@
+//! Restores a database that holds both workflow state and jobs to random points in time, and counts
+//! the unfinished workflows that complete afterward.
+//!
+//! The test observes workflows only through SQL, because a call to daprd could wake them up.
+
+use std::{collections::BTreeSet, path::Path, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use base64::{Engine, prelude::BASE64_STANDARD};
+use dapr_durabletask_proto::{HistoryEvent, OrchestrationStatus, history_event::EventType};
+use prost::Message;
+use tempfile::TempDir;
+use tokio::time::{Instant, sleep};
+use trilby_cluster::{Postgres, Progress};
+
+use crate::{
+    poll,
+    workloads::{
+        control_plane::{RunningControlPlane, database_options},
+        sidecar::{Sidecar, StateStore},
+        workflows,
+    },
+};
+
+/// Duration of the load from which the points in time are chosen.
+const LOAD_TIME: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Returns the ID of each workflow and its last history event, which is empty before the workflow's
+/// first step. daprd's keys have the form `app||actor type||workflow ID||history-000001`.
+const LAST_EVENTS: &str = r"
+    SELECT DISTINCT ON (id) split_part(key, '||', 3) AS id,
+        CASE WHEN key LIKE '%||history-%' THEN translate(encode(value, 'base64'), E'\n', '') END
+    FROM state WHERE key LIKE '%.workflow||%'
+    ORDER BY id, key LIKE '%||history-%' DESC, key DESC";
+
+/// All processes that use a database. Dropping this value kills them.
+struct Installation {
+    sidecar: Sidecar,
+    _control_plane: RunningControlPlane,
+    _directory: TempDir,
+}
+
+/// Prints a Markdown table with a row for each of `count` restores. Fails if a workflow stalls.
+pub(super) async fn run(workspace: &Path, count: usize) -> Result<()> {
+    let source = Postgres::start_archived(workspace, database_options())?;
+    let points = run_load(workspace, &source, count).await?;
+    println!("| Restored to | Jobs | Unfinished workflows | Completed | Time |");
+    println!("|---|--:|--:|--:|--:|");
+    let mut stalled = 0;
+    for point in points.lines() {
+        let restored = source.restore_to(point, database_options())?;
+        stalled += resume(workspace, &restored, point).await?;
+    }
+    ensure!(stalled == 0, "{stalled} workflows did not complete");
+    Ok(())
+}
+
+/// Runs workflows, and returns `count` lines with random points in time during that load.
+async fn run_load(workspace: &Path, database: &Postgres, count: usize) -> Result<String> {
+    Progress.note("running workflows");
+    let installation = Installation::start(workspace, database).await?;
+    workflows::warm_up(&installation.sidecar).await?;
+    let start = database.sql("SELECT now()")?;
+    workflows::run_mixed(&installation.sidecar, LOAD_TIME).await?;
+    let seconds = LOAD_TIME.as_secs();
+    database.sql(&format!(
+        "SELECT timestamptz '{start}' + random() * interval '{seconds} s' \
+         FROM generate_series(1, {count}) ORDER BY 1"
+    ))
+}
+
+/// Starts all processes on a restored database, and waits for the unfinished workflows. Returns the
+/// number of workflows that did not complete in time.
+async fn resume(workspace: &Path, database: &Postgres, point: &str) -> Result<usize> {
+    let jobs = database.sql("SELECT count(*) FROM trilby.jobs")?;
+    let mut remaining = unfinished(database)?;
+    let total = remaining.len();
+    ensure!(total > 0, "no workflow was running at {point}");
+    let start = Instant::now();
+    let _installation = Installation::start(workspace, database).await?;
+    while !remaining.is_empty() && start.elapsed() < 2 * poll::DEADLINE {
+        sleep(POLL_INTERVAL).await;
+        remaining = &remaining & &unfinished(database)?;
+    }
+    let completed = total - remaining.len();
+    let seconds = start.elapsed().as_secs();
+    println!("| {point} | {jobs} | {total} | {completed} | {seconds} s |");
+    for id in &remaining {
+        eprintln!("workflow {id} stalled, with {}", describe(database, id)?);
+    }
+    Ok(remaining.len())
+}
+
+/// Returns the IDs of the workflows that have not completed successfully.
+fn unfinished(database: &Postgres) -> Result<BTreeSet<String>> {
+    let mut ids = BTreeSet::new();
+    for row in database.sql(LAST_EVENTS)?.lines() {
+        let (id, event) = row.split_once('|').context("expected two columns")?;
+        let event = HistoryEvent::decode(&*BASE64_STANDARD.decode(event)?)?;
+        let has_completed = matches!(
+            event.event_type,
+            Some(EventType::ExecutionCompleted(end))
+                if end.workflow_status() == OrchestrationStatus::Completed
+        );
+        if !has_completed {
+            ids.insert(id.to_owned());
+        }
+    }
+    Ok(ids)
+}
+
+/// Lists the state keys and the jobs of a workflow.
+fn describe(database: &Postgres, id: &str) -> Result<String> {
+    let keys = database.sql(&format!(
+        "SELECT string_agg(split_part(key, '||', 4), ' ' ORDER BY key) FROM state \
+         WHERE split_part(key, '||', 3) = '{id}'"
+    ))?;
+    let jobs = database.sql(&format!(
+        r"SELECT string_agg(job, ' ') FROM trilby.jobs, convert_from(name, 'UTF8') AS job
+          WHERE job ~ '\|\|{id}[|:]'"
+    ))?;
+    Ok(format!("state [{keys}] and jobs [{jobs}]"))
+}
+
+// === impl Installation ===
+
+impl Installation {
+    async fn start(workspace: &Path, database: &Postgres) -> Result<Self> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path();
+        let control_plane = RunningControlPlane::on(database, workspace, path, 1).await?;
+        let state_store = StateStore::Postgres(database);
+        Ok(Self {
+            sidecar: Sidecar::start(workspace, path, &control_plane, state_store, true).await?,
+            _control_plane: control_plane,
+            _directory: directory,
+        })
+    }
+}
