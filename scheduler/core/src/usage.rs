@@ -36,13 +36,11 @@ pub struct Usage {
 // === impl Usage ===
 
 impl Usage {
-    /// Counts `jobs` jobs of one app or actor type, whose individual sizes are unknown.
-    pub fn add_total(&mut self, consumer: &str, jobs: usize, bytes: u64) {
+    /// Counts `jobs` jobs whose individual sizes are unknown. `prefix` is the start of their
+    /// composed names, and includes the namespace.
+    pub fn add_total(&mut self, prefix: &str, jobs: usize, bytes: u64) {
         self.unlisted_jobs += jobs;
-        *self
-            .namespaces
-            .entry(namespace(consumer).into())
-            .or_default() += bytes;
+        *self.namespaces.entry(namespace(prefix).into()).or_default() += bytes;
     }
 
     /// Records the size of a job that was created or overwritten.

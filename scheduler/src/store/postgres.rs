@@ -44,7 +44,7 @@ use tokio_postgres::{
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use trilby_proto::backup::v1::Job as ExportedJob;
-use trilby_scheduler_core::{Priority, Restore, Usage, Write, WriteResult};
+use trilby_scheduler_core::{Priority, Restore, Usage, Write, WriteResult, usage::size};
 
 use self::{
     batch::Request,
@@ -159,13 +159,21 @@ impl PostgresStore {
 
 #[tonic::async_trait]
 impl JobStore for PostgresStore {
-    async fn create(&self, name: &str, record: Bytes, _: Priority) -> Result<bool, Status> {
-        let reply = self.write(Operation::create(name, record)).await?;
-        Ok(reply.outcome == Outcome::Applied)
+    async fn create(&self, name: &str, record: Bytes, priority: Priority) -> Result<bool, Status> {
+        let bytes = size(name, &record);
+        let is_stored =
+            self.write(Operation::create(name, record)).await?.outcome == Outcome::Applied;
+        if is_stored {
+            self.reports.count_new_job(name, bytes, priority);
+        }
+        Ok(is_stored)
     }
 
-    async fn replace(&self, name: &str, record: Bytes, _: Priority) -> Result<(), Status> {
-        self.write(Operation::replace(name, record)).await.map(drop)
+    async fn replace(&self, name: &str, record: Bytes, priority: Priority) -> Result<(), Status> {
+        let bytes = size(name, &record);
+        self.write(Operation::replace(name, record)).await?;
+        self.reports.count_new_job(name, bytes, priority);
+        Ok(())
     }
 
     async fn get(&self, name: &str) -> Result<Option<Bytes>, Status> {

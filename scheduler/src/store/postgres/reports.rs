@@ -19,7 +19,7 @@ use trilby_model::{
 };
 use trilby_runtime::now;
 use trilby_scheduler_core::{
-    Usage,
+    Priority, Usage,
     engine::{JobState, JobStatus, OVERDUE_AFTER, Summary},
     horizon::{Position, QueueId},
     name,
@@ -115,6 +115,14 @@ impl Reports {
             )
             .await?;
         Ok(list(&rows, &dispatcher.consumers().await)?)
+    }
+
+    /// Adds new work to its namespace's usage until the next census, so that a burst cannot exceed a
+    /// quota. The steps of workflows are left out, because most are gone by then.
+    pub(super) fn count_new_job(&self, name: &str, bytes: usize, priority: Priority) {
+        if priority == Priority::NewWork {
+            self.usage.lock().add_total(name, 0, bytes as u64);
+        }
     }
 
     /// Keeps the metrics and the usage of all jobs up to date while this replica is the leader.

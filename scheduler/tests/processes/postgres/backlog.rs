@@ -82,3 +82,21 @@ async fn the_job_list_includes_jobs_that_are_not_in_memory() {
     // The console joins the lists of all replicas.
     assert_eq!(listed(&standby, "default", "").await, all[..0]);
 }
+
+#[tokio::test]
+async fn a_burst_of_jobs_cannot_exceed_the_space_quota_between_two_counts() {
+    let database = Installation::new();
+    let scheduler = database.launch_with(&["--tenant-limits", "--namespace-space-quota=100Ki"]);
+    scheduler.schedule_eventually(later("first")).await;
+    let mut accepted = 0;
+    for number in 0..20 {
+        let mut large = later(&number.to_string());
+        large.job.as_mut().unwrap().data.as_mut().unwrap().value = vec![0; 20 * 1024];
+        if scheduler.schedule(large).await.is_err() {
+            break;
+        }
+        accepted += 1;
+    }
+    // A count that runs during the burst can miss the jobs that are stored meanwhile.
+    assert!((4..20).contains(&accepted), "{accepted}");
+}
