@@ -18,6 +18,8 @@ pub(crate) fn check(workspace: &Path) -> Result<()> {
     let mut cargo = Command::new("cargo");
     cargo.current_dir(workspace);
     cargo.args(["metadata", "--format-version=1", "--locked"]);
+    // Some crates use tokio only on WebAssembly, for which Trilby is not built.
+    cargo.arg("--filter-platform=host-tuple");
     let metadata = output(&mut cargo).context("failed to run cargo metadata")?;
     let metadata: Metadata = serde_json::from_str(&metadata)?;
     let mut violations = metadata.violations();

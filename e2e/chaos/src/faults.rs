@@ -2,6 +2,7 @@
 
 mod database;
 mod fault;
+mod host;
 mod kind;
 
 use std::time::Duration;

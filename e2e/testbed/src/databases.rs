@@ -17,7 +17,7 @@ use trilby_cluster::{
     postgres::{self, Options},
 };
 
-use crate::{network, node::Node, testbed::Testbed};
+use crate::{directories::Directories, network, node::Node};
 
 /// The file in the schedulers' working directory that holds the connection URL.
 const URL_FILE: &str = "postgres-url";
@@ -65,22 +65,22 @@ struct Machine(Node);
 // === impl Databases ===
 
 impl Databases {
-    pub(crate) fn start(setup: &DatabaseSetup, testbed: &Testbed) -> Result<Self> {
+    pub(crate) fn start(setup: &DatabaseSetup, directories: Directories<'_>) -> Result<Self> {
         let [first, second] = Node::DATABASES;
-        let machine = Machine::create(first, setup, testbed)?;
+        let machine = Machine::create(first, setup, directories)?;
         let primary = Postgres::start_with(&setup.workspace, machine.options(setup))?;
         let ca_file = primary.ca_file();
         let mut addresses = vec![primary.host()];
         let mut hosts = BTreeMap::new();
         if setup.has_standby {
-            let machine = Machine::create(second, setup, testbed)?;
+            let machine = Machine::create(second, setup, directories)?;
             let standby = primary.start_standby(machine.options(setup))?;
             addresses.push(standby.host());
-            hosts.insert(second, Host::new(standby, machine, testbed));
+            hosts.insert(second, Host::new(standby, machine, directories));
         }
-        hosts.insert(first, Host::new(primary, machine, testbed));
+        hosts.insert(first, Host::new(primary, machine, directories));
         let url = postgres::url(&addresses.join(","));
-        fs::write(testbed.work.join(URL_FILE), url)?;
+        fs::write(directories.work.join(URL_FILE), url)?;
         Ok(Self {
             hosts: Arc::new(hosts),
             primary: Arc::new(first.into()),
@@ -164,10 +164,10 @@ impl Databases {
 // === impl Host ===
 
 impl Host {
-    fn new(server: Postgres, machine: Machine, testbed: &Testbed) -> Self {
+    fn new(server: Postgres, machine: Machine, directories: Directories<'_>) -> Self {
         Self {
             log: server.log_file(),
-            saved_log: testbed.log(&machine.0.to_string()),
+            saved_log: directories.log(&machine.0.to_string()),
             server: Arc::new(server.into()),
             _machine: machine,
         }
@@ -184,15 +184,15 @@ impl Drop for Host {
 // === impl Machine ===
 
 impl Machine {
-    fn create(node: Node, setup: &DatabaseSetup, testbed: &Testbed) -> Result<Self> {
+    fn create(node: Node, setup: &DatabaseSetup, directories: Directories<'_>) -> Result<Self> {
         network::attach(node)?;
         let machine = Self(node);
         let mut mount = Command::new("mount");
         if setup.is_in_memory {
             mount.args(["-t", "tmpfs", "-o", MEMORY_VOLUME_SIZE, "tmpfs"]);
         } else {
-            fs::create_dir(testbed.volume(node))?;
-            mount.arg("--bind").arg(testbed.volume(node));
+            fs::create_dir(directories.volume(node))?;
+            mount.arg("--bind").arg(directories.volume(node));
         }
         fs::create_dir_all(Databases::mount_point(node))?;
         output(mount.arg(Databases::mount_point(node)))?;

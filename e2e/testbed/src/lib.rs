@@ -9,6 +9,7 @@
 )]
 
 mod databases;
+mod directories;
 mod http;
 mod member;
 mod names;

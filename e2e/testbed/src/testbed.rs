@@ -16,6 +16,7 @@ use trilby_cluster::usage;
 
 use crate::{
     databases::{DatabaseSetup, Databases},
+    directories::Directories,
     http::Http,
     member::Member,
     network,
@@ -89,7 +90,7 @@ impl Testbed {
             testbed.install(&tools.join(name))?;
         }
         if let Some(setup) = &testbed.setup.postgres {
-            testbed.databases = Some(Databases::start(setup, &testbed)?);
+            testbed.databases = Some(Databases::start(setup, testbed.directories())?);
         }
         Ok(testbed)
     }
@@ -106,7 +107,14 @@ impl Testbed {
 
     /// Returns the path of the log file with this name.
     pub fn log(&self, name: &str) -> PathBuf {
-        self.logs.join(format!("{name}.log"))
+        self.directories().log(name)
+    }
+
+    fn directories(&self) -> Directories<'_> {
+        Directories {
+            work: &self.work,
+            logs: &self.logs,
+        }
     }
 
     /// Starts the nodes and waits until they are ready.
@@ -195,7 +203,7 @@ impl Testbed {
 
     /// Returns the directory in which a node stores its data.
     pub fn volume(&self, node: Node) -> PathBuf {
-        self.work.join(format!("{node}-data"))
+        self.directories().volume(node)
     }
 
     /// Returns the `--data-dir` with which `trilby scheduler` reaches a scheduler replica.

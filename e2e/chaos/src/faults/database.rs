@@ -7,7 +7,7 @@ use tokio::{time::sleep, try_join};
 use trilby_cluster::Postgres;
 use trilby_testbed::{Databases, Node};
 
-use super::fault::{fill, isolate};
+use super::host::{fill, isolate};
 
 /// The time that a failover manager needs to notice that the primary is lost.
 const DETECTION_TIME: Duration = Duration::from_secs(5);
