@@ -3,7 +3,7 @@
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
-use trilby_cluster::{Group, Progress, Tools, browser, prometheus};
+use trilby_cluster::{Group, Progress, Tools, browser, postgres, prometheus};
 
 use crate::{
     build::{self, Profile},
@@ -101,7 +101,7 @@ fn changed(workspace: &Path) -> Result<()> {
 /// Go and Rust builds run concurrently.
 fn build_all(workspace: &Path) -> Result<()> {
     let others = || {
-        Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
+        process_tools(workspace)?;
         api_server_tools(workspace)
     };
     concurrently(others, || {
@@ -115,8 +115,13 @@ fn build_all(workspace: &Path) -> Result<()> {
 /// inside a process test would make that test time out.
 fn tests(workspace: &Path) -> Result<()> {
     build::services(workspace, Profile::Dev, Progress)?;
-    Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
+    process_tools(workspace)?;
     nextest(workspace, "default")
+}
+
+fn process_tools(workspace: &Path) -> Result<()> {
+    Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
+    postgres::ensure(workspace).map(drop)
 }
 
 fn api_server_tools(workspace: &Path) -> Result<()> {
