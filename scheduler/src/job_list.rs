@@ -19,8 +19,8 @@ use trilby_runtime::Process;
 
 use crate::inventory::Inventory;
 
-/// A list occupies the dispatcher or the database, which also deliver the jobs. The next list waits for this
-/// multiple of the time that the previous list took.
+/// A list occupies the dispatcher or the database, which also deliver the jobs. The next list waits
+/// for this multiple of the time that the previous list took.
 const PAUSE_FACTOR: u32 = 20;
 /// Maximum pause between two lists. After a longer pause, the next request would time out.
 const MAX_PAUSE: Duration = Duration::from_secs(5);

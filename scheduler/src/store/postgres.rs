@@ -73,7 +73,7 @@ pub(crate) struct PostgresStore {
     connector: Connector,
     member: Member,
     roles: Roles,
-    lookout: Arc<Lookout>,
+    lookout: Lookout,
     pool: Pool,
     reports: Reports,
     requests: UnboundedSender<Request>,
@@ -98,7 +98,7 @@ impl PostgresStore {
         let pool = || Pool::new(connector.clone(), roles.clone());
         let (requests, queued) = mpsc::unbounded_channel();
         Self {
-            lookout: Arc::new(Lookout::new(security)),
+            lookout: Lookout::new(security),
             pool: pool(),
             // Slow reports have their own connections, so that they delay no sidecar.
             reports: Reports {
@@ -304,7 +304,7 @@ impl JobStore for PostgresStore {
                 self.member.clone(),
                 subscribers,
                 self.roles.clone(),
-                self.lookout.clone(),
+                &self.lookout,
             ),
             pod_events: &self.member.pod_events,
             is_full: false,

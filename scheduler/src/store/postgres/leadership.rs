@@ -1,6 +1,6 @@
 //! Takes, renews and releases the lease, and tells the dispatcher and the sidecars who the leader is.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use tokio::{
     sync::mpsc::UnboundedReceiver,
@@ -42,11 +42,11 @@ pub(super) struct Fence {
 }
 
 /// This replica's part in the election.
-pub(super) struct Leadership {
+pub(super) struct Leadership<'l> {
     member: Member,
     subscribers: Subscribers,
     roles: Roles,
-    lookout: Arc<Lookout>,
+    lookout: &'l Lookout,
     candidate: Candidate,
     token: i64,
     started: Instant,
@@ -63,12 +63,12 @@ struct Term {
 
 // === impl Leadership ===
 
-impl Leadership {
+impl<'l> Leadership<'l> {
     pub(super) fn new(
         member: Member,
         subscribers: Subscribers,
         roles: Roles,
-        lookout: Arc<Lookout>,
+        lookout: &'l Lookout,
     ) -> Self {
         let token = rand::random();
         Self {
@@ -167,19 +167,19 @@ impl Leadership {
         }
         match self.candidate.decide(self.started.elapsed(), &lease) {
             Decision::Acquire => return self.acquire(connection, &lease).await,
-            Decision::Follow(address) => {
-                self.advertise(address);
-                self.roles.set(Role::Standby);
-            }
-            Decision::StandIn => {
-                self.advertise(&self.member.address);
-                self.roles.set(Role::Standby);
-            }
+            Decision::Follow(address) => self.stand_by(address),
+            Decision::StandIn => self.stand_by(&self.member.address),
             Decision::Conflict => {
                 self.fail(&Fault::new(Cause::SharedDatabase, &self.member.address));
             }
         }
         Ok(())
+    }
+
+    /// Waits as a standby, and directs sidecars to `address`.
+    fn stand_by(&self, address: &str) {
+        self.advertise(address);
+        self.roles.set(Role::Standby);
     }
 
     async fn acquire(&mut self, connection: &Connection, seen: &Lease) -> Result<(), Fault> {

@@ -31,7 +31,7 @@ const DURABILITY_INTERVAL: Duration = Duration::from_mins(10);
 pub(super) struct Session<'s> {
     pub(super) connector: &'s Connector,
     pub(super) requests: &'s mut UnboundedReceiver<Request>,
-    pub(super) leadership: Leadership,
+    pub(super) leadership: Leadership<'s>,
     pub(super) dispatcher: DispatcherHandle,
     pub(super) pod_events: &'s PodEvents,
     /// True if the last attempt to add a job found the disk full.

@@ -152,10 +152,7 @@ fn claims(facts: &Facts) -> impl Iterator<Item = (&ObjectKey, &Value)> {
 
 pub(super) fn outdated_volumes(facts: &Facts, findings: &mut Findings) {
     // During a move, the volumes may still have the only copy of the jobs.
-    if facts
-        .schedulers()
-        .any(|scheduler| scheduler.switch("paused") == Some(true))
-    {
+    if facts.schedulers().any(Service::is_paused) {
         return;
     }
     for (key, _) in all_claims(facts).filter(|(key, _)| is_outdated(facts, key)) {

@@ -9,7 +9,7 @@ use crate::{FactSource, Facts, ObjectKey};
 
 pub(super) fn paused(facts: &Facts, findings: &mut Findings) {
     for scheduler in facts.schedulers() {
-        if scheduler.switch("paused") == Some(true) {
+        if scheduler.is_paused() {
             let message = "the scheduler rejects all calls of sidecars";
             findings.add(SchedulerPaused, scheduler.key, message);
         }

@@ -87,6 +87,11 @@ impl<'a> Service<'a> {
         self.flag("postgres-url-file").is_some()
     }
 
+    /// Returns true if the service is a scheduler that rejects all calls during a move of its jobs.
+    pub(crate) fn is_paused(self) -> bool {
+        self.switch("paused") == Some(true)
+    }
+
     /// Returns false for the single pod that takes backups, on which no running app depends.
     pub(crate) fn serves_apps(self) -> bool {
         self.name != BACKUPS
