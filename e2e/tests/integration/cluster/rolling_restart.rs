@@ -22,7 +22,7 @@ const RESTART: Duration = Duration::from_secs(45);
 fn a_rolling_restart_fails_no_call() {
     with_shutdown_delay(|_, apps| {
         scale(apps, 2);
-        wait_for_terminations(apps);
+        wait_for_terminations(apps.kube);
         let urls = [
             format!("{DAPR}/invoke/back/method/hello"),
             format!("{DAPR}/actors/counter/one/method/increment"),

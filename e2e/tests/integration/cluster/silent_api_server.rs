@@ -42,7 +42,7 @@ fn leaders_never_overlap_and_replicas_catch_up(#[values(true, false)] leader: bo
     with_exclusive_cluster(|install, apps| {
         install.up_with(&["global.ha.enabled=true"]).unwrap();
         scale(apps, 2);
-        wait_for_terminations(apps);
+        wait_for_terminations(apps.kube);
         let names = ["front", "back"].map(str::to_owned);
         let cut = replicas(install.kube, leader);
         let holder = holder(install.kube);

@@ -191,9 +191,9 @@ fn remove_leftover_namespaces(kube: &Kube) {
 }
 
 /// Waits until no pod in the namespace is terminating.
-pub(crate) fn wait_for_terminations(apps: &Apps<'_>) {
+pub(crate) fn wait_for_terminations(kube: &Kube) {
     let stays = |pod: &Value| pod["metadata"]["deletionTimestamp"].is_null();
-    let none_terminating = || Ok(apps.kube.pods("")?.iter().all(stays).then_some(()));
+    let none_terminating = || Ok(kube.pods("")?.iter().all(stays).then_some(()));
     until(
         "old pods are gone",
         Duration::from_mins(1),

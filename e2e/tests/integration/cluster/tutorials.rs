@@ -6,7 +6,7 @@ use trilby_e2e::{Apps, Install, Tutorial, disks};
 
 use crate::cluster::{
     live_switch::releases::{Releases, dapr_image_values},
-    stage::{local_cluster, with_exclusive_empty_cluster, workspace},
+    stage::{local_cluster, wait_for_terminations, with_exclusive_empty_cluster, workspace},
 };
 
 #[test]
@@ -64,6 +64,9 @@ fn run(tutorial: &Tutorial, install: &Install<'_>) {
     disks::provision(install.kube, workspace).unwrap();
     let result = tutorial.run(|bash| use_local_cluster(bash.current_dir(workspace)));
     // The tutorials uninstall the control plane, which the tests that wait for the cluster need.
+    // Helm does not wait for the pods. While an old pod holds the name of a new one, the StatefulSet
+    // controller backs off, for up to 17 minutes.
+    wait_for_terminations(&install.kube.control_plane());
     let restored = install.up();
     result.unwrap_or_else(|error| panic!("{error:#}"));
     restored.unwrap();

@@ -24,7 +24,7 @@ const SECONDS: u64 = 75;
 fn unloadable_component_crashes_only_one_sidecar() {
     with_own_control_plane(&["dapr_operator.canary.enabled=true"], |_, apps| {
         scale(apps, 3);
-        wait_for_terminations(apps);
+        wait_for_terminations(apps.kube);
         apps.kube.apply(COMPONENT).unwrap();
         wait_for_ready_sidecars(apps, 2);
         wait_for_event(apps, "ChangeHeld");

@@ -139,7 +139,7 @@ fn check_rollout(install: &Install<'_>, apps: &Apps<'_>, customers: &Customers<'
     let is_complete = |status: &Value| status["phase"] == "Complete";
     rollout::wait_until(apps, "the rollout is complete", is_complete).unwrap();
     let duration = started.elapsed();
-    wait_for_terminations(apps);
+    wait_for_terminations(apps.kube);
     let after = customers.finish();
     println!(
         "the rollout took {duration:.0?}: {} orders, {} product views, {} failed requests",

@@ -61,7 +61,7 @@ fn measure(apps: &Apps<'_>, implementation: &str) -> Cost {
     let args = ["scale", "deployment/front", "--replicas=2"];
     apps.kube.run(&args).unwrap();
     scale(apps, 2);
-    wait_for_terminations(apps);
+    wait_for_terminations(apps.kube);
     load::wait_for_response(apps, "front", "call/back/hello", Duration::from_mins(2));
     let done = AtomicBool::new(false);
     let cost = thread::scope(|scope| {

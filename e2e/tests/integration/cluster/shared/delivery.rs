@@ -65,7 +65,7 @@ fn restart_app_and_instance(apps: &Apps<'_>) {
         apps.kube.run(&["rollout", "restart", workload]).unwrap();
         rolled_out(apps, workload).unwrap();
     }
-    wait_for_terminations(apps);
+    wait_for_terminations(apps.kube);
 }
 
 /// Publishes one batch of numbered events. Each number starts with a fixed-length prefix for the

@@ -28,7 +28,7 @@ fn no_call_fails_during_rolling_restart_of_instance(
         while_called(apps, || {
             apps.kube.run(&["rollout", "restart", &workload]).unwrap();
             rolled_out(apps, &workload).unwrap();
-            wait_for_terminations(apps);
+            wait_for_terminations(apps.kube);
         });
     });
 }

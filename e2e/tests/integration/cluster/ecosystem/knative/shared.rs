@@ -83,7 +83,7 @@ fn wait_for_instance(apps: &Apps<'_>, revision: &str) {
         pods.any(|pod| pod["metadata"]["annotations"]["trilby.dev/knative-revisions"] == revision)
     });
     rolled_out(apps, "deployment/function-shared").unwrap();
-    wait_for_terminations(apps);
+    wait_for_terminations(apps.kube);
 }
 
 fn invocation(path: &str) -> String {
