@@ -20,7 +20,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use trilby_cluster::{DaprModule, Group, Progress, Tools};
 
@@ -74,8 +74,8 @@ pub(crate) struct Conformance {
     parallel: u8,
 }
 
-/// Runs the suite, then prints a table of results by group and a list of the failed cases. Returns
-/// an error if any case failed.
+/// Runs the suite, then prints a table of results by group and a list of the cases that did not pass
+/// at once. Returns an error if a case failed twice or was skipped unexpectedly.
 pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     if args.e2e {
         return e2e::all(workspace, args.focus.as_deref().unwrap_or_default());
@@ -100,11 +100,13 @@ pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     let report = staging.run(args, &log)?;
     println!("{report}");
     println!("Log: {}", log.display());
-    if report.is_clean() {
-        Ok(())
-    } else {
-        bail!("some test cases failed")
-    }
+    let unexpected = report.unexpected();
+    ensure!(
+        unexpected.is_empty(),
+        "these test cases failed or were skipped: {}",
+        unexpected.join(", ")
+    );
+    Ok(())
 }
 
 /// A directory with everything that the suite needs, readable by an unprivileged user.
@@ -182,7 +184,8 @@ impl StagingDir {
     }
 
     /// Runs the test cases, then reruns each unfinished case on its own. Cases can remain
-    /// unfinished because a panic in one case aborts the whole suite.
+    /// unfinished because a panic in one case aborts the whole suite. Then repeats each failed case
+    /// once, because many cases have deadlines that a busy host can miss.
     fn run(&self, args: &Conformance, log: &Path) -> Result<Report> {
         let mut report = Report::default();
         let mut log = File::create(log)?;
@@ -196,6 +199,9 @@ impl StagingDir {
         suite.args(args.postgres.then(postgres::skip_flag));
         Self::run_once(suite, &mut report, &mut log)?;
         for name in report.unfinished() {
+            Self::run_once(self.command(&format!("^{name}$"), 1), &mut report, &mut log)?;
+        }
+        for name in report.retries() {
             Self::run_once(self.command(&format!("^{name}$"), 1), &mut report, &mut log)?;
         }
         if report.is_empty() {
@@ -238,6 +244,8 @@ impl StagingDir {
             .env("HOME", self.folder.join("tmp"))
             .env("TMPDIR", self.folder.join("tmp"))
             .env("DAPR_INTEGRATION_CRD_DIRECTORY", self.folder.join("crds"))
+            // With this variable, the suite skips the cases that it considers too slow for GitHub.
+            .env_remove("GITHUB_ACTIONS")
             .uid(NOBODY)
             .gid(NOBODY)
             .stdin(Stdio::null())

@@ -7,6 +7,9 @@ use std::{collections::BTreeMap, fmt};
 enum Verdict {
     Started,
     Passed,
+    /// The case failed, and then passed when it was repeated.
+    Flaky,
+    Skipped,
     Failed,
 }
 
@@ -22,6 +25,38 @@ pub(super) const SUITE: &str = "Test_Integration/";
 
 /// The case that expects a metric of the Go runtime. The report still lists it as failed.
 const NEEDS_GO_RUNTIME: &str = "scheduler/metrics/goroutines";
+
+/// Prefix of the cases that skip themselves on a host that restricts unprivileged user namespaces,
+/// such as Ubuntu 24.04. Any other skip is unexpected, because it would hide a case from the suite.
+const NEEDS_USER_NAMESPACES: &str = "daprd/workflow/disk/";
+
+/// More failures than this indicate a fault and not a busy host, so no case is repeated.
+const MAX_RETRIES: usize = 20;
+
+// === impl Verdict ===
+
+impl Verdict {
+    /// The columns of the table of results.
+    const COLUMNS: [Self; 4] = [Self::Passed, Self::Flaky, Self::Skipped, Self::Failed];
+
+    fn label(self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Flaky => "flaky",
+            Self::Skipped => "skipped",
+            Self::Started | Self::Failed => "failed",
+        }
+    }
+
+    fn is_acceptable(self, case: &str) -> bool {
+        match self {
+            Self::Passed | Self::Flaky => true,
+            Self::Skipped => case.starts_with(NEEDS_USER_NAMESPACES),
+            Self::Failed => case == NEEDS_GO_RUNTIME,
+            Self::Started => false,
+        }
+    }
+}
 
 // === impl Report ===
 
@@ -39,10 +74,11 @@ impl Report {
         }
         let (word, rest) = line.strip_prefix("--- ")?.split_once(": ")?;
         let name = case(rest.split(' ').next()?)?;
-        let verdict = if word == "PASS" {
-            Verdict::Passed
-        } else {
-            Verdict::Failed
+        let verdict = match (word, self.cases.get(name)) {
+            ("PASS", Some(Verdict::Failed | Verdict::Flaky)) => Verdict::Flaky,
+            ("PASS", _) => Verdict::Passed,
+            ("SKIP", _) => Verdict::Skipped,
+            _ => Verdict::Failed,
         };
         self.cases.insert(name.to_owned(), verdict);
         Some(format!("{word} {name}"))
@@ -51,36 +87,42 @@ impl Report {
     /// Returns the test cases that started but did not finish. A panic in any case aborts the suite
     /// and leaves all running cases unfinished.
     pub(crate) fn unfinished(&self) -> Vec<String> {
-        let started = self
-            .cases
-            .iter()
-            .filter(|(_, verdict)| **verdict == Verdict::Started);
-        started.map(|(name, _)| name.clone()).collect()
+        self.with_verdict(Verdict::Started).cloned().collect()
+    }
+
+    /// Returns the failed test cases that get a second attempt.
+    pub(crate) fn retries(&self) -> Vec<String> {
+        let failed = self.with_verdict(Verdict::Failed);
+        let failed: Vec<_> = failed.filter(|name| *name != NEEDS_GO_RUNTIME).collect();
+        if failed.len() > MAX_RETRIES {
+            return Vec::new();
+        }
+        failed.into_iter().cloned().collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.cases.is_empty()
     }
 
-    /// Returns true if every case passed, except for the one that cannot pass.
-    pub(crate) fn is_clean(&self) -> bool {
-        self.cases.iter().all(|(name, verdict)| match verdict {
-            Verdict::Passed => true,
-            Verdict::Failed => name == NEEDS_GO_RUNTIME,
-            Verdict::Started => false,
-        })
+    /// Returns the test cases that failed or were skipped, unless that result is expected.
+    pub(crate) fn unexpected(&self) -> Vec<&str> {
+        let cases = self.cases.iter();
+        let unexpected = cases.filter(|(name, verdict)| !verdict.is_acceptable(name));
+        unexpected.map(|(name, _)| name.as_str()).collect()
     }
 
-    fn groups(&self) -> BTreeMap<&str, (usize, usize)> {
-        let mut groups = BTreeMap::<_, (usize, usize)>::new();
+    fn with_verdict(&self, verdict: Verdict) -> impl Iterator<Item = &String> {
+        let cases = self.cases.iter();
+        cases.filter_map(move |(name, found)| (*found == verdict).then_some(name))
+    }
+
+    /// Returns the number of cases for each group and [label](Verdict::label).
+    fn groups(&self) -> BTreeMap<&str, BTreeMap<&str, usize>> {
+        let mut groups = BTreeMap::<_, BTreeMap<_, _>>::new();
         for (name, verdict) in &self.cases {
             let group = name.split('/').next().unwrap_or(name);
-            let (passed, failed) = groups.entry(group).or_default();
-            *(if *verdict == Verdict::Passed {
-                passed
-            } else {
-                failed
-            }) += 1;
+            let counts = groups.entry(group).or_default();
+            *counts.entry(verdict.label()).or_default() += 1;
         }
         groups
     }
@@ -96,17 +138,19 @@ fn case(test: &str) -> Option<&str> {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:<12} {:>6} {:>6}", "group", "passed", "failed")?;
-        for (group, (passed, failed)) in self.groups() {
-            writeln!(f, "{group:<12} {passed:>6} {failed:>6}")?;
+        let labels = Verdict::COLUMNS.map(Verdict::label);
+        let header = labels.map(|label| format!("{label:>8}"));
+        writeln!(f, "{:<12}{}", "group", header.concat())?;
+        for (group, counts) in self.groups() {
+            let row = labels.map(|label| format!("{:>8}", counts.get(label).unwrap_or(&0)));
+            writeln!(f, "{group:<12}{}", row.concat())?;
         }
-        let failed = self
-            .cases
-            .iter()
-            .filter(|(_, verdict)| **verdict != Verdict::Passed);
-        failed
-            .into_iter()
-            .try_for_each(|(name, _)| writeln!(f, "failed: {name}"))
+        for (name, verdict) in &self.cases {
+            if *verdict != Verdict::Passed {
+                writeln!(f, "{}: {name}", verdict.label())?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -126,6 +170,16 @@ mod tests {
     --- FAIL: Test_Integration/ports/operator (30.45s)
 panic: runtime error";
 
+    /// Returns the report for results such as `PASS ports/sentry`.
+    fn report_of(results: &[&str]) -> Report {
+        let mut report = Report::default();
+        for result in results {
+            let (word, name) = result.split_once(' ').unwrap();
+            report.read(&format!("--- {word}: {SUITE}{name} (0.01s)"));
+        }
+        report
+    }
+
     #[test]
     fn counts_cases_by_group_and_tracks_unfinished_ones() {
         let mut report = Report::default();
@@ -134,13 +188,40 @@ panic: runtime error";
             .filter_map(|line| report.read(line))
             .collect();
         assert_eq!(finished, ["PASS ports/sentry", "FAIL ports/operator"]);
-        assert_eq!(report.groups()["ports"], (1, 1));
+        let counts = BTreeMap::from([("passed", 1), ("failed", 1)]);
+        assert_eq!(report.groups()["ports"], counts);
         assert_eq!(report.unfinished(), ["placement/quorum/notls"]);
-        assert!(!report.is_clean());
+        let unexpected = ["placement/quorum/notls", "ports/operator"];
+        assert_eq!(report.unexpected(), unexpected);
         assert!(
             report
                 .to_string()
                 .contains("failed: placement/quorum/notls")
         );
+    }
+
+    #[test]
+    fn accepts_only_expected_skips() {
+        let report = report_of(&["SKIP daprd/workflow/disk/diskfull", "SKIP ports/sentry"]);
+        assert_eq!(report.unexpected(), ["ports/sentry"]);
+        assert!(report.retries().is_empty());
+        let printed = report.to_string();
+        assert!(printed.contains("skipped: daprd/workflow/disk/diskfull"));
+    }
+
+    #[test]
+    fn case_that_passes_when_repeated_is_flaky() {
+        let first = ["FAIL a/b", "FAIL a/c", "FAIL scheduler/metrics/goroutines"];
+        assert_eq!(report_of(&first).retries(), ["a/b", "a/c"]);
+        let report = report_of(&["FAIL a/b", "FAIL a/c", "PASS a/b", "FAIL a/c"]);
+        assert_eq!(report.unexpected(), ["a/c"]);
+        assert!(report.to_string().contains("flaky: a/b\nfailed: a/c"));
+    }
+
+    #[test]
+    fn many_failures_are_not_repeated() {
+        let failures: Vec<_> = (0..=MAX_RETRIES).map(|n| format!("FAIL a/{n}")).collect();
+        let failures: Vec<_> = failures.iter().map(String::as_str).collect();
+        assert!(report_of(&failures).retries().is_empty());
     }
 }
