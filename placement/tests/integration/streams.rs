@@ -52,6 +52,25 @@ async fn accepts_messages_without_an_operation() {
     server.wait_for_hosts(&["a"]).await;
 }
 
+/// A sidecar of Dapr 1.19 can repeat its report, also on a new stream while the old one is open.
+#[tokio::test]
+async fn a_host_that_is_reported_twice_is_listed_once() {
+    let server = Server::start(TIMEOUT).await;
+    let mut old = server.join(host("a", &["x"])).await;
+    old.send(host("a", &["x"])).await;
+    old.settled(&["x"]).await;
+    server.wait_for_hosts(&["a"]).await;
+
+    let mut new = server.join(host("a", &["x", "y"])).await;
+    let (table, _) = tokio::join!(new.settled(&["x", "y"]), old.settled(&["x", "y"]));
+    assert_eq!(table.tables.unwrap().entries["x"].load_map.len(), 1);
+    old.close();
+    old.end().await;
+    new.send(host("a", &["x", "z"])).await;
+    new.settled(&["x", "z"]).await;
+    server.wait_for_hosts(&["a"]).await;
+}
+
 #[tokio::test]
 async fn namespaces_are_isolated() {
     let server = Server::start(TIMEOUT).await;

@@ -12,6 +12,7 @@ mod backlog;
 mod capacity;
 mod cli;
 mod client_api;
+mod dapr_1_19;
 mod deaths;
 mod deployment;
 mod kills;

@@ -164,11 +164,16 @@ impl Replica {
 
     /// Waits until the replica accepts connections, and returns a client for it.
     pub(crate) async fn client(&self) -> SchedulerClient<Channel> {
+        SchedulerClient::new(self.channel().await)
+    }
+
+    /// Connects to the replica as soon as it listens.
+    pub(crate) async fn channel(&self) -> Channel {
         let endpoint = self.endpoint();
         let until = Instant::now() + DEADLINE;
         loop {
             match endpoint.connect().await {
-                Ok(channel) => return SchedulerClient::new(channel),
+                Ok(channel) => return channel,
                 Err(error) => assert!(Instant::now() < until, "{error}"),
             }
             sleep(Duration::from_millis(20)).await;

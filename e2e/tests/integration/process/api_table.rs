@@ -165,5 +165,7 @@ fn table_knows_the_last_field_of_each_workflow_request() {
             table.insert(method, *last_field);
         }
     }
+    // Dapr 1.19 adds `enforceUniqueInstanceId`, which names no other app (Python SDK 1.19.0).
+    assert_eq!(daprd.insert(&"StartInstance", 10), Some(9));
     assert_eq!(table, daprd);
 }

@@ -136,7 +136,8 @@ pub const TABLE: &[Entry] = &[
     Entry::workflow(3).grpc(TASK_HUB, &["RaiseEvent", "TerminateInstance"]),
     Entry::workflow(4).grpc(TASK_HUB, &["PurgeInstances"]),
     Entry::workflow(6).grpc(TASK_HUB, &["RerunWorkflowFromEvent"]),
-    Entry::workflow(9).grpc(TASK_HUB, &["StartInstance"]),
+    // Field 10, `enforceUniqueInstanceId`, is new in Dapr 1.19 and names no other app.
+    Entry::workflow(10).grpc(TASK_HUB, &["StartInstance"]),
     Entry::of(Workflows, Rule::Allowed).grpc(TASK_HUB, &["Hello", "GetWorkItems", "CompleteActivityTask"]),
     Entry::of(Workflows, Rule::WorkflowResult).grpc(TASK_HUB, &["CompleteWorkflowTask", "CompleteOrchestratorTask"]),
     Entry::refused("stores data in daprd's memory without a limit")

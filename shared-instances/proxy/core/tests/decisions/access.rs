@@ -199,6 +199,7 @@ fn needs_permission(#[case] request: Request, #[case] needed: Permission) {
     BuildingBlock::Workflows
 )]
 #[case(grpc(TASK_HUB, "TerminateInstance", &[field(1, "7"), field(2, "")]), BuildingBlock::Workflows)]
+#[case(grpc(TASK_HUB, "StartInstance", &[field(1, "7"), field(10, "")]), BuildingBlock::Workflows)]
 #[case(routed(&[field(1, "anything"), field(2, "orders")]), BuildingBlock::Workflows)]
 #[case(continuing(&[field(17, "")]), BuildingBlock::Workflows)]
 fn needs_only_its_building_block(#[case] request: Request, #[case] block: BuildingBlock) {
@@ -217,6 +218,7 @@ fn needs_only_its_building_block(#[case] request: Request, #[case] block: Buildi
 #[case::later_service(proxied("/dapr.proto.runtime.v2.Dapr/GetState", "dapr-app-id: cart"))]
 #[case::later_workflow_method(proxied("/TaskHubSidecarService/Rewind", "dapr-app-id: cart"))]
 #[case::later_parameter(http("POST /v1.0/workflows/dapr/7/purge?appID=billing", ""))]
+#[case::router(grpc(TASK_HUB, "StartInstance", &[field(1, "7"), field(11, "billing")]))]
 #[case::later_field(grpc(DAPR, "PurgeWorkflowBeta1", &[field(1, "7"), field(3, "billing")]))]
 #[case::no_target(http("GET /orders", ""))]
 #[case::no_grpc_target(proxied("/shop.Cart/Add", "dapr-app-id: "))]
