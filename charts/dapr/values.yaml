@@ -874,9 +874,10 @@ dapr_sidecar_injector:
   component: sidecar-injector
   # Log level of the injector: `debug`, `info`, `warn`, `error` or `fatal`.
   logLevel: info
-  # Image of the daprd sidecar. The default is a full reference, so `global.registry` and
-  # `global.tag` do not affect it. A name without a slash uses both.
-  image: {name: "ghcr.io/dapr/daprd:1.18.11"}
+  # Image of the daprd sidecar. An empty name selects `ghcr.io/dapr/daprd:1.18.11`, regardless of
+  # `global.registry` and `global.tag`. A name without a slash uses both. An upgrade that would lower
+  # the sidecars' minor version fails unless the name is a full reference.
+  image: {name: ""}
   # Image of the injector itself. A name without a slash uses `global.registry` and `global.tag`.
   injectorImage: {name: injector}
   # Number of injector replicas. In HA mode, `global.ha.replicaCount` applies instead.

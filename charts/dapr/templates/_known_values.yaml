@@ -392,7 +392,7 @@ dapr_sidecar_injector:
   hostNetwork: ["boolean",false]
   ignoreEntrypointTolerations: ["other","[{\"effect\":\"NoSchedule\",\"key\":\"alibabacloud.com/eci\"},{\"effect\":\"NoSchedule\",\"key\":\"azure.com/aci\"},{\"effect\":\"NoSchedule\",\"key\":\"aws\"},{\"effect\":\"NoSchedule\",\"key\":\"huawei.com/cci\"}]"]
   image:
-    name: ["other","ghcr.io/dapr/daprd:1.18.11"]
+    name: ["other",""]
   injectorImage:
     name: ["other","injector"]
   kubeClusterDomain: ["other",""]

@@ -72,8 +72,14 @@ otherwise. The control plane without a revision runs it for the whole cluster. *
 {{- if and .Values.global.sharedInstances.enabled (not .Values.global.revision) }}true{{ end }}
 {{- end }}
 
+{{- /* Expands dapr_sidecar_injector.image.name. Takes (list root name). The default is not in
+values.yaml, so that the chart can tell whether the user has chosen an image. */}}
+{{- define "trilby.daprdImage" -}}
+{{- include "trilby.image" (list (index . 0) (index . 1 | default "ghcr.io/dapr/daprd:1.18.11")) }}
+{{- end }}
+
 {{- /* Returns the sidecar image that the injector is configured with. Takes the parent chart. */}}
 {{- define "trilby.sidecarImage" -}}
 {{- $injector := .Values.dapr_sidecar_injector }}
-{{- $injector.extraEnvVars.SIDECAR_IMAGE | default (include "trilby.image" (list . $injector.image.name)) }}
+{{- $injector.extraEnvVars.SIDECAR_IMAGE | default (include "trilby.daprdImage" (list . $injector.image.name)) }}
 {{- end }}

@@ -4,10 +4,11 @@ upgrades. Renders nothing. */}}
 {{- with include "trilby.daprImageValues" . }}
 {{- fail (printf "these values select images of Dapr's control plane, which this chart cannot run: %s. Remove them, or set them to a mirror of Trilby's images and a tag that contains \"trilby\"" .) }}
 {{- end }}
-{{- $daprd := include "trilby.image" (list . .Values.dapr_sidecar_injector.image.name) }}
+{{- $daprd := include "trilby.daprdImage" (list . .Values.dapr_sidecar_injector.image.name) }}
 {{- if hasPrefix "ghcr.io/trilby-dev/" $daprd }}
 {{- fail (printf "dapr_sidecar_injector.image.name selects %s, but Trilby publishes no sidecar image: remove the value, or set it to a full image reference" $daprd) }}
 {{- end }}
+{{- include "trilby.refuseSidecarDowngrade" . }}
 {{- if .Values.global.strictValues }}
 {{- with include "trilby.ignoredValues" . }}
 {{- fail (printf "global.strictValues is true, and these values have no effect: %s. Correct or remove them; `trilby check --to VERSION --values FILE` suggests similar names" (replace "\n" ", " .)) }}

@@ -7,6 +7,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use trilby_config::GoDuration;
 use trilby_diagnostics::{Reason, Severity};
+use trilby_model::Release;
 
 /// The flags of `trilby check`.
 #[derive(Debug, Args)]
@@ -40,7 +41,7 @@ pub struct Flags {
     #[arg(long, value_parser = reason(), value_delimiter = ',', value_name = "REASONS", hide_possible_values = true)]
     pub(crate) ignore: Vec<Reason>,
     /// Also check for problems with an upgrade to this Helm chart version
-    #[arg(long, value_name = "VERSION")]
+    #[arg(long, value_name = "VERSION", value_parser = chart_version)]
     pub(crate) to: Option<String>,
     /// Helm values file to use for the --to upgrade check, as in `helm upgrade -f`. Can be repeated
     #[arg(long, requires = "to", value_name = "FILE")]
@@ -82,6 +83,15 @@ fn reason() -> impl TypedValueParser<Value = Reason> {
     names.try_map(|name| Reason::of_finding(&name).ok_or("unknown reason"))
 }
 
+/// Parses a chart version. The upgrade checks would find nothing for a text that is not a version.
+fn chart_version(text: &str) -> Result<String, &'static str> {
+    let version = text.strip_prefix('v').unwrap_or(text);
+    match Release::of(&format!("dapr:{version}")) {
+        Some(_) => Ok(version.to_owned()),
+        None => Err("expected a complete chart version, such as 1.19.2 or 1.18.2-trilby.1"),
+    }
+}
+
 // === impl Flags ===
 
 impl Flags {
@@ -101,5 +111,22 @@ impl Flags {
             Severity::Warning
         };
         default.min(self.fail_on)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::chart_version;
+
+    #[test]
+    fn target_must_be_a_complete_version() {
+        assert_eq!(
+            chart_version("v1.18.2-trilby.1").unwrap(),
+            "1.18.2-trilby.1"
+        );
+        assert_eq!(chart_version("1.19.2").unwrap(), "1.19.2");
+        for wrong in ["1.18", "latest", ""] {
+            assert!(chart_version(wrong).is_err(), "{wrong}");
+        }
     }
 }

@@ -264,7 +264,7 @@ async fn reports_each_mistake_and_nothing_in_a_healthy_cluster() {
     let downgrade = stage.check(&["--to", "1.17.6"]);
     assert_eq!(
         found(&downgrade, &["critical"]),
-        ["RollbackImpossible"].into(),
+        ["RollbackImpossible", "SidecarsWillBeDowngraded"].into(),
         "{downgrade:#}"
     );
     let mistakes = [in_the_control_plane(), in_workloads(), in_resources()].concat();

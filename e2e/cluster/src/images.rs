@@ -15,6 +15,8 @@ const DAPRD: &str = "docker.io/local/daprd:1.18.2";
 /// Name of a second sidecar image, to which a rollout can move.
 pub const NEXT_DAPRD: &str = "docker.io/local/daprd:1.18.2-next";
 
+const DAPR_SERVICES: [&str; 5] = ["operator", "injector", "sentry", "placement", "scheduler"];
+
 /// Builds an image that contains a third-party binary, the host's shared libraries and the host's
 /// CA certificates. Such images are never published.
 ///
@@ -59,12 +61,25 @@ pub fn redis() -> Result<Image> {
 /// # Errors
 /// Fails if one of Dapr's binaries has not been built.
 pub fn originals(tools: &Tools) -> Result<Vec<Image>> {
-    ["operator", "injector", "sentry", "placement", "scheduler"]
+    DAPR_SERVICES
         .map(|name| {
             let program = tools.path("original").join(name);
             from_host(&format!("docker.io/local/original-{name}:1.18.2"), &program)
         })
         .into_iter()
+        .collect()
+}
+
+/// Returns the images of Dapr's control plane and of daprd, named `REGISTRY/NAME:TAG` as Dapr's chart
+/// expects. The tag does not affect the binaries.
+///
+/// # Errors
+/// Fails if one of Dapr's binaries has not been built.
+pub fn dapr_release(tools: &Tools, registry: &str, tag: &str) -> Result<Vec<Image>> {
+    let services = DAPR_SERVICES.map(|name| (name, tools.path("original").join(name)));
+    let programs = services.into_iter().chain([("daprd", tools.path("daprd"))]);
+    programs
+        .map(|(name, program)| from_host(&format!("{registry}/{name}:{tag}"), &program))
         .collect()
 }
 

@@ -22,6 +22,7 @@ mod revisions;
 mod security;
 mod shared;
 mod sidecar_images;
+mod sidecar_version;
 mod traps;
 mod values;
 mod webhook_policy;
@@ -33,7 +34,7 @@ use std::{
 
 use anyhow::Result;
 use serde_json::Value;
-use trilby_cluster::output;
+use trilby_cluster::{ApiServer, output};
 
 /// Values that enable all workloads and their disruption budgets.
 const ALL_WORKLOADS: &str = "global.ha.enabled=true,global.sharedInstances.enabled=true,\
@@ -56,6 +57,20 @@ fn render(args: &[&str]) -> Result<String> {
 /// Runs `helm template` on the control plane chart with a values file.
 fn render_file(values: &Path) -> Result<String> {
     render(&["--values", values.to_str().unwrap()])
+}
+
+/// Installs or upgrades the release `dapr` on an API server, with values in `--set` syntax.
+fn upgrade(api: &ApiServer, values: &[&str]) -> Result<String> {
+    upgrade_in(api, "dapr-system", values)
+}
+
+fn upgrade_in(api: &ApiServer, namespace: &str, values: &[&str]) -> Result<String> {
+    let mut helm = Command::new(workspace().join(".cache/bin/helm"));
+    helm.env("KUBECONFIG", api.kubeconfig());
+    helm.args(["upgrade", "--install", "--reset-values", "dapr"]);
+    helm.arg(workspace().join("charts/dapr"));
+    helm.args(["--namespace", namespace, "--create-namespace"]);
+    output(helm.args(values.iter().flat_map(|value| ["--set", value])))
 }
 
 /// Returns the objects that the chart renders for these values, given in `--set` syntax.

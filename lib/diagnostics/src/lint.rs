@@ -20,6 +20,7 @@ use serde_json::Value;
 
 use self::problem::Problems;
 pub use self::{
+    component::component_type_since,
     problem::{Effect, Problem},
     values::nearest,
 };

@@ -376,9 +376,16 @@ reasons! { findings {
          severity drops to advice if only the patch version differs",
         "restart the workload";
     SidecarTooNew Warning
-        "some sidecars run a newer daprd than the version that the control plane injects. Either \
-         an annotation overrides the image, or the control plane was downgraded",
-        "remove the `dapr.io/sidecar-image` annotation, or upgrade the control plane";
+        "some sidecars run a newer daprd than the version that the control plane injects. Unless \
+         `dapr.io/sidecar-image` pins their image, they are downgraded when their pods are replaced",
+        "set the Helm value `dapr_sidecar_injector.image.name` to the newer image before the pods \
+         are replaced";
+    SidecarWillLoseFeature Critical
+        "an app uses a feature of its current daprd version, but its new pods get an older version \
+         that lacks the feature. Any restart can then stall workflows, weaken an access rule or \
+         keep daprd from starting",
+        "set the Helm value `dapr_sidecar_injector.image.name` to the daprd version that the app \
+         runs. To downgrade instead, first stop using the feature and let running workflows finish";
 
     // Workloads and their annotations.
     FailedCreate Critical
@@ -684,6 +691,12 @@ reasons! { findings {
         "after the upgrade, sidecars would be more than one minor release behind the control \
          plane. That combination is not tested",
         "restart the workloads before the upgrade to update their sidecars";
+    SidecarsWillBeDowngraded Critical
+        "after the upgrade, new pods would get an older minor version of daprd. Workflows can then \
+         stall or address the wrong app, and calls to newer APIs fail. The severity drops to a \
+         warning if the values for Trilby's chart name the older image",
+        "set `dapr_sidecar_injector.image.name` to the full reference of the daprd image that the \
+         apps run now";
     SchedulerWillStop Critical
         "the new Helm values disable the running scheduler, so jobs, reminders and workflows \
          would stop",

@@ -3,6 +3,7 @@
 
 mod availability;
 mod conflicts;
+mod downgrade;
 mod installation;
 mod isolation;
 mod job_store;
@@ -206,6 +207,9 @@ rules! {
         needs [Resources(Configuration)];
     security::access_conditions finds [AccessConditionIgnored]
         checks [Resources(WorkflowAccessPolicy), Pods] needs [];
+    downgrade::features finds [SidecarWillLoseFeature]
+        checks [Resources(Component), Resources(Configuration), Resources(WorkflowAccessPolicy)]
+        needs [];
     security::secrets finds [SecretsUnrestricted]
         checks [Resources(Component)]
         needs [Deployments, StatefulSets, DaemonSets, Resources(Configuration)];
@@ -231,6 +235,7 @@ rules! {
     values::ignored finds [ValueIgnored] checks [] needs [];
     values::registry finds [SidecarImageNotMirrored] checks [] needs [];
     upgrade::sidecars finds [SidecarsTooOld] checks [Pods] needs [];
+    downgrade::sidecars finds [SidecarsWillBeDowngraded] checks [Deployments, Pods] needs [];
     upgrade::resources finds [ResourceWillBeIgnored]
         checks [Resources(McpServer), Resources(WorkflowAccessPolicy), SharedInstances] needs [];
     upgrade::trust_bundles finds [RollbackImpossible, TrustBundleWillBeEmptied]

@@ -127,4 +127,13 @@ mod tests {
         fixes.dedup();
         assert_eq!(fixes, expected);
     }
+
+    #[test]
+    fn default_sidecar_of_the_chart_has_no_known_vulnerability() {
+        let rendered = include_str!("../../../../charts/tests/default/rendered.yaml");
+        let mut words = rendered.split(['"', '\n']);
+        let image = words.find(|word| word.contains("/daprd:")).unwrap();
+        let release = Release::of(image).unwrap();
+        assert_eq!(of(release).collect::<Vec<_>>(), []);
+    }
 }

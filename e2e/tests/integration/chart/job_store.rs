@@ -1,13 +1,10 @@
 //! Checks against a real API server that a release can switch its job store only as
 //! `docs/guides/scheduler-postgresql.md` describes.
 
-use std::process::Command;
-
-use anyhow::Result;
 use serde_json::json;
 use trilby_cluster::{ApiServer, output};
 
-use crate::chart::{named, objects, workspace};
+use crate::chart::{named, objects, upgrade, workspace};
 
 const SCHEDULER: &str = "dapr-scheduler-server";
 const POSTGRES: &str = "dapr_scheduler.postgres.secretName=jobs";
@@ -55,15 +52,6 @@ fn the_api_server_refuses_to_switch_the_store_of_a_running_scheduler() {
     apply("dapr_scheduler.cluster.inMemoryStorage=true").unwrap();
     let error = format!("{:#}", apply(POSTGRES).unwrap_err());
     assert!(error.contains("is invalid"), "{error}");
-}
-
-fn upgrade(api: &ApiServer, values: &[&str]) -> Result<String> {
-    let mut helm = Command::new(workspace().join(".cache/bin/helm"));
-    helm.env("KUBECONFIG", api.kubeconfig());
-    helm.args(["upgrade", "--install", "--reset-values", "dapr"]);
-    helm.arg(workspace().join("charts/dapr"));
-    helm.args(["--namespace=dapr-system", "--create-namespace"]);
-    output(helm.args(values.iter().flat_map(|value| ["--set", value])))
 }
 
 #[track_caller]

@@ -57,18 +57,24 @@ const NONDETERMINISTIC: [&str; 11] = [
     "Release.IsUpgrade",
 ];
 
-/// The only template that may use `lookup`. This template renders no objects. Its only purpose is
-/// to check what an upgrade would remove.
-const CHECKS: &str = "charts/dapr/templates/checks.yaml";
+/// The templates that may use `lookup`, and nothing else from the list above. The first two only
+/// refuse upgrades. The third keeps a Role that Helm would delete while Dapr's scheduler needs it.
+const WITH_LOOKUP: [&str; 3] = [
+    "dapr/templates/checks.yaml",
+    "dapr/templates/_sidecar_version.tpl",
+    "dapr_rbac/templates/_dapr_scheduler.tpl",
+];
 
 #[test]
 fn templates_use_no_lookup_time_or_randomness() {
     let files = templates(&workspace().join("charts/dapr"));
-    for file in files.into_iter().filter(|file| !file.ends_with(CHECKS)) {
+    for file in files {
+        let may_look_up = WITH_LOOKUP.iter().any(|path| file.ends_with(path));
         let text = fs::read_to_string(&file).unwrap();
         for action in text.split("{{").skip(1) {
             let action = action.split("}}").next().unwrap_or_default();
-            let mut tokens = action.split(|c: char| !c.is_alphanumeric() && c != '.');
+            let tokens = action.split(|c: char| !c.is_alphanumeric() && c != '.');
+            let mut tokens = tokens.filter(|word| !may_look_up || *word != "lookup");
             let found =
                 tokens.find(|word| NONDETERMINISTIC.contains(&word.trim_start_matches('.')));
             let is_comment = action.trim_start_matches('-').trim().starts_with("/*");

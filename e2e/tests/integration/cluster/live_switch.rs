@@ -1,5 +1,6 @@
 //! Switches a running cluster from Dapr's control plane to Trilby and back while apps make calls.
 
+mod dapr_1_19;
 mod edits;
 mod jobs;
 pub(crate) mod releases;

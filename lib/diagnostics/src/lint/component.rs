@@ -40,10 +40,28 @@ pub(super) fn check(object: &Value, found: &mut Problems) {
     check_metadata(&spec["metadata"], found);
 }
 
+/// Returns the first daprd release that has the type of the Component `object`, such as `1.19.0`.
+/// Returns `None` if every supported release has the type, or if it is not built into daprd.
+pub fn component_type_since(object: &Value) -> Option<&'static str> {
+    match type_support(&object["spec"]) {
+        Support::Since(release) if !is_pluggable(object) => Some(release),
+        _ => None,
+    }
+}
+
+fn type_support(spec: &Value) -> Support {
+    let field = |name: &str| spec[name].as_str().unwrap_or_default();
+    support(field("type"), field("version"))
+}
+
+fn is_pluggable(object: &Value) -> bool {
+    text(&object["metadata"]["annotations"][PLUGGABLE]).is_some()
+}
+
 fn type_problem(object: &Value) -> Option<(Effect, String)> {
     let spec = &object["spec"];
     let name = spec["type"].as_str().unwrap_or_default();
-    let support = support(name, spec["version"].as_str().unwrap_or_default());
+    let support = type_support(spec);
     if !has_category(name) {
         let hint = hint(&support);
         let text = format!(
@@ -51,8 +69,9 @@ fn type_problem(object: &Value) -> Option<(Effect, String)> {
         );
         return Some((Effect::Fails, text));
     }
-    let is_pluggable = text(&object["metadata"]["annotations"][PLUGGABLE]).is_some();
-    if is_pluggable || (spec["ignoreErrors"] == true && matches!(support, Support::Since(_))) {
+    if is_pluggable(object)
+        || (spec["ignoreErrors"] == true && matches!(support, Support::Since(_)))
+    {
         return None;
     }
     Some((Effect::MayFail, unsupported(name, &support)?))

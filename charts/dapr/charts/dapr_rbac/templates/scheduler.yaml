@@ -5,4 +5,8 @@
 ---
 {{ include "rbac.role" (dict "root" . "name" "dapr-scheduler" "account" "dapr-scheduler" "namespaced" false "rules" (include "rbac.schedulerRules" .)) }}
 {{- end }}
+{{- if include "rbac.daprSchedulerNeedsPods" . }}
+---
+{{ include "rbac.role" (dict "root" . "name" "dapr-scheduler-pods" "account" "dapr-scheduler" "namespaced" true "rules" (include "rbac.daprSchedulerPodRules" .)) }}
+{{- end }}
 {{- end }}

@@ -4,10 +4,10 @@ DAPR_TRUST_ANCHORS_FILE: /var/run/secrets/dapr.io/tls/ca.crt
 DAPR_CONTROL_PLANE_TRUST_DOMAIN: {{ .Values.global.mtls.controlPlaneTrustDomain | quote }}
 DAPR_SENTRY_ADDRESS: {{ include "trilby.sentryAddress" . | quote }}
 KUBE_CLUSTER_DOMAIN: {{ .Values.kubeClusterDomain | default (trimPrefix "." .Values.global.dnsSuffix) | quote }}
-SIDECAR_IMAGE: {{ include "trilby.image" (list . .Values.image.name) | quote }}
+SIDECAR_IMAGE: {{ include "trilby.daprdImage" (list . .Values.image.name) | quote }}
 {{- if .Values.global.sidecarRollouts.enabled }}
 {{- /* Pods get this image until the rollout controller has filled its ConfigMap. */}}
-SIDECAR_ROLLOUTS_INITIAL_IMAGE: {{ .Values.global.sidecarRollouts.previousImage | default (include "trilby.image" (list . .Values.image.name)) | quote }}
+SIDECAR_ROLLOUTS_INITIAL_IMAGE: {{ .Values.global.sidecarRollouts.previousImage | default (include "trilby.daprdImage" (list . .Values.image.name)) | quote }}
 {{- end }}
 SIDECAR_IMAGE_PULL_POLICY: {{ .Values.sidecarImagePullPolicy | quote }}
 {{- with .Values.sidecarTerminationMessagePolicy }}

@@ -218,7 +218,7 @@ impl Target {
         self.is_trilby() && secret.is_some_and(|name| !name.is_empty())
     }
 
-    fn value(&self, pointer: &str) -> &Value {
+    pub(super) fn value(&self, pointer: &str) -> &Value {
         self.values.pointer(pointer).unwrap_or(&Value::Null)
     }
 

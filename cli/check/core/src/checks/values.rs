@@ -44,7 +44,7 @@ pub(super) fn registry(facts: &Facts, findings: &mut Findings) {
     let registry = &target.values["global"]["registry"];
     let default = &known_values()["global"]["registry"][1];
     let image = &target.values["dapr_sidecar_injector"]["image"]["name"];
-    if registry.is_string() && registry != default && image.is_null() {
+    if registry.is_string() && registry != default && image.as_str().is_none_or(str::is_empty) {
         let key = ObjectKey::new("HelmValue", "", "global.registry");
         let message = "the value does not apply to daprd, which is still pulled from ghcr.io";
         findings.add(SidecarImageNotMirrored, &key, message);

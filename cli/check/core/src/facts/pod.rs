@@ -8,7 +8,7 @@ use smol_str::SmolStr;
 use trilby_config::name::is_subdomain;
 use trilby_model::{
     APP_ID, DAPRD,
-    pod::{TEMPLATE_HASH, deployment_name},
+    pod::{SIDECAR_IMAGE, TEMPLATE_HASH, deployment_name},
 };
 use trilby_operator_core::{
     termination::{Failure, container_status, last_failure, start_failure},
@@ -51,6 +51,10 @@ pub struct Pod {
     pub address: SmolStr,
     /// The pod's app ID, if it has one.
     pub app_id: Option<SmolStr>,
+    /// The name of the Configuration that the sidecar loads.
+    pub(crate) configuration: Option<SmolStr>,
+    /// True if an annotation of the pod selects the sidecar's image.
+    pub(crate) pins_sidecar_image: bool,
     /// The pod's labels.
     pub(crate) labels: Labels,
     /// The port on which the sidecar connects to the app.
@@ -129,6 +133,10 @@ impl Pod {
             app_id: label(APP_ID)
                 .or_else(|| annotation(APP_ID))
                 .map(SmolStr::from),
+            configuration: annotation("dapr.io/config")
+                .and_then(|names| names.split(',').next())
+                .map(SmolStr::from),
+            pins_sidecar_image: annotation(SIDECAR_IMAGE).is_some_and(|image| !image.is_empty()),
             labels: Labels::new(metadata.labels.as_ref()),
             app_port: annotation("dapr.io/app-port")
                 .filter(|port| *port != "0")

@@ -4,6 +4,7 @@
 
 mod backups;
 mod cluster;
+mod downgrade;
 mod job_store;
 mod keys;
 mod mesh;
@@ -588,7 +589,7 @@ fn reports_scaling_during_a_migration_from_or_to_dapr(
 #[case::quoted("1.19.0-trilby.1", json!({"global": {"scheduler": {"enabled": "false"}}}), &["SchedulerWillStop"])]
 #[case::unknown_key("1.19.0-trilby.1", json!({"dapr_dashboard": {"enabled": false}}), &["ValueIgnored"])]
 #[case::unknown_key_for_dapr("1.19.0", json!({"dapr_dashboard": {"enabled": false}}), &[])]
-#[case::downgrade("1.17.6", json!({}), &["RollbackImpossible"])]
+#[case::downgrade("1.17.6", json!({}), &["RollbackImpossible", "SidecarsWillBeDowngraded"])]
 fn reports_upgrade_problems(
     #[case] version: &str,
     #[case] values: Value,
@@ -746,6 +747,7 @@ fn report_contains_no_secret_values() {
 fn every_reason_has_a_case() {
     let tests = [
         include_str!("backups.rs"),
+        include_str!("downgrade.rs"),
         include_str!("keys.rs"),
         include_str!("main.rs"),
         include_str!("mesh.rs"),

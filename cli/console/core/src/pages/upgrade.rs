@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use trilby_diagnostics::Reason::{
-    DrainBlocked, KubernetesTooOld, MutableImageTag, SidecarOutdated, SidecarTooNew, VersionsMixed,
+    DrainBlocked, KubernetesTooOld, MutableImageTag, SidecarOutdated, SidecarTooNew,
+    SidecarWillLoseFeature, VersionsMixed,
 };
 use trilby_model::Release;
 
@@ -21,6 +22,7 @@ pub(crate) fn upgrade(view: View<'_>) -> Content {
         MutableImageTag,
         DrainBlocked,
         KubernetesTooOld,
+        SidecarWillLoseFeature,
         SidecarTooNew,
         SidecarOutdated,
     ];

@@ -102,7 +102,11 @@ impl<'a> Releases<'a> {
     pub(crate) fn reinstall(&self, implementation: Implementation, apps: &Apps<'_>) {
         self.remove(apps);
         self.upgrade(implementation, &[]);
-        // Pods that are created before the webhook has its CA bundle would silently get no sidecar.
+        self.wait_for_the_webhook();
+    }
+
+    /// Waits until the webhook has its CA bundle. Earlier pods would silently get no sidecar.
+    pub(crate) fn wait_for_the_webhook(&self) {
         until(
             "the webhook has a CA bundle",
             Duration::from_mins(2),

@@ -1,0 +1,56 @@
+//! Checks against a real API server that Helm lowers the sidecars' minor version only on request.
+
+use rstest::rstest;
+use trilby_cluster::{ApiServer, output};
+
+use crate::chart::{upgrade, upgrade_in, workspace};
+
+const IMAGE: &str = "dapr_sidecar_injector.image.name";
+const NEWER: &str = "registry.test:5000/daprd:1.19.2-mariner@sha256:12";
+const DEFAULT: &str = "ghcr.io/dapr/daprd:1.18.11";
+
+fn injected(api: &ApiServer) -> String {
+    let mut get = api.kubectl();
+    get.args(["get", "deployment/dapr-sidecar-injector", "-n=dapr-system"]);
+    output(get.arg(r#"-o=jsonpath={..env[?(@.name=="SIDECAR_IMAGE")].value}"#)).unwrap()
+}
+
+#[track_caller]
+fn assert_names_remedy(result: anyhow::Result<String>, current: &str) {
+    let error = format!("{:#}", result.unwrap_err());
+    assert!(error.contains(&format!("set {IMAGE}={current}")), "{error}");
+}
+
+#[test]
+fn upgrade_that_drops_the_image_is_refused_if_it_could_downgrade() {
+    let folder = tempfile::tempdir().unwrap();
+    let api = &ApiServer::start(&workspace(), folder.path()).unwrap();
+    for current in [NEWER, "a.test/daprd:2.0.0", "a.test/daprd:latest"] {
+        upgrade(api, &[&format!("{IMAGE}={current}")]).unwrap();
+        assert_names_remedy(upgrade(api, &[]), current);
+        assert_eq!(injected(api), current);
+    }
+    // The user asks for the older version, although it is also the default.
+    upgrade(api, &[&format!("{IMAGE}={DEFAULT}")]).unwrap();
+    for current in ["a.test/daprd:1.18.12", "a.test/daprd:1.9.0"] {
+        upgrade(api, &[&format!("{IMAGE}={current}")]).unwrap();
+        upgrade(api, &[]).unwrap();
+        assert_eq!(injected(api), DEFAULT);
+    }
+}
+
+#[rstest]
+#[case::variable("dapr_sidecar_injector.extraEnvVars.SIDECAR_IMAGE")]
+#[case::annotation(r"dapr_sidecar_injector.sidecarDefaults.dapr\.io/sidecar-image")]
+fn other_values_that_select_the_image_count_too(#[case] value: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let api = &ApiServer::start(&workspace(), folder.path()).unwrap();
+    let newer = format!("{value}={NEWER}");
+    upgrade(api, &[&newer]).unwrap();
+    upgrade(api, &[&newer]).unwrap();
+    assert_names_remedy(upgrade(api, &[]), NEWER);
+
+    let revision = "global.revision=canary";
+    assert_names_remedy(upgrade_in(api, "canary", &[revision]), NEWER);
+    upgrade_in(api, "canary", &[revision, &newer]).unwrap();
+}
