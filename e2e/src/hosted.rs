@@ -8,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::NamedTempFile;
 use trilby_cluster::{free_ports, output, until};
@@ -130,7 +131,7 @@ impl Drop for Background {
     fn drop(&mut self) {
         // With SIGTERM, `trilby connect` also stops its command.
         if matches!(self.child.try_wait(), Ok(None)) {
-            let _ = output(Command::new("kill").arg(self.child.id().to_string()));
+            let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
         }
         let _ = self.child.wait();
     }

@@ -3,11 +3,18 @@
 use crate::command::output;
 use crate::progress::Progress;
 use anyhow::{Context, Result};
+use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
 /// Path of a required file, and the name of the Debian package that provides it.
 pub type Requirement = (&'static str, &'static str);
+
+/// A directory that exists wherever apt does. Locking it needs no privileges.
+const LOCK: &str = "/var/lib/apt";
+/// Makes apt wait for five minutes if another program, such as `unattended-upgrades`, is installing
+/// packages.
+const WAIT_FOR_DPKG: &str = "--option=DPkg::Lock::Timeout=300";
 
 /// Installs the Debian package for each required file that is missing.
 ///
@@ -36,6 +43,9 @@ fn install(packages: &[&str]) -> Result<()> {
             packages.join(" ")
         )
     };
+    // Checks and tests run concurrently, and `apt-get update` fails if apt is already running.
+    let lock = File::open(LOCK).with_context(hint)?;
+    lock.lock().with_context(hint)?;
     output(apt_get().arg("update")).with_context(hint)?;
     let install = ["install", "--yes", "--no-install-recommends"];
     output(apt_get().args(install).args(packages)).with_context(hint)?;
@@ -50,6 +60,6 @@ fn apt_get() -> Command {
     command
         .env("DEBIAN_FRONTEND", "noninteractive")
         .env("RUNLEVEL", "1")
-        .arg("--quiet");
+        .args(["--quiet", WAIT_FOR_DPKG]);
     command
 }

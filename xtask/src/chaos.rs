@@ -4,7 +4,7 @@ use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools, postgres};
+use trilby_cluster::{Group, Progress, Tools, debian, postgres};
 
 use crate::build::{self, Profile};
 
@@ -37,6 +37,9 @@ pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
             &["chaos", "placement", "scheduler", "sentry"],
         )
     };
+    if !chaos.options.iter().any(wants_help) {
+        debian::ensure(&[("/usr/sbin/ip", "iproute2")], Progress)?;
+    }
     if chaos.options.iter().any(|option| option == "--postgres") {
         // The test has no access to the network.
         postgres::ensure(workspace)?;

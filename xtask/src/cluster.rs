@@ -30,6 +30,15 @@ enum Action {
     Kubeconfig,
 }
 
+// === impl Command ===
+
+impl Command {
+    /// Returns true if the action starts the local cluster.
+    pub(crate) fn is_start(&self) -> bool {
+        matches!(self.action, Action::Up { .. })
+    }
+}
+
 /// Runs the selected cluster action.
 pub(crate) fn run(workspace: &Path, command: &Command) -> Result<()> {
     let cluster = Cluster::new(workspace)?;

@@ -74,6 +74,15 @@ pub(crate) struct Conformance {
     parallel: u8,
 }
 
+// === impl Conformance ===
+
+impl Conformance {
+    /// Returns true if the selected suites start the local cluster.
+    pub(crate) fn needs_cluster(&self) -> bool {
+        self.e2e
+    }
+}
+
 /// Runs the suite, then prints a table of results by group and a list of the cases that did not pass
 /// at once. Returns an error if a case failed twice or was skipped unexpectedly.
 pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {

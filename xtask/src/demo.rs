@@ -50,6 +50,15 @@ const CORE_PROGRAMS: [&str; 6] = [
 /// Sidecar image for clusters that pull their images.
 const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.11";
 
+// === impl Demo ===
+
+impl Demo {
+    /// Returns true if the command builds the images and starts the local cluster.
+    pub(crate) fn needs_cluster(&self) -> bool {
+        self.context.is_none() && !self.down
+    }
+}
+
 /// Runs the demo, or cleans up after it.
 pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
     let _lock = demo.context.is_none().then(Lock::command).transpose()?;

@@ -17,6 +17,7 @@ mod images;
 mod local;
 mod packages;
 mod parity;
+mod prerequisites;
 mod quick;
 mod release;
 mod slowest;
@@ -27,6 +28,8 @@ use std::{path::Path, process::ExitCode};
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
+
+use prerequisites::{BUILD, GIT, Prerequisite};
 
 /// Build, test, benchmark and package Trilby
 #[derive(Debug, Parser)]
@@ -77,6 +80,26 @@ enum Command {
     Release(release::Release),
 }
 
+// === impl Command ===
+
+impl Command {
+    fn prerequisites(&self) -> Vec<Prerequisite> {
+        let on_cluster = || [&BUILD[..], &[Prerequisite::Cluster]].concat();
+        match self {
+            Self::Demo(args) if args.needs_cluster() => on_cluster(),
+            Self::Test(args) if args.needs_cluster() => on_cluster(),
+            Self::Conformance(args) if args.needs_cluster() => on_cluster(),
+            Self::Parity(args) if args.needs_cluster() => on_cluster(),
+            Self::Cluster(command) if command.is_start() => on_cluster(),
+            Self::Soak(_) => on_cluster(),
+            Self::Ecosystem(_) => [on_cluster(), vec![Prerequisite::Micromamba]].concat(),
+            Self::Demo(_) | Self::Cluster(_) | Self::Docs(_) | Self::Graph => Vec::new(),
+            Self::Release(_) => vec![GIT],
+            _ => BUILD.to_vec(),
+        }
+    }
+}
+
 fn main() -> ExitCode {
     match run() {
         Ok(()) => ExitCode::SUCCESS,
@@ -91,7 +114,9 @@ fn run() -> Result<()> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("..")
         .canonicalize()?;
-    match Xtask::parse().command {
+    let command = Xtask::parse().command;
+    prerequisites::check(&workspace, &command.prerequisites())?;
+    match command {
         Command::Demo(demo) => demo::run(&workspace, &demo),
         Command::Test(args) => test::run(&workspace, &args),
         Command::Images(args) => images::run(&workspace, &args),

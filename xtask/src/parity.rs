@@ -29,6 +29,15 @@ pub(crate) struct Parity {
     postgres: bool,
 }
 
+// === impl Parity ===
+
+impl Parity {
+    /// Returns true if the selected scenarios include those about pods.
+    pub(crate) fn needs_cluster(&self) -> bool {
+        self.scenarios.is_empty() && !self.postgres
+    }
+}
+
 /// Runs the selected scenarios.
 pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
     let mut result = Ok(());
@@ -41,7 +50,7 @@ pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
         }
         result = run_command(parity.args(&args.scenarios), REMEDY);
     }
-    if args.scenarios.is_empty() && !args.postgres {
+    if args.needs_cluster() {
         Tools::ensure(workspace, &[Group::Originals], Progress)?;
         while_running(workspace, false, || {
             run_command(&mut local::nextest(workspace, "parity", 1)?, REMEDY)

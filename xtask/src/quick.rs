@@ -8,12 +8,22 @@ use trilby_cluster::output;
 
 use crate::helpers;
 
-/// Returns a command that tests every package that has uncommitted changes. If there are no
-/// uncommitted changes, the command tests the packages changed by the last commit.
+/// The packages whose tests start the services, etcd, PostgreSQL or daprd.
+const PROCESS_TESTS: [&str; 3] = ["trilby-e2e", "trilby-scheduler", "trilby-scheduler-store"];
+
+/// The tests of the changed packages.
+pub(crate) struct Tests {
+    pub(crate) command: Command,
+    /// True if the tests start other programs. Building these inside a test would make it time out.
+    pub(crate) start_programs: bool,
+}
+
+/// Returns the tests of every package that has uncommitted changes. If there are no uncommitted
+/// changes, returns the tests of the packages changed by the last commit.
 ///
 /// The command selects tests with a filter. With `--package`, Cargo would choose other features,
 /// and compile the dependencies again.
-pub(crate) fn tests(workspace: &Path) -> Result<Option<Command>> {
+pub(crate) fn tests(workspace: &Path) -> Result<Option<Tests>> {
     let metadata = ["metadata", "--no-deps", "--format-version=1", "--locked"];
     let metadata = output(Command::new("cargo").current_dir(workspace).args(metadata))?;
     let metadata = serde_json::from_str(&metadata)?;
@@ -29,7 +39,10 @@ pub(crate) fn tests(workspace: &Path) -> Result<Option<Command>> {
             .iter()
             .map(|name| format!("--filterset=package(={name})")),
     );
-    Ok(Some(nextest))
+    Ok(Some(Tests {
+        command: nextest,
+        start_programs: PROCESS_TESTS.iter().any(|name| packages.contains(*name)),
+    }))
 }
 
 fn changed(workspace: &Path) -> Result<Vec<String>> {

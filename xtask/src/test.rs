@@ -119,6 +119,12 @@ impl Test {
         Ok(names)
     }
 
+    /// Returns true if a selected check starts the local cluster.
+    pub(crate) fn needs_cluster(&self) -> bool {
+        let selected = self.selected().unwrap_or_default();
+        selected.iter().any(|name| name.contains("cluster"))
+    }
+
     fn run_stage(&self, workspace: &Path, stage: Stage) -> Result<Vec<Outcome>> {
         let run_all = |checks: &[Check]| -> Vec<Outcome> {
             let selected = checks.iter().filter(|check| self.selects(check.name));
@@ -142,7 +148,8 @@ impl Test {
 
 /// Runs all selected checks, even if some fail, and prints a summary table.
 pub(crate) fn run(workspace: &Path, args: &Test) -> Result<()> {
-    let has_cluster = args.selected()?.iter().any(|name| name.contains("cluster"));
+    args.selected()?;
+    let has_cluster = args.needs_cluster();
     let lock = has_cluster.then(Lock::command).transpose();
     let _lock = lock
         .context("no checks were run (use `--no-cluster` to skip those that need the cluster)")?;

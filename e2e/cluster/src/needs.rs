@@ -2,7 +2,7 @@ use anyhow::{Result, ensure};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use trilby_packaging::command::output;
+use trilby_packaging::{command::output, debian, progress::Progress};
 
 /// cgroup v1 controllers that the kubelet requires. cgroup v2 has all controllers in one hierarchy.
 const CONTROLLERS: [&str; 4] = ["cpu", "cpuset", "memory", "pids"];
@@ -73,5 +73,9 @@ fn overlay_known() -> bool {
 
 /// Returns true if a kernel module is built in, is already loaded, or can be loaded now.
 fn loaded(module: &str, known: impl Fn() -> bool) -> bool {
-    known() || (output(Command::new("modprobe").arg(module)).is_ok() && known())
+    let load = || {
+        debian::ensure(&[("/sbin/modprobe", "kmod")], Progress)?;
+        output(Command::new("modprobe").arg(module))
+    };
+    known() || (load().is_ok() && known())
 }

@@ -17,7 +17,7 @@ use trilby_packaging::debian::{self, Requirement};
 use trilby_packaging::progress::Progress;
 
 /// Packages needed to create and run the local cluster.
-const CLUSTER_PACKAGES: [Requirement; 13] = [
+const CLUSTER_PACKAGES: [Requirement; 12] = [
     ("/usr/bin/containerd", "containerd"),
     ("/usr/sbin/runc", "runc"),
     ("/usr/lib/cni/bridge", "containernetworking-plugins"),
@@ -30,7 +30,6 @@ const CLUSTER_PACKAGES: [Requirement; 13] = [
     ("/etc/ssl/certs/ca-certificates.crt", "ca-certificates"),
     ("/usr/bin/setsid", "util-linux"),
     ("/usr/bin/redis-server", "redis-server"),
-    ("/usr/bin/curl", "curl"),
 ];
 
 /// A set of external binaries that are needed together.

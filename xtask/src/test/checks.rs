@@ -3,7 +3,8 @@
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
-use trilby_cluster::{Group, Progress, Tools, browser, postgres, prometheus};
+use trilby_cluster::{Group, Progress, Tools, browser, debian, output, postgres, prometheus};
+use trilby_packaging::debian::Requirement;
 
 use crate::{
     build::{self, Profile},
@@ -52,6 +53,14 @@ pub(super) const TWO_NODES: Check = check("two-node cluster tests", |workspace| 
 /// services.
 const PROCESS_TOOLS: [Group; 4] = [Group::Daprd, Group::DaprServices, Group::Etcd, Group::Cli];
 
+const KILL: Requirement = ("/bin/kill", "procps");
+
+/// The programs with which the tests of self-hosted mode build and inspect the Debian packages.
+const PACKAGE_TOOLS: [Requirement; 2] = [
+    ("/usr/bin/dh", "debhelper"),
+    ("/usr/bin/systemd-analyze", "systemd"),
+];
+
 const fn check(name: &'static str, run: fn(&Path) -> Result<()>) -> Check {
     Check { name, run }
 }
@@ -85,16 +94,22 @@ fn workflows(workspace: &Path) -> Result<()> {
 }
 
 fn deny(workspace: &Path) -> Result<()> {
+    // The check reads the crates of every platform, but a build downloads only those of the host.
+    output(&mut cargo(workspace, &["fetch", "--locked"]))?;
     let mut deny = helpers::DENY.command(workspace)?;
     deny.args(["--offline", "check", "bans", "licenses", "sources"]);
     run_command(&mut deny, "see deny.toml for what is allowed and why")
 }
 
 fn changed(workspace: &Path) -> Result<()> {
-    let tests = quick::tests(workspace)?;
-    tests.map_or(Ok(()), |mut tests| {
-        run_command(&mut tests, "see the failed tests above")
-    })
+    let Some(mut tests) = quick::tests(workspace)? else {
+        return Ok(());
+    };
+    if tests.start_programs {
+        build::services(workspace, Profile::Dev, Progress)?;
+        process_tools(workspace)?;
+    }
+    run_command(&mut tests.command, "see the failed tests above")
 }
 
 /// Builds everything before any test runs, so that no test waits for a compiler. The
@@ -120,6 +135,7 @@ fn tests(workspace: &Path) -> Result<()> {
 }
 
 fn process_tools(workspace: &Path) -> Result<()> {
+    debian::ensure(&[KILL], Progress)?;
     Tools::ensure(workspace, &PROCESS_TOOLS, Progress)?;
     postgres::ensure(workspace).map(drop)
 }
@@ -136,6 +152,8 @@ fn api_server_tests(workspace: &Path) -> Result<()> {
 }
 
 fn cluster_tests(workspace: &Path, profile: &str, nodes: u8) -> Result<()> {
+    debian::ensure(&PACKAGE_TOOLS, Progress)?;
+    process_tools(workspace)?;
     run_command(
         &mut local::nextest(workspace, profile, nodes)?,
         "run `cargo xtask test --keep-cluster` to keep the cluster for debugging",

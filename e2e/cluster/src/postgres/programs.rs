@@ -22,7 +22,7 @@ const ACCOUNT: &str = "postgres";
 /// # Errors
 /// Fails if a package cannot be installed.
 pub fn ensure(workspace: &Path) -> Result<PathBuf> {
-    // Tests start concurrently, and apt fails if it is already running.
+    // Tests start concurrently, and must not use the files of an unfinished installation.
     let cache = workspace.join(".cache");
     fs::create_dir_all(&cache)?;
     let lock = File::create(cache.join("postgres.lock"))?;

@@ -5,7 +5,7 @@ use super::build::{Build, Program};
 use crate::module::DaprModule;
 use crate::parallel;
 use crate::paths::Paths;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -63,7 +63,7 @@ impl<'a> PendingBuild<'a> {
                 let module = DaprModule::find(&self.paths.source(""))?;
                 module.copy(&self.folder(), self.build.components)?;
             }
-            let mut list = self.go("list")?;
+            let mut list = self.go("list");
             // `go list` needs `-test` where `go test` takes `-c` (compile only).
             let flags = self.build.flags.iter();
             list.arg("-deps");
@@ -74,7 +74,7 @@ impl<'a> PendingBuild<'a> {
 
     fn build(&self, packages: usize, progress: Progress) -> Result<()> {
         let testing = self.build.flags.contains(&"-c");
-        let mut go = self.go(if testing { "test" } else { "build" })?;
+        let mut go = self.go(if testing { "test" } else { "build" });
         go.args(self.build.flags);
         go.args(["-v", "-trimpath", "-buildvcs=false", "-o"]);
         go.arg(self.target()).args(self.packages());
@@ -130,21 +130,10 @@ impl<'a> PendingBuild<'a> {
         }
     }
 
-    fn go(&self, verb: &str) -> Result<Command> {
-        let mut go = Command::new(program()?);
+    fn go(&self, verb: &str) -> Command {
+        let mut go = Command::new("go");
         go.current_dir(self.folder()).arg(verb);
         go.env("CGO_ENABLED", "0").env_remove("GOFLAGS");
-        Ok(go)
+        go
     }
-}
-
-/// Finds the `go` binary on `PATH` or in its standard install locations.
-fn program() -> Result<&'static str> {
-    ["go", "/usr/local/go/bin/go", "/usr/lib/go/bin/go"]
-        .into_iter()
-        .find(|go| output(Command::new(go).arg("version")).is_ok())
-        .context(
-            "Go was not found, but is needed to build the cluster's components: install Go 1.26 \
-             or newer and add it to PATH",
-        )
 }

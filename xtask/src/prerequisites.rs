@@ -1,0 +1,98 @@
+//! Checks for the programs that `cargo xtask` does not install, before a command starts to build.
+
+use std::{path::Path, process::Command};
+
+use anyhow::{Context, Result, ensure};
+use trilby_cluster::{Cluster, output};
+
+use crate::helpers::on_path;
+
+/// A Go module that requires the newest Go version among the modules in `e2e/tools`.
+const GO_MODULE: &str = "e2e/tools/dapr";
+
+/// Something that the user must provide. The README lists these prerequisites.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Prerequisite {
+    /// A program on `PATH`, and the Debian package that contains it.
+    Program(&'static str, &'static str),
+    /// A Go toolchain that can build the pinned modules.
+    Go,
+    /// The client of conda-forge, for tools that have no other source.
+    Micromamba,
+    /// Root privileges, and the kernel features of the local cluster.
+    Cluster,
+}
+
+pub(crate) const GIT: Prerequisite = Prerequisite::Program("git", "git");
+
+/// The prerequisites of each command that downloads or builds other programs.
+pub(crate) const BUILD: [Prerequisite; 5] = [
+    GIT,
+    Prerequisite::Program("curl", "curl"),
+    Prerequisite::Program("c++", "build-essential"),
+    Prerequisite::Program("readelf", "binutils"),
+    Prerequisite::Go,
+];
+
+/// Checks all prerequisites. The error lists each one that is missing, with its remedy.
+pub(crate) fn check(workspace: &Path, prerequisites: &[Prerequisite]) -> Result<()> {
+    let results = prerequisites.iter().map(|needed| needed.check(workspace));
+    let missing = results.filter_map(Result::err);
+    let missing: Vec<_> = missing.map(|error| format!("{error:#}")).collect();
+    ensure!(
+        missing.is_empty(),
+        "this host lacks prerequisites, so nothing was built (see \"Prerequisites\" in \
+         README.md):\n- {}",
+        missing.join("\n- ")
+    );
+    Ok(())
+}
+
+// === impl Prerequisite ===
+
+impl Prerequisite {
+    fn check(self, workspace: &Path) -> Result<()> {
+        match self {
+            Self::Program(name, package) => find(name, &format!("run `apt-get install {package}`")),
+            Self::Go => go(workspace),
+            Self::Micromamba => find("micromamba", "install it from https://mamba.readthedocs.io"),
+            Self::Cluster => Cluster::new(workspace)?.check(),
+        }
+    }
+}
+
+fn find(program: &str, remedy: &str) -> Result<()> {
+    let path = on_path(program).map(drop);
+    path.with_context(|| format!("{program} is not on the PATH: {remedy}"))
+}
+
+/// Lets Go read the module, which also makes it download a newer toolchain if it can.
+fn go(workspace: &Path) -> Result<()> {
+    let remedy = "install the latest Go from https://go.dev/dl";
+    find("go", remedy)?;
+    let mut list = Command::new("go");
+    list.current_dir(workspace.join(GO_MODULE));
+    output(list.args(["list", "-m"]).env_remove("GOFLAGS"))
+        .map(drop)
+        .with_context(|| format!("this Go cannot build {GO_MODULE}/go.mod: {remedy}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_lists_each_missing_program_with_its_package() {
+        let needed = [
+            Prerequisite::Program("missing-one", "first"),
+            Prerequisite::Program("sh", "dash"),
+            Prerequisite::Program("missing-two", "second"),
+        ];
+        let error = check(Path::new("."), &needed).unwrap_err().to_string();
+        let expected = [
+            "- missing-one is not on the PATH: run `apt-get install first`",
+            "- missing-two is not on the PATH: run `apt-get install second`",
+        ];
+        assert_eq!(error.lines().skip(1).collect::<Vec<_>>(), expected);
+    }
+}
