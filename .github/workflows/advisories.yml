@@ -37,16 +37,6 @@ jobs:
       - name: Check etcd, which is compiled from source
         working-directory: e2e/tools/etcd
         run: govulncheck go.etcd.io/etcd/server/v3
-      - name: Check daprd, which is Dapr's official binary
-        if: ${{ !cancelled() }}
-        run: |
-          jq '.[] | select(.programs == ["daprd"])' e2e/tools/releases.json >release.json
-          address=$(jq --raw-output '.address | sub("ARCH"; "amd64")' release.json)
-          digest=$(jq --raw-output '.digests.amd64 | ltrimstr("sha256:")' release.json)
-          curl --fail --location --silent --show-error --output daprd.tar.gz "https://$address"
-          echo "$digest  daprd.tar.gz" | sha256sum --check
-          tar --extract --file daprd.tar.gz
-          govulncheck -mode=binary daprd
 
   base:
     runs-on: ubuntu-24.04

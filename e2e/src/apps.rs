@@ -88,7 +88,7 @@ impl Apps<'_> {
     /// # Errors
     /// Fails if Redis is not ready within two minutes.
     fn redis(&self) -> Result<()> {
-        let is_local = self.image.starts_with(LOCAL_IMAGE_PREFIX);
+        let is_local = self.kube.is_local() || self.image.starts_with(LOCAL_IMAGE_PREFIX);
         let image = if is_local {
             LOCAL_REDIS
         } else {

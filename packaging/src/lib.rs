@@ -18,7 +18,7 @@ pub mod progress;
 
 use std::path::PathBuf;
 
-/// Locations of the compiled binaries that go into the Debian packages and the bundle.
+/// Locations of the compiled binaries that go into the bundle.
 #[derive(Clone, Debug)]
 pub struct Binaries {
     /// Directory of the workspace binaries, such as `target/release`.

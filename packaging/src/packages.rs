@@ -2,7 +2,7 @@
 
 use crate::command::output;
 use crate::progress::Progress;
-use crate::{Binaries, debian, files};
+use crate::{debian, files};
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,27 +14,26 @@ const CHANGELOG: &str = "trilby (VERSION) stable; urgency=medium\n\n  \
     * https://github.com/trilby-dev/trilby/blob/main/CHANGELOG.md\n\n \
     -- Trilby <trilby-dev@users.noreply.github.com>  DATE\n";
 
-/// Builds the packages for `trilby`, etcd and the unmodified daprd, using the rules in
-/// `packaging/debian`. Writes the packages to `folder` and returns their paths.
+/// Builds the packages for the binaries `trilby` and `etcd`, using the rules in `packaging/debian`.
+/// Writes the packages to `folder` and returns their paths.
+///
+/// No package contains daprd. Users install it from Dapr's releases, so that its security fixes do
+/// not have to wait for a release of Trilby.
 ///
 /// # Errors
 /// Fails if a binary has not been built, or if Debian's packaging tools are unavailable or fail.
 pub fn write(
     folder: &Path,
     workspace: &Path,
-    binaries: &Binaries,
+    trilby: &Path,
+    etcd: &Path,
     version: &str,
 ) -> Result<Vec<PathBuf>> {
     debian::ensure(&[("/usr/bin/dh", "debhelper")], Progress)?;
     let build = folder.join("build");
     files::fresh(&build)?;
-    let sources = [
-        (binaries.programs.join("trilby"), "trilby"),
-        (binaries.daprd.clone(), "daprd"),
-        (binaries.etcd.clone(), "etcd"),
-    ];
-    for (from, name) in sources {
-        fs::copy(&from, build.join(name))
+    for (from, name) in [(trilby, "trilby"), (etcd, "etcd")] {
+        fs::copy(from, build.join(name))
             .with_context(|| format!("failed to copy {name}: has it been built?"))?;
     }
     let rules = workspace.join("packaging/debian");

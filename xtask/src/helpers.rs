@@ -42,6 +42,11 @@ pub(crate) const ACTIONLINT: Helper = Helper {
     conda_forge: Some("1.7.12"),
     fallback: Package::Go("github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"),
 };
+pub(crate) const COSIGN: Helper = Helper {
+    name: "cosign",
+    conda_forge: Some("3.0.4"),
+    fallback: Package::Go("github.com/sigstore/cosign/v3/cmd/cosign@v3.1.1"),
+};
 pub(crate) const MARKDOWNLINT: Helper = Helper {
     name: "markdownlint-cli2",
     conda_forge: None,

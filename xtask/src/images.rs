@@ -63,18 +63,8 @@ pub(crate) fn run(workspace: &Path, args: &Images) -> Result<()> {
     if args.update_base {
         return update_base(workspace);
     }
-    let base = base(workspace)?;
-    build::services(workspace, Profile::Release, Progress)?;
-    let tools = Tools::ensure(workspace, &[Group::Etcd], Progress)?;
-    let images = base.program_images(
-        &PROGRAMS,
-        &Profile::Release.folder(workspace),
-        &tools.path("scheduler/etcd"),
-        &args.registry,
-        &args.tag,
-    )?;
     let archive = workspace.join(ARCHIVE);
-    Progress.step("write the images", || image::save(&images, &archive))?;
+    let images = write(workspace, &args.registry, &args.tag, &archive)?;
     if args.push {
         debian::ensure(&[("/usr/bin/skopeo", "skopeo")], Progress)?;
         for image in &images {
@@ -86,6 +76,22 @@ pub(crate) fn run(workspace: &Path, args: &Images) -> Result<()> {
     }
     println!("\nThen install Trilby:\n\n  {}\n", args.helm());
     Ok(())
+}
+
+/// Builds the images of all programs with the release profile, and writes them to `archive`.
+pub(crate) fn write(
+    workspace: &Path,
+    registry: &str,
+    tag: &str,
+    archive: &Path,
+) -> Result<Vec<Image>> {
+    let base = base(workspace)?;
+    build::services(workspace, Profile::Release, Progress)?;
+    let etcd = Tools::ensure(workspace, &[Group::Etcd], Progress)?.path("scheduler/etcd");
+    let folder = Profile::Release.folder(workspace);
+    let images = base.program_images(&PROGRAMS, &folder, &etcd, registry, tag)?;
+    Progress.step("write the images", || image::save(&images, archive))?;
+    Ok(images)
 }
 
 /// Builds the base layer of the images, and prints progress while doing so.
@@ -110,7 +116,8 @@ const LOAD: &str = "  kind load image-archive .cache/images.tar
 const HELM: &str =
     "helm install dapr charts/dapr --namespace dapr-system --create-namespace --wait";
 
-fn push(archive: &Path, image: &Image) -> Result<()> {
+/// Pushes one image of an archive to the registry in the image's name.
+pub(crate) fn push(archive: &Path, image: &Image) -> Result<()> {
     let host = image.name.split([':', '/']).next().unwrap_or_default();
     // Skip TLS verification for a registry on localhost.
     let verify = !["localhost", "127.0.0.1"].contains(&host);

@@ -19,6 +19,7 @@ mod packages;
 mod parity;
 mod prerequisites;
 mod quick;
+mod rehearsal;
 mod release;
 mod slowest;
 mod soak;
@@ -50,7 +51,7 @@ enum Command {
     Images(images::Images),
     /// Build an offline bundle with `trilby` for `dapr init --slim --from-dir` (self-hosted mode)
     Bundle(bundle::Bundle),
-    /// Build Debian packages for `trilby server`, its multi-host store and daprd
+    /// Build Debian packages for `trilby server` and its multi-host store
     Packages(packages::Packages),
     /// Start, stop or inspect the local Kubernetes cluster
     Cluster(cluster::Command),
@@ -78,6 +79,8 @@ enum Command {
     Graph,
     /// Set the version of the next release in the workspace, chart and docs
     Release(release::Release),
+    /// Publish a release to a registry on this host, interrupt and repeat it, and install the result
+    Rehearse,
 }
 
 // === impl Command ===
@@ -91,7 +94,7 @@ impl Command {
             Self::Conformance(args) if args.needs_cluster() => on_cluster(),
             Self::Parity(args) if args.needs_cluster() => on_cluster(),
             Self::Cluster(command) if command.is_start() => on_cluster(),
-            Self::Soak(_) => on_cluster(),
+            Self::Soak(_) | Self::Rehearse => on_cluster(),
             Self::Ecosystem(_) => [on_cluster(), vec![Prerequisite::Micromamba]].concat(),
             Self::Demo(_) | Self::Cluster(_) | Self::Docs(_) | Self::Graph => Vec::new(),
             Self::Release(_) => vec![GIT],
@@ -135,5 +138,6 @@ fn run() -> Result<()> {
         Command::Generate => generate::run(&workspace),
         Command::Graph => graph::check(&workspace),
         Command::Release(args) => release::run(&workspace, &args),
+        Command::Rehearse => rehearsal::run(&workspace),
     }
 }

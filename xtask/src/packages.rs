@@ -1,12 +1,12 @@
-//! `cargo xtask packages`: builds Debian and Ubuntu packages that run `trilby server` and daprd as
-//! services.
+//! `cargo xtask packages`: builds Debian and Ubuntu packages that run `trilby server` and sidecars
+//! as services.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
 use trilby_cluster::{Group, Progress, Tools};
-use trilby_packaging::{Binaries, packages};
+use trilby_packaging::packages;
 
 use crate::build::{self, Profile};
 
@@ -16,43 +16,24 @@ pub(crate) struct Packages {
     /// Output directory. Created if it does not exist
     #[arg(default_value = ".cache/packages")]
     folder: PathBuf,
-    #[command(flatten)]
-    inputs: Inputs,
-}
-
-/// Arguments that select the binaries of the Debian packages and the bundle.
-#[derive(Debug, Args)]
-pub(crate) struct Inputs {
-    /// Require Dapr's official daprd. Without this flag, a daprd with only a few components is used
-    /// if the download fails
-    #[arg(long)]
-    release: bool,
-}
-
-// === impl Inputs ===
-
-impl Inputs {
-    /// Installs daprd and etcd, and compiles the named workspace binaries.
-    pub(crate) fn prepare(&self, workspace: &Path, programs: &[&str]) -> Result<Binaries> {
-        if self.release {
-            Tools::install_official_daprd(workspace, Progress)?;
-        }
-        build::programs(workspace, Profile::Release, "trilby", programs, Progress)?;
-        let tools = Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
-        Ok(tools.binaries(&Profile::Release.folder(workspace)))
-    }
 }
 
 /// Builds the binaries, writes the packages, and prints how to install them.
 pub(crate) fn run(workspace: &Path, args: &Packages) -> Result<()> {
-    let folder = std::path::absolute(&args.folder)?;
-    let binaries = args.inputs.prepare(workspace, &["trilby"])?;
-    let packages = Progress.step("write the packages", || {
-        packages::write(&folder, workspace, &binaries, env!("CARGO_PKG_VERSION"))
-    })?;
+    let packages = write(workspace, &std::path::absolute(&args.folder)?)?;
     println!("\nInstall the packages that each host needs with `apt install`:\n");
     for package in packages {
         println!("  {}", package.display());
     }
     Ok(())
+}
+
+/// Builds the binaries, writes the packages to `folder`, and returns their paths.
+pub(crate) fn write(workspace: &Path, folder: &Path) -> Result<Vec<PathBuf>> {
+    build::programs(workspace, Profile::Release, "trilby", &["trilby"], Progress)?;
+    let trilby = Profile::Release.folder(workspace).join("trilby");
+    let etcd = Tools::ensure(workspace, &[Group::Etcd], Progress)?.path("scheduler/etcd");
+    Progress.step("write the packages", || {
+        packages::write(folder, workspace, &trilby, &etcd, env!("CARGO_PKG_VERSION"))
+    })
 }

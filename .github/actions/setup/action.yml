@@ -1,5 +1,5 @@
 name: Set up the test container
-description: Installs Go, system packages and micromamba, and restores the caches.
+description: Installs Go and micromamba, and restores the caches.
 
 inputs:
   cache-key:
@@ -9,12 +9,17 @@ inputs:
 runs:
   using: composite
   steps:
+    # A build needs up to 20 GB, and GitHub promises only 14. Each job mounts these directories.
+    - name: Delete unused SDKs of the runner
+      shell: bash
+      run: rm -rf /unused/*/*
+    # `cargo xtask` installs the packages that it needs. The caches below need zstd.
     - name: Install system packages
       shell: bash
       run: |
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         apt-get update
-        apt-get install --yes --no-install-recommends cmake iproute2 iptables kmod systemd zstd
+        apt-get install --yes --no-install-recommends zstd
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with:
         go-version: "1.26"

@@ -28,7 +28,7 @@ mod ports;
 pub mod postgres;
 pub mod prometheus;
 pub mod python;
-mod services;
+pub mod services;
 mod shims;
 mod sweep;
 mod tools;

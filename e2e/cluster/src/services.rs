@@ -11,7 +11,10 @@ use trilby_packaging::{
 
 /// Installs a package if it is missing, and disables the system service of the same name. An
 /// existing installation is not changed.
-pub(crate) fn install_disabled(requirement: Requirement, progress: Progress) -> Result<()> {
+///
+/// # Errors
+/// Fails if the package cannot be installed, or its service cannot be disabled.
+pub fn install_disabled(requirement: Requirement, progress: Progress) -> Result<()> {
     let (file, package) = requirement;
     if Path::new(file).exists() {
         return Ok(());

@@ -137,7 +137,7 @@ impl Tools {
         release::install(&programs, &Paths::new(workspace)?, progress)
     }
 
-    /// Returns the binaries from which the Debian packages and the bundle are built. These are the
+    /// Returns the binaries from which the bundle is built. These are the
     /// workspace binaries in `programs`, and the binaries of [`Group::Daprd`] and [`Group::Etcd`].
     pub fn binaries(&self, programs: &Path) -> Binaries {
         Binaries {

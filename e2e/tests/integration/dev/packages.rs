@@ -1,6 +1,6 @@
 //! Tests the Debian packages in a private overlay of the host's root file system.
 
-use std::{path::Path, process::Command};
+use std::{os::unix::fs::symlink, path::Path, process::Command};
 
 use trilby_cluster::{Group, output};
 use trilby_packaging::packages;
@@ -18,7 +18,7 @@ mount -t overlay overlay -o lowerdir=/,upperdir=copy/upper,workdir=copy/work cop
 mount --rbind /proc copy/root/proc
 mount --rbind /sys copy/root/sys
 mkdir copy/root/packages
-cp ./*.deb copy/root/packages
+cp ./*.deb daprd copy/root/packages
 # Otherwise, every dpkg step rebuilds the index of the manual pages.
 rm -f copy/root/var/lib/man-db/auto-update
 exec chroot copy/root sh -exc "$0"
@@ -27,6 +27,8 @@ exec chroot copy/root sh -exc "$0"
 /// Script that installs, reinstalls, removes and purges the packages inside the overlay.
 const LIFECYCLE_SCRIPT: &str = r#"
 dpkg --install /packages/*.deb
+test -z "$(dpkg --listfiles trilby trilby-etcd | grep '/daprd$')"
+install /packages/daprd /usr/local/bin
 systemd-analyze verify trilby.service daprd@orders.service daprd-token@orders.service daprd-token@orders.timer
 systemd-analyze security --offline=true --threshold=20 trilby.service
 systemctl is-enabled trilby
@@ -42,10 +44,10 @@ echo 'trust-domain: example.com' >/etc/trilby/config.yaml
 dpkg --install /packages/trilby_*.deb
 grep example.com /etc/trilby/config.yaml
 
-dpkg --remove daprd trilby-etcd trilby
+dpkg --remove trilby-etcd trilby
 test -e /etc/trilby/config.yaml -a -e /var/lib/trilby -a ! -e /usr/bin/trilby
 
-dpkg --purge daprd trilby
+dpkg --purge trilby
 test ! -e /etc/trilby -a ! -e /var/lib/trilby
 "#;
 
@@ -54,10 +56,12 @@ fn packages_keep_user_changes_until_purged() {
     let folder = tempfile::tempdir().unwrap();
     let trilby = program("trilby");
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let binaries = tools(&[Group::Daprd, Group::Etcd]).binaries(trilby.parent().unwrap());
+    let tools = tools(&[Group::Daprd, Group::Etcd]);
+    symlink(tools.path("daprd"), folder.path().join("daprd")).unwrap();
+    let etcd = tools.path("scheduler/etcd");
     let version = env!("CARGO_PKG_VERSION");
-    let written = packages::write(folder.path(), &workspace, &binaries, version).unwrap();
-    assert_eq!(written.len(), 3, "{written:?}");
+    let written = packages::write(folder.path(), &workspace, &trilby, &etcd, version).unwrap();
+    assert_eq!(written.len(), 2, "{written:?}");
     let mut copy = Command::new("unshare");
     copy.args(["--mount", "sh", "-ec", OVERLAY_SCRIPT, LIFECYCLE_SCRIPT]);
     output(copy.current_dir(&folder)).unwrap();

@@ -1,22 +1,22 @@
 #!/usr/bin/env bash
-# Runs a smoke test of the compiled CLI, and writes its release archive to dist/.
-# Usage: archive-cli.sh VERSION PLATFORM
+# Runs a smoke test of the compiled CLI, and writes its release archive to a directory.
+# Usage: archive-cli.sh PLATFORM DIRECTORY
 set -euo pipefail
-version=$1
-platform=$2
-archive=$PWD/dist/trilby-$version-$platform
+platform=$1
+version=$(sed -n 's/^version: //p' charts/dapr/Chart.yaml)
+mkdir -p "$2"
+archive=$(cd "$2" && pwd)/trilby-$version-$platform
 binary=trilby
 [[ $platform != windows-* ]] || binary=trilby.exe
 trilby=target/release/$binary
 
 if [[ $("$trilby" --version) != "trilby $version" ]]; then
-  echo "the tag v$version does not match the version of the workspace" >&2
+  echo "the CLI does not have the version of the chart, $version" >&2
   exit 1
 fi
 "$trilby" check --filename config/samples
-"$trilby" console --help
+"$trilby" console --help >/dev/null
 
-mkdir -p dist
 cp LICENSE target/release
 cd target/release
 case $platform in
