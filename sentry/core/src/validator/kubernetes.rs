@@ -223,7 +223,9 @@ impl Pod {
     pub fn annotate(&mut self, annotations: &BTreeMap<String, String>) {
         self.control_plane = annotations.get(CONTROL_PLANE).cloned();
         self.app_id = annotations.get(APP_ID).cloned();
-        self.configuration = annotations.get(CONFIGURATION).cloned();
+        // A Helm template renders an unset value as an empty annotation. daprd then loads nothing.
+        let configuration = annotations.get(CONFIGURATION);
+        self.configuration = configuration.filter(|name| !name.is_empty()).cloned();
     }
 
     /// Returns true if the token was issued for this pod, not for an earlier pod with the same

@@ -144,6 +144,7 @@ fn jwt(payload: &Value) -> String {
 #[case::other("other", "ns", &[("app-id", "app")], "app-id mismatch. expected: app, received: other")]
 #[case::legacy("ns:sa", "ns", &[("app-id", "app")], "app-id mismatch. expected: app, received: ns:sa")]
 #[case::configuration("pod-1", "ns", &[("config", "appconfig")], "Configuration appconfig")]
+#[case::empty_configuration("pod-1", "ns", &[("config", "")], "public")]
 #[case::operator("dapr-operator", "dapr-system", &[("control-plane", "operator")], "cluster.local")]
 #[case::placement("dapr-placement", "dapr-system", &[("control-plane", "placement")], "cluster.local")]
 #[case::injector("dapr-injector", "dapr-system", &[("control-plane", "injector")], "cluster.local")]
