@@ -932,9 +932,9 @@ dapr_sidecar_injector:
   # Requires Kubernetes 1.29. The `dapr.io/enable-native-sidecar` annotation overrides this value.
   nativeSidecar: false
   # Inject daprd as a native sidecar (a restartable init container) into the pods of Jobs and
-  # CronJobs, so that they can complete. The value also applies to the pods of Knative Services, so
-  # that daprd runs whenever they serve requests. It has no effect on pods with several containers,
-  # or before Kubernetes 1.29.
+  # CronJobs, and into other pods with the restart policy `Never` or `OnFailure`, so that they can
+  # complete. The value also applies to the pods of Knative Services, so that daprd runs whenever they
+  # serve requests. It has no effect on pods with several containers, or before Kubernetes 1.29.
   nativeSidecarInJobs: true
   # Number of seconds for which the containers of a pod with a sidecar keep running after the pod is
   # deleted. `null` and 0 add no delay, as with Dapr. With 25, no calls fail in a rolling update,

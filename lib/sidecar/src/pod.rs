@@ -94,6 +94,8 @@ pub(crate) struct Spec {
     #[serde(default, deserialize_with = "lenient")]
     pub(crate) dns_policy: String,
     #[serde(default, deserialize_with = "lenient")]
+    restart_policy: String,
+    #[serde(default, deserialize_with = "lenient")]
     pub(crate) automount_service_account_token: Option<bool>,
 }
 
@@ -316,6 +318,12 @@ impl Pod {
         let after_daprd = init_containers.skip_while(|container| container.name != DAPRD);
         let mut later = after_daprd.chain(&self.spec.containers);
         later.any(|container| Mesh::of_proxy(&container.name).is_some())
+    }
+
+    /// Returns true if the pod is finished once its containers have exited, such as the pod of a Job
+    /// or a step of a workflow engine.
+    pub(crate) fn runs_to_completion(&self) -> bool {
+        matches!(self.spec.restart_policy.as_str(), "Never" | "OnFailure")
     }
 
     /// Returns true if the pod has a regular container besides the app, such as a database proxy.

@@ -93,9 +93,9 @@ pub struct SecurityDefaults {
 pub enum Native {
     /// All pods get a native sidecar.
     All,
-    /// Only pods of Jobs and of Knative Services get a native sidecar. A regular sidecar would keep
-    /// a Job from completing. Knative would send requests to the app before a regular sidecar has
-    /// started and after it has exited.
+    /// Only pods that run to completion and pods of Knative Services get a native sidecar. A regular
+    /// sidecar would keep a Job from completing. Knative would send requests to the app before a
+    /// regular sidecar has started and after it has exited.
     WhereNeeded,
     /// No pod gets a native sidecar by default.
     None,
@@ -162,14 +162,15 @@ impl SidecarConfig {
     /// daprd exits within 100 ms if a Component cannot connect to that container. The kubelet starts
     /// no regular container until it has seen a native sidecar running, which can then take minutes.
     pub(crate) fn for_pod(&self, pod: &Pod) -> Cow<'_, Self> {
-        if self.native == Native::WhereNeeded && pod.has_companion() {
-            Cow::Owned(Self {
-                native: Native::None,
-                ..self.clone()
-            })
-        } else {
-            Cow::Borrowed(self)
-        }
+        let native = match self.native {
+            Native::WhereNeeded if pod.has_companion() => Native::None,
+            Native::WhereNeeded if pod.runs_to_completion() => Native::All,
+            _ => return Cow::Borrowed(self),
+        };
+        Cow::Owned(Self {
+            native,
+            ..self.clone()
+        })
     }
 
     /// Returns the daprd image for a pod that does not name an image itself.

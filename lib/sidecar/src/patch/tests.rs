@@ -325,6 +325,26 @@ fn job_pods_get_a_native_sidecar_unless_disabled(
     assert_eq!(injected.names("containers") == ["main"], expected);
 }
 
+#[rstest]
+#[case::never(json!({"restartPolicy": "Never"}), Native::WhereNeeded, true)]
+#[case::on_failure(json!({"restartPolicy": "OnFailure"}), Native::WhereNeeded, true)]
+#[case::always(json!({"restartPolicy": "Always"}), Native::WhereNeeded, false)]
+#[case::disabled(json!({"restartPolicy": "Never"}), Native::None, false)]
+#[case::two_containers(json!({"restartPolicy": "Never", "containers": [{"name": "main"}, {"name": "proxy"}]}),
+    Native::WhereNeeded, false)]
+fn pods_that_run_to_completion_need_no_job_for_a_native_sidecar(
+    #[case] spec: Value,
+    #[case] native: Native,
+    #[case] expected: bool,
+) {
+    let mut pod = pod(&[]);
+    json_patch::merge(&mut pod["spec"], &spec);
+    let config = SidecarConfig { native, ..config() };
+    let injected = injected(&pod, &config, &inputs(), &[]);
+    let first = &injected.pod["spec"]["initContainers"][0];
+    assert_eq!(first["name"] == "daprd", expected);
+}
+
 #[test]
 fn job_containers_wait_for_the_sidecar_api() {
     let injected = inject(&pod_of_job(&[("app-port", "3000")]));
