@@ -12,7 +12,7 @@ use kube::{
 use serde::{Deserialize, de::DeserializeOwned};
 use trilby_config::name::is_label;
 use trilby_injector_core::{Account, BarePod, WITHOUT_DAPR};
-use trilby_k8s::Event;
+use trilby_k8s::{Event, is_forbidden, is_missing, watch_optional};
 use trilby_sidecar::Component;
 
 use crate::namespaces::Metadata;
@@ -142,9 +142,18 @@ impl Kubernetes {
         trilby_k8s::Events::new(self.0.clone(), "dapr.io/sidecar-injector")
     }
 
-    /// Watches the metadata of all namespaces. The stream never ends.
-    pub fn namespaces(&self) -> impl Stream<Item = Event<Metadata>> + Send + use<> {
-        trilby_k8s::watch(Api::all(self.0.clone()), ListParams::default())
+    /// Watches the metadata of all namespaces. The stream never ends. It yields `None` if the
+    /// injector may not list namespaces, as with `global.rbac.namespaced`.
+    pub fn namespaces(&self) -> impl Stream<Item = Option<Event<Metadata>>> + Send + use<> {
+        let is_unavailable = |error: &kube::Error| is_forbidden(error) || is_missing(error);
+        let api = Api::all(self.0.clone());
+        watch_optional(
+            api,
+            "Namespace",
+            ListParams::default(),
+            is_unavailable,
+            Some,
+        )
     }
 
     /// Returns the major and minor Kubernetes version of the cluster.

@@ -33,24 +33,28 @@ impl Namespaces {
         defaults.unwrap_or_else(|| self.none.clone())
     }
 
-    /// Waits until the initial list of namespaces has been loaded.
+    /// Waits until the initial list of namespaces has been loaded, or has been refused.
     pub async fn synced(&self) {
         // The sender lives as long as `self`.
         let _ = self.synced.subscribe().wait_for(|synced| *synced).await;
     }
 
-    /// Updates the cache from the watch stream `events`. Runs until `stopping` is canceled.
+    /// Updates the cache from the watch stream `events`. Runs until `stopping` is canceled. An item
+    /// `None` means that the list was refused. The cache then keeps the defaults that it has.
     ///
     /// # Errors
     /// This function never returns an error.
     pub async fn follow(
         self,
-        events: impl Stream<Item = Event<Metadata>>,
+        events: impl Stream<Item = Option<Event<Metadata>>>,
         stopping: CancellationToken,
     ) -> Result<(), Infallible> {
         let mut events = pin!(events.take_until(stopping.cancelled_owned()));
         while let Some(event) = events.next().await {
-            self.apply(event);
+            match event {
+                Some(event) => self.apply(event),
+                None => drop(self.synced.send_replace(true)),
+            }
         }
         Ok(())
     }

@@ -1,11 +1,11 @@
 //! Starts the webhook server and its background tasks.
 
-use std::{convert::Infallible, env, fs, net::SocketAddr, path::Path, time::Duration};
+use std::{convert::Infallible, env, fs, net::SocketAddr, path::Path};
 
 use axum::Router;
 use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
 use kube::Client;
-use tokio::{sync::watch, time::timeout};
+use tokio::sync::watch;
 use trilby_identity::{Identity, KeyKind, Listener, Provider, TrustAnchors, tls::Clients};
 use trilby_k8s::{ConfigMapData, follow_config_map, keep_ca_bundle, webhook_patch};
 use trilby_model::rollout::IMAGES_CONFIG_MAP;
@@ -22,9 +22,6 @@ use crate::{
 
 /// App ID in the injector's SPIFFE ID.
 const APP_ID: &str = "dapr-injector";
-/// Maximum time that startup waits for the list of namespaces. The list never arrives if the injector
-/// lacks the permission to list namespaces.
-const NAMESPACES_TIMEOUT: Duration = Duration::from_secs(2);
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Paths at which a service account token may be mounted. If one of these files exists in the
 /// injector's own container, the injector assumes that sidecars can get a token too.
@@ -90,6 +87,7 @@ pub async fn start_with(
     process: Process,
 ) -> Result<(), StartError> {
     let provided = process.health().target("security-provider");
+    let listed = process.health().target("namespaces");
     let listening = process.health().target("injector-service");
     let configured = process.health().target("webhook-configuration");
     let anchors = TrustAnchors::follow(&settings.trust_anchors)
@@ -102,14 +100,9 @@ pub async fn start_with(
 
     let images = follow_rollout_images(&process, &client, &settings).await;
     let webhook = webhook(&process, &kubernetes, settings, anchors.clone(), images).await?;
-    if timeout(NAMESPACES_TIMEOUT, webhook.namespaces.synced())
-        .await
-        .is_err()
-    {
-        tracing::warn!(
-            "failed to list namespaces in time; ignoring their defaults until they are listed"
-        );
-    }
+    // A pod that is admitted earlier would silently lack the defaults of its namespace.
+    webhook.namespaces.synced().await;
+    listed.ready();
     identity.ready().await;
     provided.ready();
     serve(&process, &flags, &identity, webhook::router(webhook)).await?;

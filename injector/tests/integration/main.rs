@@ -6,6 +6,7 @@ mod common;
 mod events;
 mod namespaces;
 mod preview;
+mod startup;
 mod upkeep;
 mod uptime;
 mod webhook;

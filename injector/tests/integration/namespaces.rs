@@ -23,7 +23,7 @@ fn namespace(name: &str, annotations: &[(&str, &str)]) -> Metadata {
 
 async fn after(events: Vec<Event<Metadata>>) -> Namespaces {
     let namespaces = Namespaces::default();
-    let events = stream::iter(events);
+    let events = stream::iter(events.into_iter().map(Some));
     let follow = namespaces.clone().follow(events, CancellationToken::new());
     follow.await.unwrap();
     namespaces

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use trilby_faults::{
-    Sentry,
+    ApiServer, Sentry,
     uptime::{assert_certified, command_line, free_port, sixty_days},
 };
 use trilby_injector::{Flags, Settings, start_with};
@@ -15,7 +15,7 @@ const INJECTOR: &str = "spiffe://td/ns/dapr-system/dapr-injector";
 const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations";
 const DAY: Duration = Duration::from_hours(24);
 
-fn settings(sentry: &Sentry) -> Settings {
+pub(crate) fn settings(sentry: &Sentry) -> Settings {
     let env = |name: &str| match name {
         "NAMESPACE" => Some("dapr-system".to_owned()),
         "SIDECAR_IMAGE" => Some("daprd:test".to_owned()),
@@ -26,8 +26,8 @@ fn settings(sentry: &Sentry) -> Settings {
     Settings::read(&env, "", true).unwrap()
 }
 
-#[tokio::test(start_paused = true)]
-async fn resource_usage_is_stable_for_sixty_days() {
+/// Starts sentry, and an API server that has the injector's webhook.
+pub(crate) async fn cluster() -> (Sentry, ApiServer) {
     trilby_identity::install_crypto_provider();
     let (sentry, server) = Sentry::in_cluster(SENTRY, DAY).await;
     let webhook = json!({"name": "sidecar-injector.dapr.io", "clientConfig": {}});
@@ -35,9 +35,11 @@ async fn resource_usage_is_stable_for_sixty_days() {
         WEBHOOKS,
         json!({"metadata": {"name": "dapr-sidecar-injector"}, "webhooks": [webhook]}),
     );
-    let port = free_port();
-    let anchors = sentry.anchors();
-    let mut names = 0..;
+    (sentry, server)
+}
+
+/// Returns the description and the flags of an injector that listens on `port`.
+pub(crate) fn service(port: u16) -> (Service, Flags) {
     let port_flag = format!("--port={port}");
     let flags = command_line(&[&port_flag, "--listen-address=127.0.0.1"]);
     let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
@@ -46,6 +48,16 @@ async fn resource_usage_is_stable_for_sixty_days() {
         flags: flags.process.clone(),
         routes: axum::Router::new(),
     };
+    (service, flags)
+}
+
+#[tokio::test(start_paused = true)]
+async fn resource_usage_is_stable_for_sixty_days() {
+    let (sentry, server) = cluster().await;
+    let port = free_port();
+    let anchors = sentry.anchors();
+    let mut names = 0..;
+    let (service, flags) = service(port);
     let settings = settings(&sentry);
     let client = server.client();
     let start = |process| start_with(settings, client, flags, process);
