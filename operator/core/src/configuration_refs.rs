@@ -58,7 +58,7 @@ impl ConfigurationRefs {
 ///
 /// daprd parses the value as a CSV record, uses only the first field, and fails to start if the
 /// record is malformed. Valid names contain no commas or quotes.
-pub(crate) fn first_field(record: &str) -> Option<&str> {
+pub fn first_field(record: &str) -> Option<&str> {
     let line = record.lines().find(|line| !line.is_empty())?;
     let name = line.split(',').next()?.trim_matches('"');
     (!name.is_empty()).then_some(name)

@@ -11,6 +11,7 @@ use trilby_model::{
     pod::{SIDECAR_IMAGE, TEMPLATE_HASH, deployment_name},
 };
 use trilby_operator_core::{
+    configuration_refs::{CONFIG, first_field},
     termination::{Failure, container_status, last_failure, start_failure},
     watchdog::{PodPlan, plan},
 };
@@ -133,9 +134,7 @@ impl Pod {
             app_id: label(APP_ID)
                 .or_else(|| annotation(APP_ID))
                 .map(SmolStr::from),
-            configuration: annotation("dapr.io/config")
-                .and_then(|names| names.split(',').next())
-                .map(SmolStr::from),
+            configuration: annotation(CONFIG).and_then(first_field).map(SmolStr::from),
             pins_sidecar_image: annotation(SIDECAR_IMAGE).is_some_and(|image| !image.is_empty()),
             labels: Labels::new(metadata.labels.as_ref()),
             app_port: annotation("dapr.io/app-port")
