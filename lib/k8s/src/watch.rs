@@ -12,6 +12,8 @@ use kube::{
 use serde::de::DeserializeOwned;
 use trilby_runtime::{ActiveWatch, Backoff, chain};
 
+use crate::is_forbidden;
+
 /// A change to the watched objects.
 #[derive(Debug, Clone)]
 pub enum Event<K> {
@@ -24,12 +26,28 @@ pub enum Event<K> {
     Delete(K),
 }
 
+impl<K> Event<K> {
+    /// Converts the objects of the event, and skips those for which `convert` returns `None`.
+    /// Returns `None` if the event was about one object that is skipped.
+    pub fn filter_map<T>(&self, convert: impl Fn(&K) -> Option<T>) -> Option<Event<T>> {
+        match self {
+            Self::Reset(all) => Some(Event::Reset(all.iter().filter_map(convert).collect())),
+            Self::Apply(object) => convert(object).map(Event::Apply),
+            Self::Delete(object) => convert(object).map(Event::Delete),
+        }
+    }
+}
+
 /// Number of objects per page of a list. Pages are small because a whole page is held in memory
 /// before unneeded fields are dropped. A single object can take 50 KB.
 const PAGE_SIZE: u32 = 100;
 
 /// Initial and maximum backoff after a watch error.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
+
+/// Number of consecutive refusals after which a kind counts as unavailable. The attempts span at
+/// least three seconds. A starting API server returns 403 for about one second.
+const CONFIRMING_REFUSALS: u32 = 3;
 
 /// Streams the events of kube's watcher for `api`, and never ends. Lists are always paginated,
 /// regardless of `config`. Errors are followed by exponential backoff with jitter.
@@ -90,9 +108,12 @@ where
 /// Watches objects like [`watch_reduced`], but tolerates an unavailable kind. A kind is unavailable
 /// if it is not installed or if this process may not read it.
 ///
-/// `is_missing` returns true for list errors that indicate an unavailable kind. After such an
-/// error, the stream logs the error once and yields `None` once. The list request is then retried
-/// until it succeeds.
+/// `is_missing` returns true for list errors that indicate an unavailable kind. The stream logs such
+/// an error once, yields `None` once, and retries the list request until it succeeds.
+///
+/// A transient error must not make objects disappear. The stream therefore yields `None` only after
+/// the error has repeated, except for a 404 before the first list. After the first list, a 403 never
+/// yields `None`, so the caller keeps the objects that it knows.
 pub fn watch_optional<K, T>(
     api: Api<K>,
     kind: impl Into<Cow<'static, str>>,
@@ -105,24 +126,40 @@ where
     T: Send + 'static,
 {
     let kind = kind.into();
-    let mut was_missing = false;
+    let mut refusals = 0_u32;
+    let mut was_listed = false;
     try_watch(api, params, reduce).filter_map(move |event| {
-        let is_list = |error: &watcher::Error| match error {
-            watcher::Error::InitialListFailed(error) => is_missing(error),
-            _ => false,
+        let error = match event {
+            Ok(event) => {
+                refusals = 0;
+                was_listed = true;
+                return ready(Some(Some(event)));
+            }
+            Err(error) => error,
         };
-        let is_missing = event.as_ref().is_err_and(is_list);
-        let is_repeated = std::mem::replace(&mut was_missing, is_missing) && is_missing;
-        if let Err(error) = &event
-            && !is_repeated
-        {
-            let error = chain(error);
+        let refusal = match &error {
+            watcher::Error::InitialListFailed(error) if is_missing(error) => Some(error),
+            _ => None,
+        };
+        refusals = refusal.map_or(0, |_| refusals.saturating_add(1));
+        if refusals <= 1 {
+            let error = chain(&error);
             let kind = &*kind;
             tracing::warn!(error, kind, "failed to watch resources; retrying");
         }
-        let missing = (is_missing && !is_repeated).then_some(None);
-        ready(event.ok().map(Some).or(missing))
+        let needed = refusal.and_then(|error| needed_refusals(error, was_listed));
+        ready((needed == Some(refusals)).then_some(None))
     })
+}
+
+/// Returns how often a list request must fail with `error` before the kind counts as unavailable.
+/// Returns `None` if the kind never does.
+fn needed_refusals(error: &kube::Error, was_listed: bool) -> Option<u32> {
+    match (is_forbidden(error), was_listed) {
+        (false, false) => Some(1),
+        (true, true) => None,
+        _ => Some(CONFIRMING_REFUSALS),
+    }
 }
 
 /// Watches objects and keeps only the value that `reduce` returns for each object. Yields errors

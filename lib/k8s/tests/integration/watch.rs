@@ -14,7 +14,7 @@ use rstest::rstest;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 use trilby_faults::{ApiServer, Condition, Reaction, Request};
-use trilby_k8s::{Event, list, watch, watch_reduced};
+use trilby_k8s::{Event, is_forbidden, list, watch, watch_optional, watch_reduced};
 
 const PODS: &str = "/api/v1/namespaces/shop/pods";
 const MINUTE: Duration = Duration::from_mins(1);
@@ -239,4 +239,32 @@ async fn paginates_long_lists() {
             .filter(|request| is_list(request))
             .all(|request| request.query["limit"] == "100")
     );
+}
+
+/// Each case refuses all requests for some time, before or after the first list.
+#[rstest]
+#[case::starting_api_server(false, 2, false)]
+#[case::missing_permission(false, 60, true)]
+#[case::after_the_first_list(true, 600, false)]
+#[tokio::test(start_paused = true)]
+async fn kind_is_unavailable_only_if_it_is_forbidden_from_the_start(
+    #[case] was_listed: bool,
+    #[case] seconds: u64,
+    #[case] is_unavailable: bool,
+) {
+    let server = ApiServer::new();
+    let api = Api::<Pod>::all(server.client());
+    let params = ListParams::default();
+    let mut events = pin!(watch_optional(api, "Pod", params, is_forbidden, Some));
+    if was_listed {
+        events.next().await;
+        put(&server, "a");
+        server.compact();
+    }
+    let until = Instant::now() + Duration::from_secs(seconds);
+    server.react(move |request| {
+        let is_refused = is_list(request) && Instant::now() < until;
+        is_refused.then(|| Reaction::Respond(403, json!({"code": 403})))
+    });
+    assert_eq!(events.next().await.unwrap().is_none(), is_unavailable);
 }
