@@ -18,6 +18,7 @@ use trilby_model::Kind;
 use trilby_net::{Quota, Share};
 
 use crate::app_pods::AppPods;
+use crate::caches::Caches;
 use crate::canaries::Canaries;
 use crate::operator_replicas::OperatorReplicas;
 use crate::secrets::Secrets;
@@ -55,19 +56,17 @@ pub struct Api {
 // === impl Api ===
 
 impl Api {
-    /// Creates the service for an operator that runs in `namespace`. Pods are listed in the
-    /// `watched` namespace, or in all namespaces if `watched` is `None`.
+    /// Creates the service for an operator that runs in `namespace`.
     pub fn new(
-        stores: Stores,
+        caches: Caches,
         client: &Client,
         namespace: &str,
-        watched: Option<String>,
         stopping: CancellationToken,
     ) -> Self {
         Self {
-            stores,
-            secrets: Secrets::new(client.clone()),
-            pods: AppPods::new(client.clone(), watched),
+            stores: caches.stores,
+            secrets: caches.secrets,
+            pods: AppPods::new(client.clone(), caches.pods),
             operators: OperatorReplicas::new(client.clone(), namespace),
             canaries: None,
             restarts: Arc::default(),

@@ -1,7 +1,9 @@
-//! Reads the metadata of an app's pods on demand. The operator uses the metadata to count the pods
-//! and to find their Configurations.
+//! Answers questions about the pods of an app: how many exist, and which Configurations they use.
+//!
+//! The pod watch answers almost all of them. A watch can lag behind a new pod, so a namespace's pods
+//! are listed before a sidecar is denied its Configuration.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,12 +17,13 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use trilby_identity_core::Workload;
 use trilby_k8s::{is_missing, list, scoped_api};
-use trilby_model::APP_ID;
-use trilby_operator_core::configuration_refs::ConfigurationRefs;
+use trilby_model::{APP_ID, NamespacedName};
+use trilby_operator_core::pods::{PodIndex, PodSummary};
 use trilby_runtime::BoxError;
 
-/// How long a pod list is cached. The cache lets sidecars that start together share one read. A
-/// request is never denied based on a cached list.
+use crate::pods::Pods;
+
+/// How long a pod list supplements the watch. The time exceeds the longest backoff of a watch.
 const CACHE_TIME: Duration = Duration::from_mins(1);
 
 /// Timeout for listing pods. Listing all pods of a large namespace takes several seconds.
@@ -31,12 +34,12 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 #[error("failed to list pods in namespace {0}")]
 pub(crate) struct PodsError(String, #[source] BoxError);
 
-/// Reads the metadata of an app's pods on demand. Reading it once per update stream would not be
-/// enough, because pods can change while the stream is open.
+/// Looks up the pods of an app. Looking them up once per update stream would not be enough, because
+/// pods can change while the stream is open.
 #[derive(Clone)]
 pub(crate) struct AppPods {
     client: Client,
-    watched: Option<String>,
+    watch: Pods,
     reads: Arc<Mutex<HashMap<Scope, Read>>>,
 }
 
@@ -44,24 +47,23 @@ pub(crate) struct AppPods {
 type Scope = (String, Option<String>);
 
 /// A stream of pod metadata.
-type Pods = BoxStream<'static, Result<PartialObjectMeta<Pod>, kube::Error>>;
+type PodList = BoxStream<'static, Result<PartialObjectMeta<Pod>, kube::Error>>;
 
 /// A pod list request whose result is shared by all waiting callers. The request continues even if
 /// the first caller is canceled.
 #[derive(Clone)]
 struct Read {
     begun: Instant,
-    refs: Shared<BoxFuture<'static, Result<Arc<ConfigurationRefs>, Arc<PodsError>>>>,
+    pods: Shared<BoxFuture<'static, Result<Arc<PodIndex>, Arc<PodsError>>>>,
 }
 
 // === impl AppPods ===
 
 impl AppPods {
-    /// Creates a reader, restricted to the `watched` namespace if it is set.
-    pub(crate) fn new(client: Client, watched: Option<String>) -> Self {
+    pub(crate) fn new(client: Client, watch: Pods) -> Self {
         Self {
             client,
-            watched,
+            watch,
             reads: Arc::default(),
         }
     }
@@ -75,50 +77,57 @@ impl AppPods {
     /// # Errors
     ///
     /// Returns an error if listing the pods fails or times out.
-    pub(crate) async fn refer_to(
+    pub(crate) async fn confirm_reference(
         &self,
         app: &Workload,
         name: &str,
     ) -> Result<bool, Arc<PodsError>> {
         let requested_at = Instant::now();
-        // Query by label only if the namespace list has no pod of the app. A denied caller must not
-        // cause a separate read for each of its calls.
-        let scopes = [None, Some(app.app_id.clone())];
-        let scopes = scopes.map(|app_id| (app.namespace.clone(), app_id));
-        let mut known = scopes.iter().filter_map(|scope| self.known(scope));
-        if known.any(|refs| refs.contains(&app.app_id, name)) {
+        let app = key(app);
+        if self.is_known_reference(&app, name) {
             return Ok(true);
         }
-        for scope in scopes {
-            let refs = self.read_since(requested_at, &scope).await?;
-            if refs.pods(&app.app_id) > 0 {
-                return Ok(refs.contains(&app.app_id, name));
+        for scope in scopes(&app) {
+            let pods = self.read_since(requested_at, &scope).await?;
+            if pods.count(&app) > 0 {
+                return Ok(pods.refers_to(&app, name));
             }
         }
         Ok(false)
     }
 
-    /// Returns the number of pods of the app. The result may be cached.
+    /// Returns true if a known pod of the app references the Configuration. A sidecar that has
+    /// received its Configuration is known. Pods are listed only if the watch has none of the app.
     ///
     /// # Errors
     ///
     /// Returns an error if listing the pods fails or times out.
-    pub(crate) async fn count(&self, app: &Workload) -> Result<usize, Arc<PodsError>> {
-        let scope = (app.namespace.clone(), None);
-        let refs = match self.known(&scope) {
-            Some(refs) => refs,
-            None => self.read_since(Instant::now(), &scope).await?,
-        };
-        Ok(refs.pods(&app.app_id))
+    pub(crate) async fn refer_to(
+        &self,
+        app: &Workload,
+        name: &str,
+    ) -> Result<bool, Arc<PodsError>> {
+        match self.watch.count(&key(app)) {
+            0 => self.confirm_reference(app, name).await,
+            _ => Ok(self.is_known_reference(&key(app), name)),
+        }
     }
 
-    /// Returns the cached Configuration references of the pods in `scope`, unless the cache entry
-    /// has expired.
-    fn known(&self, scope: &Scope) -> Option<Arc<ConfigurationRefs>> {
+    /// Returns the number of pods of the app, or `None` if the watch has none.
+    pub(crate) fn count(&self, app: &Workload) -> Option<usize> {
+        Some(self.watch.count(&key(app))).filter(|count| *count > 0)
+    }
+
+    /// Returns true if the watch or a recent list has a pod of the app with this Configuration.
+    fn is_known_reference(&self, app: &NamespacedName, name: &str) -> bool {
+        if self.watch.refer_to(app, name) {
+            return true;
+        }
         let mut reads = self.reads.lock();
-        reads.retain(|_, read| read.refs.peek().is_none() || read.begun.elapsed() < CACHE_TIME);
-        let read = reads.get(scope)?.refs.peek()?;
-        read.as_ref().ok().cloned()
+        reads.retain(|_, read| read.pods.peek().is_none() || read.begun.elapsed() < CACHE_TIME);
+        let scopes = scopes(app).into_iter();
+        let mut lists = scopes.filter_map(|scope| reads.get(&scope)?.pods.peek()?.as_ref().ok());
+        lists.any(|pods| pods.refers_to(app, name))
     }
 
     /// Returns the result of a pod list that started at or after `requested_at`.
@@ -126,12 +135,12 @@ impl AppPods {
         &self,
         requested_at: Instant,
         scope: &Scope,
-    ) -> Result<Arc<ConfigurationRefs>, Arc<PodsError>> {
+    ) -> Result<Arc<PodIndex>, Arc<PodsError>> {
         loop {
             let read = self.current(requested_at, scope);
-            let refs = read.refs.await?;
+            let pods = read.pods.await?;
             if read.begun >= requested_at {
-                return Ok(refs);
+                return Ok(pods);
             }
         }
     }
@@ -141,14 +150,14 @@ impl AppPods {
     fn current(&self, requested_at: Instant, scope: &Scope) -> Read {
         let mut reads = self.reads.lock();
         if let Some(read) = reads.get(scope)
-            && (read.begun >= requested_at || read.refs.peek().is_none())
+            && (read.begun >= requested_at || read.pods.peek().is_none())
         {
             return read.clone();
         }
         let reading = read(self.pods(scope), scope.0.clone());
         let read = Read {
             begun: Instant::now(),
-            refs: reading
+            pods: reading
                 .map(|result| result.map_err(Arc::new))
                 .boxed()
                 .shared(),
@@ -157,38 +166,47 @@ impl AppPods {
         read
     }
 
-    fn pods(&self, (namespace, app_id): &Scope) -> Pods {
+    fn pods(&self, (namespace, app_id): &Scope) -> PodList {
         let params = ListParams::default();
         let (within, params) = if let Some(id) = app_id {
-            (Some(namespace), params.labels(&format!("{APP_ID}={id}")))
+            (
+                Some(namespace.as_str()),
+                params.labels(&format!("{APP_ID}={id}")),
+            )
         } else {
             let selector = format!("metadata.namespace={namespace}");
-            (self.watched.as_ref(), params.fields(&selector))
+            (self.watch.namespace(), params.fields(&selector))
         };
-        let api = scoped_api(self.client.clone(), within.map(String::as_str));
+        let api = scoped_api(self.client.clone(), within);
         list(api, params).boxed()
     }
 }
 
-async fn read(pods: Pods, namespace: String) -> Result<Arc<ConfigurationRefs>, PodsError> {
-    match timeout(READ_TIMEOUT, refs(pods, &namespace)).await {
-        Ok(Ok(refs)) => Ok(Arc::new(refs)),
+fn key(app: &Workload) -> NamespacedName {
+    NamespacedName::new(&app.namespace, &app.app_id)
+}
+
+/// Returns the lists in which to look for the pods of an app, in order. The list of the namespace
+/// comes first, because all denied callers of a namespace can share it.
+fn scopes(app: &NamespacedName) -> [Scope; 2] {
+    [None, Some(app.name.to_string())].map(|app_id| (app.namespace.to_string(), app_id))
+}
+
+async fn read(pods: PodList, namespace: String) -> Result<Arc<PodIndex>, PodsError> {
+    match timeout(READ_TIMEOUT, index(pods)).await {
+        Ok(Ok(index)) => Ok(Arc::new(index)),
         Ok(Err(error)) if is_missing(&error) => Ok(Arc::default()),
         Ok(Err(error)) => Err(PodsError(namespace, error.into())),
         Err(error) => Err(PodsError(namespace, error.into())),
     }
 }
 
-async fn refs(mut pods: Pods, namespace: &str) -> Result<ConfigurationRefs, kube::Error> {
-    let mut refs = ConfigurationRefs::default();
-    let none = BTreeMap::new();
-    while let Some(PartialObjectMeta { metadata, .. }) = pods.try_next().await? {
-        // Check the namespace again, because a server may ignore the field selector.
-        if let Some(name) = &metadata.name
-            && metadata.namespace.as_deref() == Some(namespace)
-        {
-            refs.add_pod(name, metadata.annotations.as_ref().unwrap_or(&none));
+async fn index(mut pods: PodList) -> Result<PodIndex, kube::Error> {
+    let mut index = PodIndex::default();
+    while let Some(pod) = pods.try_next().await? {
+        if let Some(pod) = PodSummary::read(&pod.metadata) {
+            index.apply(pod);
         }
     }
-    Ok(refs)
+    Ok(index)
 }

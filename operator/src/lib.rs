@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! API server -> watch (of each kind) -> Store -> api (gRPC over mTLS) -> sidecars
+//!            -> secrets, pods: caches from which the api also answers during an outage
 //!            -> services (leader only): workloads and Services -> apply, delete
 //!            -> status (leader only): conditions and Events about resources and pod templates
 //!            -> watchdog (leader only): pods that are missing their sidecar -> Events, evict
@@ -14,12 +15,14 @@
 
 pub mod api;
 mod app_pods;
+mod caches;
 mod canaries;
 mod crd_update;
 mod flags;
 mod metrics;
 mod object;
 mod operator_replicas;
+mod pods;
 mod secrets;
 mod services;
 mod sidecars;
@@ -30,6 +33,8 @@ mod system;
 mod watch;
 mod watchdog;
 mod webhook;
+mod workloads;
 
+pub use caches::Caches;
 pub use flags::Flags;
 pub use start::{start, start_with};

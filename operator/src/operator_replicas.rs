@@ -42,7 +42,7 @@ impl OperatorReplicas {
     }
 
     /// Returns true if this replica may notify sidecars now. If the operator pods cannot be listed,
-    /// this replica assumes that it is the only one.
+    /// this replica keeps its last time slot. Without one, it assumes that it is the only replica.
     pub(crate) async fn may_notify(&self) -> bool {
         let since_epoch = trilby_runtime::now().as_duration().unsigned_abs();
         self.slot().await.may_notify(since_epoch)
@@ -55,7 +55,8 @@ impl OperatorReplicas {
         {
             return slot;
         }
-        let slot = self.find().await.unwrap_or(TimeSlot { index: 0, count: 1 });
+        let slot = self.find().await.or(known.map(|(_, slot)| slot));
+        let slot = slot.unwrap_or(TimeSlot { index: 0, count: 1 });
         *known = Some((Instant::now(), slot));
         slot
     }

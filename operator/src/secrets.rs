@@ -1,86 +1,118 @@
-//! Reads Kubernetes Secrets on demand when a resource references them. The Secrets are cached only
-//! briefly.
+//! The cache of the Kubernetes Secrets that Dapr resources reference. Every replica fills it in
+//! advance, so that sidecars can start while the API server is down.
+
+mod preload;
+mod reads;
+mod watch;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Secret as KubernetesSecret;
-use kube::{Api, Client};
+use kube::Client;
 use parking_lot::Mutex;
-use tokio::sync::OnceCell;
-use tokio::time::{Instant, sleep};
-use trilby_config::name::is_subdomain;
-use trilby_k8s::is_forbidden;
+use tokio::sync::Notify;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 use trilby_model::NamespacedName;
-use trilby_operator_core::{secrets::Secret, status::Presence};
+use trilby_operator_core::{
+    resource::Resource,
+    secret_cache::{Detail, Priority, SecretCache, SecretKey, SecretState},
+    secrets::Secret,
+    status::Presence,
+};
 
-/// How long a Secret is cached. Sidecars that start together share one read, and changes are still
-/// seen quickly.
-const CACHE_TIME: Duration = Duration::from_secs(2);
+use crate::store::Stores;
 
-/// Pause between a controller's API calls. The pause keeps a controller with many objects from
-/// flooding the API server.
-pub(crate) const CALL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a caller waits for the first read of a Secret. Waiting is better than failing at once,
+/// because a starting daprd gives up after 100 attempts, however short they are (Dapr:
+/// `pkg/internal/loader/kubernetes`).
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Error for a failed Secret read. A Secret that does not exist is not an error.
+/// Error for a Secret whose content is unknown. A Secret that does not exist is not an error.
 #[derive(Debug, thiserror::Error)]
-#[error("failed to read Secret {0}")]
-pub(crate) struct SecretError(NamespacedName, #[source] kube::Error);
-
-/// Reads Secrets from the API server, with a short-lived cache.
-#[derive(Clone)]
-pub(crate) struct Secrets {
-    client: Client,
-    /// Recent reads by Secret.
-    recent: Arc<Mutex<HashMap<NamespacedName, Read>>>,
+pub(crate) enum SecretError {
+    #[error("failed to read Secret {0}: the operator is not allowed to get it")]
+    Forbidden(NamespacedName),
+    #[error("failed to read Secret {0}: the API server has not returned it yet")]
+    Unavailable(NamespacedName),
 }
 
-/// The start time of a read and its shared result.
-type Read = (Instant, SharedSecret);
-type SharedSecret = Arc<OnceCell<Option<Secret>>>;
+/// The cached Secrets. Clones share the cache. It is filled only while [`Self::follow`] runs.
+#[derive(Clone)]
+pub(crate) struct Secrets(Arc<Shared>);
+
+struct Shared {
+    client: Client,
+    /// The only namespace to watch, or `None` for all namespaces.
+    namespace: Option<String>,
+    /// The origin of the times in the cache.
+    start: Instant,
+    state: Mutex<State>,
+    /// Notified when a read may have become due.
+    scheduled: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    cache: SecretCache,
+    /// A token for each Secret that callers wait for. It is canceled when a read ends the wait.
+    awaited: HashMap<SecretKey, CancellationToken>,
+    observer: Option<UnboundedSender<NamespacedName>>,
+}
 
 // === impl SecretError ===
 
 impl SecretError {
     /// Returns true if the operator is not allowed to read the Secret.
     pub(crate) fn is_forbidden(&self) -> bool {
-        is_forbidden(&self.1)
+        matches!(self, Self::Forbidden(_))
     }
 }
 
 // === impl Secrets ===
 
 impl Secrets {
-    /// Creates a reader with an empty cache.
-    pub(crate) fn new(client: Client) -> Self {
-        Self {
+    /// Creates an empty cache for the Secrets of `namespace`, or of all namespaces if it is `None`.
+    pub(crate) fn new(client: Client, namespace: Option<String>) -> Self {
+        Self(Arc::new(Shared {
             client,
-            recent: Arc::default(),
-        }
+            namespace,
+            start: Instant::now(),
+            state: Mutex::default(),
+            scheduled: Notify::new(),
+        }))
     }
 
-    /// Returns a Secret, or `None` if it does not exist.
+    /// Keeps the Secrets that the resources in `stores` reference up to date. Never returns.
+    pub(crate) async fn follow(&self, stores: &Stores) {
+        tokio::join!(self.preload(stores), self.watch(), self.run_reads());
+    }
+
+    /// Returns the last known content of a Secret, or `None` if the Secret does not exist.
     ///
     /// # Errors
     ///
-    /// Returns an error if the request fails for any reason other than `NotFound`.
+    /// Returns an error if the Secret is forbidden, or if no read has succeeded in time.
     pub(crate) async fn read(
         &self,
         namespace: &str,
         name: &str,
     ) -> Result<Option<Secret>, SecretError> {
-        let recent = self.recent(namespace, name);
-        let read = recent.get_or_try_init(|| self.fetch(namespace, name)).await;
-        read.cloned()
-            .map_err(|source| SecretError(NamespacedName::new(namespace, name), source))
+        let key = (NamespacedName::new(namespace, name), Detail::Values);
+        match self.state(&key).await? {
+            SecretState::Found(secret) => Ok(Some(secret)),
+            SecretState::Missing => Ok(None),
+            SecretState::Forbidden => Err(SecretError::Forbidden(key.0)),
+        }
     }
 
-    /// Looks up whether each Secret exists and which keys it has. Pauses after each read.
+    /// Looks up whether each Secret exists and which keys it has, without caching its values.
     ///
     /// # Errors
     ///
-    /// Returns an error if a request fails for any reason other than `NotFound` or `Forbidden`.
+    /// Returns an error if no read of a Secret has succeeded in time.
     pub(crate) async fn presence<'a>(
         &self,
         namespace: &str,
@@ -88,87 +120,86 @@ impl Secrets {
     ) -> Result<BTreeMap<Box<str>, Presence>, SecretError> {
         let mut found = BTreeMap::new();
         for name in names {
-            let presence = match self.read(namespace, name).await {
-                Ok(Some(secret)) => Presence::Found(secret.keys().map(Box::from).collect()),
-                Ok(None) => Presence::Missing,
-                Err(error) if error.is_forbidden() => Presence::Forbidden,
-                Err(error) => return Err(error),
-            };
-            found.insert(name.into(), presence);
-            sleep(CALL_INTERVAL).await;
+            let key = (NamespacedName::new(namespace, name), Detail::Keys);
+            found.insert(name.into(), presence(&self.state(&key).await?));
         }
         Ok(found)
     }
 
-    fn recent(&self, namespace: &str, name: &str) -> SharedSecret {
-        let mut recent = self.recent.lock();
-        recent.retain(|_, (since, _)| since.elapsed() < CACHE_TIME);
-        let entry = recent.entry(NamespacedName::new(namespace, name));
-        let (_, secret) = entry.or_insert_with(|| (Instant::now(), Arc::default()));
-        Arc::clone(secret)
+    /// Returns the presence of each Secret of a resource, or `None` if one has not been read yet.
+    pub(crate) fn known_presence(
+        &self,
+        resource: &Resource,
+    ) -> Option<BTreeMap<Box<str>, Presence>> {
+        let state = self.0.state.lock();
+        let known = keys(resource).map(|key| {
+            let found = presence(state.cache.state(&key)?);
+            Some((key.0.name.as_str().into(), found))
+        });
+        known.collect()
     }
 
-    /// Fetches a Secret from the API server. An invalid name is treated as not found. Without this
-    /// check, users could choose a Secret name that reaches other API paths.
-    async fn fetch(&self, namespace: &str, name: &str) -> Result<Option<Secret>, kube::Error> {
-        if !is_subdomain(name) {
-            return Ok(None);
+    /// Returns a channel that receives the name of each cached Secret whose state changes. The
+    /// channel replaces the one from the previous call.
+    pub(crate) fn changes(&self) -> UnboundedReceiver<NamespacedName> {
+        let (observer, names) = unbounded_channel();
+        self.0.state.lock().observer = Some(observer);
+        names
+    }
+
+    /// Returns the state of a Secret. Waits if the Secret is unknown or has just changed.
+    async fn state(&self, key: &SecretKey) -> Result<SecretState, SecretError> {
+        if let Some((limit, read)) = self.request(key) {
+            self.0.scheduled.notify_one();
+            // After the timeout, the previous state is the best answer.
+            let _ = timeout(limit, read.cancelled()).await;
         }
-        let api: Api<KubernetesSecret> = Api::namespaced(self.client.clone(), namespace);
-        let secret = api.get_opt(name).await?;
-        Ok(secret.map(|secret| {
-            let data = secret.data.unwrap_or_default().into_iter();
-            Secret::new(data.map(|(key, value)| (key, value.0)).collect())
-        }))
+        let state = self.0.state.lock().cache.state(key).cloned();
+        state.ok_or_else(|| SecretError::Unavailable(key.0.clone()))
+    }
+
+    /// Requests a Secret. If the caller should wait for a read, returns the timeout and a token that
+    /// is canceled after the read.
+    fn request(&self, key: &SecretKey) -> Option<(Duration, CancellationToken)> {
+        let now = self.now();
+        let mut state = self.0.state.lock();
+        state.cache.request(key, Priority::Urgent, now);
+        let limit = match state.cache.state(key) {
+            Some(_) => state.cache.change_timeout(key, now),
+            None => FIRST_READ_TIMEOUT,
+        };
+        (!limit.is_zero()).then(|| (limit, state.awaited.entry(key.clone()).or_default().clone()))
+    }
+
+    /// Calls `change` with the cache and the current time, and starts the reads that it schedules.
+    fn update(&self, change: impl FnOnce(&mut SecretCache, Duration)) {
+        change(&mut self.0.state.lock().cache, self.now());
+        self.0.scheduled.notify_one();
+    }
+
+    fn now(&self) -> Duration {
+        self.0.start.elapsed()
+    }
+}
+
+/// Returns the cache keys of the Secrets that a resource references.
+fn keys(resource: &Resource) -> impl Iterator<Item = SecretKey> {
+    let names = resource.secrets().iter();
+    names.map(|name| {
+        (
+            NamespacedName::new(resource.namespace(), name),
+            Detail::Values,
+        )
+    })
+}
+
+fn presence(state: &SecretState) -> Presence {
+    match state {
+        SecretState::Found(secret) => Presence::Found(secret.keys().map(Box::from).collect()),
+        SecretState::Missing => Presence::Missing,
+        SecretState::Forbidden => Presence::Forbidden,
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use rstest::rstest;
-    use serde_json::json;
-    use trilby_k8s::testing::scripted_api;
-
-    use super::*;
-
-    #[rstest]
-    #[case::found(200, "redis", Ok(true), 1)]
-    #[case::missing(404, "redis", Ok(false), 1)]
-    #[case::forbidden(403, "redis", Err("failed to read Secret shop/redis"), 1)]
-    #[case::failed(500, "redis", Err("failed to read Secret shop/redis"), 1)]
-    #[case::path(200, "../../bank/secrets/x", Ok(false), 0)]
-    #[tokio::test]
-    async fn only_failed_reads_are_errors(
-        #[case] code: u16,
-        #[case] name: &str,
-        #[case] expected: Result<bool, &str>,
-        #[case] calls: usize,
-    ) {
-        let script = scripted_api(move |_, path| {
-            assert_eq!(path, "/api/v1/namespaces/shop/secrets/redis");
-            let reason = if code == 404 { "NotFound" } else { "" };
-            let data = json!({"key": "c3VwZXI="});
-            let body = json!({"metadata": {}, "data": data, "code": code, "reason": reason});
-            (code, body)
-        });
-        let read = Secrets::new(script.client()).read("shop", name).await;
-        let secret = Secret::new([("key".to_owned(), b"super".to_vec())].into());
-        let expected = expected.map(|is_found| is_found.then_some(secret));
-        assert_eq!(
-            read.map_err(|error| error.to_string()),
-            expected.map_err(str::to_owned)
-        );
-        assert_eq!(script.calls().len(), calls);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn reads_within_cache_time_share_one_request() {
-        let script = scripted_api(|_, _| (200, json!({"metadata": {}})));
-        let secrets = Secrets::new(script.client());
-        for calls in [1, 1, 2] {
-            secrets.read("shop", "redis").await.unwrap();
-            assert_eq!(script.calls().len(), calls);
-            tokio::time::advance(CACHE_TIME / 2).await;
-        }
-    }
-}
+mod tests;

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use futures::stream::{BoxStream, FuturesUnordered, StreamExt, select_all};
 use kube::Client;
 use tracing::{Instrument, Span};
-use trilby_k8s::{Event, Events, WorkQueue, is_conflict};
+use trilby_k8s::{Event, Events, WorkQueue};
 use trilby_model::{
     NamespacedName,
     shared::{Mode, Modes},
@@ -19,6 +19,7 @@ use trilby_runtime::{chain, reconcile_span};
 
 use crate::metrics::Metrics;
 use crate::object::reference;
+use crate::workloads::Workloads;
 use apply::{Applied, apply};
 use watches::{Observed, watch};
 
@@ -28,6 +29,10 @@ const MAX_CONCURRENT: usize = 8;
 /// Minimum and maximum delay before a retry.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(5)];
 
+/// Retry delay from which a rejection is reported. The first two attempts have shorter delays, so a
+/// transient error causes no Event.
+const REPORT_DELAY: Duration = Duration::from_secs(4);
+
 /// State of the Service controller.
 struct Controller {
     client: Client,
@@ -36,23 +41,33 @@ struct Controller {
     queue: WorkQueue<NamespacedName>,
 }
 
-/// Runs the Service controller, which creates, updates and deletes Services. Never returns.
-pub(crate) async fn run(
+/// Settings of the Service controller.
+#[derive(Clone)]
+pub(crate) struct Settings {
+    /// The only namespace to watch, or `None` for all namespaces.
+    pub(crate) namespace: Option<String>,
+    pub(crate) kinds: Vec<WorkloadKind>,
+    pub(crate) mtls: bool,
+    pub(crate) default_mode: Option<Mode>,
+    pub(crate) metrics: Metrics,
+    pub(crate) events: Events,
+}
+
+/// Returns the Service controller, which creates, updates and deletes Services and never returns.
+pub(crate) fn run(
     client: Client,
-    namespace: Option<String>,
-    kinds: Vec<WorkloadKind>,
-    (mtls, default_mode): (bool, Option<Mode>),
-    metrics: Metrics,
-) {
-    let modes = Modes::new(default_mode.map(|mode| mode.to_string()));
-    let observed = watch(&client, kinds, default_mode.is_some(), namespace.as_deref());
+    settings: Settings,
+    workloads: &mut Workloads,
+) -> impl Future<Output = ()> + use<> {
+    let modes = Modes::new(settings.default_mode.map(|mode| mode.to_string()));
+    let observed = watch(&client, &settings, workloads);
     let controller = Controller {
         client,
-        index: ServiceIndex::new(mtls, modes),
-        metrics,
+        index: ServiceIndex::new(settings.mtls, modes),
+        metrics: settings.metrics,
         queue: WorkQueue::new(MAX_CONCURRENT, RETRY_INTERVALS),
     };
-    controller.run(observed).await;
+    controller.run(observed, settings.events)
 }
 
 // === impl Controller ===
@@ -61,13 +76,12 @@ impl Controller {
     /// Runs the control loop. Each watch stream starts with a full list, and reconciliation starts
     /// only after all lists have arrived. Otherwise a Service could look unneeded only because its
     /// workload is not known yet.
-    async fn run(mut self, mut observed: Vec<BoxStream<'static, Observed>>) {
+    async fn run(mut self, mut observed: Vec<BoxStream<'static, Observed>>, events: Events) {
         let lists = join_all(observed.iter_mut().map(StreamExt::next)).await;
         for list in lists.into_iter().flatten() {
             self.handle_event(list);
         }
         let mut observed = select_all(observed);
-        let events = Events::new(self.client.clone(), "dapr-operator");
         let mut applying = FuturesUnordered::new();
         let mut writing = FuturesUnordered::new();
         let publish = |key: &NamespacedName, warnings: Vec<ServiceWarning>| {
@@ -77,10 +91,9 @@ impl Controller {
             tokio::select! {
                 Some(event) = observed.next() => self.handle_event(event),
                 Some((key, result)) = applying.next() => {
-                    if let Some(cause) = rejection(&result) {
-                        writing.push(publish(&key, self.index.rejections(&key, cause)));
+                    if let Some(cause) = self.finish(&key, result) {
+                        writing.push(publish(&key, self.index.rejections(&key, &cause)));
                     }
-                    self.finish(key, result);
                 }
                 key = self.queue.next() => {
                     writing.push(publish(&key, self.index.warnings(&key)));
@@ -95,18 +108,25 @@ impl Controller {
     }
 
     /// Records the result of updating or deleting a Service. A failure is retried with backoff.
-    fn finish(&mut self, key: NamespacedName, result: Result<Option<Applied>, kube::Error>) {
+    /// Returns the API server's message if it keeps rejecting the request.
+    fn finish(
+        &mut self,
+        key: &NamespacedName,
+        result: Result<Option<Applied>, kube::Error>,
+    ) -> Option<String> {
         match result {
             Ok(applied) => {
-                self.queue.succeeded(&key);
+                self.queue.succeeded(key);
                 if let Some((service, version)) = applied {
-                    self.index.applied(key, *service, version);
+                    self.index.applied(key.clone(), *service, version);
                 }
+                None
             }
             Err(error) => {
-                let error = chain(&error);
-                tracing::warn!(parent: &span(&key), error, "failed to update Service; retrying");
-                self.queue.failed(key);
+                let text = chain(&error);
+                tracing::warn!(parent: &span(key), error = text, "failed to update Service; retrying");
+                let delay = self.queue.failed(key.clone());
+                rejection(error).filter(|_| delay >= REPORT_DELAY)
             }
         }
     }
@@ -138,11 +158,13 @@ fn span(key: &NamespacedName) -> Span {
     reconcile_span("service", key)
 }
 
-/// Returns the API server's message if it rejected a request. A conflict with another writer is not
-/// a rejection, because the retry resolves it.
-fn rejection<T>(result: &Result<T, kube::Error>) -> Option<&str> {
-    match result {
-        Err(error @ kube::Error::Api(status)) if !is_conflict(error) => Some(&status.message),
+/// Returns the API server's message if it rejected a request. A conflict with another writer or an
+/// overloaded API server is not a rejection, because a retry resolves it.
+fn rejection(error: kube::Error) -> Option<String> {
+    match error {
+        kube::Error::Api(status) if !matches!(status.code, 409 | 429 | 503 | 504) => {
+            Some(status.message)
+        }
         _ => None,
     }
 }
@@ -181,8 +203,9 @@ mod tests {
     #[case::invalid(422, Some("cause"))]
     #[case::quota(403, Some("cause"))]
     #[case::conflict(409, None)]
+    #[case::throttled(429, None)]
     #[tokio::test]
-    async fn reports_api_errors_except_conflicts(
+    async fn reports_api_errors_unless_a_retry_resolves_them(
         #[case] code: u16,
         #[case] expected: Option<&str>,
     ) {
@@ -190,6 +213,7 @@ mod tests {
             json!({"kind": "Status", "status": "Failure", "code": code, "message": "cause"});
         let script = scripted_api(move |_, _| (code, status.clone()));
         let api = kube::Api::<Service>::namespaced(script.client(), "shop");
-        assert_eq!(rejection(&api.get("checkout-dapr").await), expected);
+        let error = api.get("checkout-dapr").await.unwrap_err();
+        assert_eq!(rejection(error).as_deref(), expected);
     }
 }

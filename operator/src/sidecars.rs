@@ -43,8 +43,7 @@ pub(crate) async fn list(client: Client, namespace: Box<str>) -> Option<Vec<Side
 
 /// Publishes an Event on each changed Component that has made a sidecar exit. Lists pods only in
 /// namespaces with a recent change. Never returns.
-pub(crate) async fn report_crashes(client: Client, components: Arc<Store>) {
-    let events = Events::new(client.clone(), "dapr-operator");
+pub(crate) async fn report_crashes(client: Client, components: Arc<Store>, events: Events) {
     loop {
         sleep(CRASH_INTERVAL).await;
         let mut changed = BTreeMap::<Box<str>, Vec<_>>::new();
@@ -95,7 +94,8 @@ mod tests {
         let metadata = json!({"name": "c", "namespace": "shop", "creationTimestamp": now() - age});
         let components = Store::new(Kind::Component);
         components.apply(Resource::new(Kind::Component, json!({"metadata": metadata})).unwrap());
-        let reporting = report_crashes(script.client(), components);
+        let events = Events::new(script.client(), "test");
+        let reporting = report_crashes(script.client(), components, events);
         timeout(CRASH_WINDOW * 2, reporting).await.unwrap_err();
         let mut events = script.bodies();
         events.retain(|body| body["reason"] == "SidecarCrashing");

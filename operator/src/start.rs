@@ -4,19 +4,22 @@ use std::env;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use futures::future::{FutureExt, OptionFuture, join3};
 use kube::Client;
 use trilby_config::listen::addresses;
 use trilby_identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
-use trilby_k8s::lease::Leadership;
+use trilby_k8s::{Events, lease::Leadership};
 use trilby_model::Kind;
 use trilby_operator_core::{service::WorkloadKind, watchdog::Schedule};
 use trilby_runtime::Process;
 
 use crate::api::Api;
+use crate::caches::Caches;
 use crate::metrics::Metrics;
 use crate::store::Stores;
 use crate::system::{self, System};
 use crate::watch::follow;
+use crate::workloads::Workloads;
 use crate::{Flags, api, crd_update, services, sidecars, status, watchdog, webhook};
 
 /// Name of the leader election Lease. Dapr's operator uses the same name.
@@ -98,15 +101,17 @@ impl Operator {
             .or_config_map(self.client.clone(), &self.namespace);
         anchors.spawn(&self.process);
         let identity = self.provide_identity(system, &anchors)?;
-        let stores = self.follow_kinds();
-        self.serve_sidecars(stores.clone(), &identity, &anchors)?;
-        self.serve_webhooks(&stores, &identity, &anchors)?;
+        let caches = self.fill_caches();
+        self.serve_sidecars(caches.clone(), &identity, &anchors)?;
+        self.serve_webhooks(&caches.stores, &identity, &anchors)?;
         let client = self.client.clone();
         let election = !self.flags.disable_leader_election;
         let leadership = Leadership::new(&self.process, client, LEASE, election);
-        self.control_resources(stores, &leadership);
-        self.control_services(mtls, &leadership);
-        self.watch_pods(&leadership);
+        self.update_crds(&leadership);
+        self.write_statuses(&caches, &leadership);
+        self.report_crashes(&caches.stores, &leadership);
+        self.control_workloads(mtls, &caches, &leadership);
+        self.run_watchdog(&caches, &leadership);
         Ok(())
     }
 
@@ -131,13 +136,15 @@ impl Operator {
         Ok(identity)
     }
 
-    /// Starts a watch for each resource kind and returns the stores.
+    /// Starts the watches that fill the caches.
     ///
     /// The operator becomes ready without waiting for the list of Subscriptions. Listing
     /// Subscriptions of the older API version needs the conversion webhook. That webhook is
     /// reachable only after this process is ready.
-    fn follow_kinds(&self) -> Stores {
-        let stores = Stores::default();
+    fn fill_caches(&self) -> Caches {
+        let caches = Caches::new(&self.client, self.watched());
+        self.spawn("secrets-and-pods", caches.clone().follow_secrets_and_pods());
+        let stores = &caches.stores;
         for store in stores.all() {
             let following = follow(self.client.clone(), Arc::clone(store), self.watched());
             self.spawn(store.kind().resource_type().plural, following);
@@ -151,20 +158,19 @@ impl Operator {
             }
             target.ready();
         });
-        stores
+        caches
     }
 
     fn serve_sidecars(
         &self,
-        stores: Stores,
+        caches: Caches,
         identity: &Identity,
         anchors: &TrustAnchors,
     ) -> Result<()> {
-        let watched = self.watched();
         let stopping = self.process.stopping();
         let client = &self.client;
         let namespace = &self.namespace;
-        let mut api = Api::new(stores, client, namespace, watched, stopping.clone());
+        let mut api = Api::new(caches, client, namespace, stopping.clone());
         if self.flags.enable_canary {
             api = api.with_canaries(client);
         }
@@ -207,34 +213,65 @@ impl Operator {
         Ok(())
     }
 
-    fn control_resources(&self, stores: Stores, leadership: &Leadership) {
-        let client = &self.client;
-        let watched = self.watched();
-        if !self.flags.disable_crd_updates {
-            let updating = crd_update::run(client.clone(), self.namespace.clone());
-            self.spawn("crd-update", leadership.then(updating));
+    fn update_crds(&self, leadership: &Leadership) {
+        if self.flags.disable_crd_updates {
+            return;
         }
+        let client = self.client.clone();
+        let namespace = self.namespace.clone();
+        let start = move || crd_update::run(client.clone(), namespace.clone());
+        self.spawn("crd-update", leadership.while_leading(start));
+    }
+
+    fn write_statuses(&self, caches: &Caches, leadership: &Leadership) {
         if self.flags.disable_resource_status {
             return;
         }
-        let configurations = Arc::clone(stores.of(Kind::Configuration));
-        let checking = status::check_templates(client.clone(), watched.clone(), configurations);
-        self.spawn("templates", leadership.then(checking));
-        let components = Arc::clone(stores.of(Kind::Component));
-        let reporting = sidecars::report_crashes(client.clone(), components);
-        self.spawn("crashes", leadership.then(reporting));
-        let writing = status::run(
-            client.clone(),
-            watched.clone(),
-            stores,
-            self.flags.readiness(),
-        );
-        self.spawn("status", leadership.then(writing));
+        let client = self.client.clone();
+        let caches = caches.clone();
+        let readiness = self.flags.readiness();
+        let start = move || status::run(client.clone(), caches.clone(), readiness);
+        self.spawn("status", leadership.while_leading(start));
     }
 
-    fn control_services(&self, mtls: bool, leadership: &Leadership) {
-        if self.flags.disable_service_reconciler {
+    fn report_crashes(&self, stores: &Stores, leadership: &Leadership) {
+        if self.flags.disable_resource_status {
             return;
+        }
+        let client = self.client.clone();
+        let components = Arc::clone(stores.of(Kind::Component));
+        let events = self.events();
+        let start = move || {
+            sidecars::report_crashes(client.clone(), Arc::clone(&components), events.clone())
+        };
+        self.spawn("crashes", leadership.while_leading(start));
+    }
+
+    /// Starts the Service controller and the checks of pod templates, which share their watches.
+    fn control_workloads(&self, mtls: bool, caches: &Caches, leadership: &Leadership) {
+        let client = self.client.clone();
+        let watched = self.watched();
+        let caches = caches.clone();
+        let services = self.service_settings(mtls);
+        let events = (!self.flags.disable_resource_status).then(|| self.events());
+        let start = move || {
+            let mut workloads = Workloads::new(client.clone(), watched.clone());
+            let services = services
+                .clone()
+                .map(|settings| services::run(client.clone(), settings, &mut workloads));
+            let templates = events.clone().map(|events| {
+                status::check_templates(workloads.for_templates(), caches.clone(), events)
+            });
+            let services = OptionFuture::from(services);
+            join3(workloads.run(), services, OptionFuture::from(templates)).map(drop)
+        };
+        self.spawn("services", leadership.while_leading(start));
+    }
+
+    /// Returns the settings of the Service controller, or `None` if the controller is disabled.
+    fn service_settings(&self, mtls: bool) -> Option<services::Settings> {
+        if self.flags.disable_service_reconciler {
+            return None;
         }
         let mut metrics = Metrics::default();
         self.process
@@ -247,20 +284,41 @@ impl Operator {
         if self.flags.enable_argo_rollout_service_reconciler {
             kinds.push(WorkloadKind::Rollout);
         }
-        let client = self.client.clone();
-        let watched = self.watched();
-        let settings = (mtls, self.flags.default_mode);
-        let controlling = services::run(client, watched, kinds, settings, metrics);
-        self.spawn("services", leadership.then(controlling));
+        Some(services::Settings {
+            namespace: self.watched(),
+            kinds,
+            mtls,
+            default_mode: self.flags.default_mode,
+            metrics,
+            events: self.events(),
+        })
     }
 
-    fn watch_pods(&self, leadership: &Leadership) {
+    fn run_watchdog(&self, caches: &Caches, leadership: &Leadership) {
         let flags = self.flags.clone();
         if flags.watch_interval == Schedule::Disabled && flags.disable_resource_status {
             return;
         }
-        let watching = watchdog::run(self.client.clone(), self.namespace.clone(), flags);
-        self.spawn("watchdog", leadership.then(watching));
+        let client = self.client.clone();
+        let namespace = self.namespace.clone();
+        let pods = caches.pods.clone();
+        let events = self.events();
+        let start = move || {
+            watchdog::run(
+                client.clone(),
+                namespace.clone(),
+                flags.clone(),
+                pods.clone(),
+                events.clone(),
+            )
+        };
+        self.spawn("watchdog", leadership.while_leading(start));
+    }
+
+    /// Returns an Event publisher for one controller. The publisher outlives the controller, so a
+    /// replica that regains the Lease does not repeat its warnings.
+    fn events(&self) -> Events {
+        Events::new(self.client.clone(), "dapr-operator")
     }
 
     fn watched(&self) -> Option<String> {

@@ -8,26 +8,26 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::{Stream, StreamExt};
-use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
-use kube::api::{ListParams, ObjectMeta, PartialObjectMeta};
-use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::{Instant, sleep};
 use tracing::Instrument;
-use trilby_k8s::{Event, WorkQueue, scoped_api, watch_reduced};
-use trilby_model::{APP_ID, Kind, NamespacedName, ObjectKey};
+use trilby_k8s::{Event, WorkQueue};
+use trilby_model::{Kind, NamespacedName, ObjectKey};
 use trilby_operator_core::{
     resource::Resource,
-    status::{AppPod, Apps, Readiness, StatusInputs, next_check, other_actor_stores, plan},
+    status::{
+        AppPod, Apps, Readiness, StatusInputs, matched_apps, next_check, other_actor_stores, plan,
+    },
 };
-use trilby_runtime::{BoxError, reconcile_span};
+use trilby_runtime::reconcile_span;
 
+use crate::caches::Caches;
+use crate::pods::Pods;
 use crate::secrets::Secrets;
 use crate::store::Stores;
 use writer::StatusWriter;
 
-pub(crate) use templates::check_templates;
+pub(crate) use templates::{TemplateEvent, WorkloadTemplate, check_templates};
 
 /// How long to wait for the first pod list. After this time, statuses are written without checking
 /// `scopes`.
@@ -54,46 +54,29 @@ struct Controller {
     queue: WorkQueue<ObjectKey<Kind>>,
 }
 
-/// Runs the status controller, which writes conditions and Events. Never returns. Pods are watched
-/// in `namespace`, or in all namespaces if `namespace` is `None`.
-pub(crate) async fn run(
-    client: Client,
-    namespace: Option<String>,
-    stores: Stores,
-    readiness: Readiness,
-) {
-    let pods = scoped_api(client.clone(), namespace.as_deref());
-    let labeled = ListParams::default().labels(APP_ID);
-    let read = |pod: PartialObjectMeta<Pod>| app_pod(pod.metadata);
-    let pods = watch_reduced(pods, "Pod", labeled, read);
+/// Runs the status controller, which writes conditions and Events. Never returns.
+pub(crate) async fn run(client: Client, caches: Caches, readiness: Readiness) {
     let controller = Controller {
         start: Instant::now(),
         readiness,
-        stores,
-        secrets: Secrets::new(client.clone()),
+        stores: caches.stores,
+        secrets: caches.secrets,
         writer: StatusWriter::new(client),
         apps: None,
         queue: WorkQueue::new(1, RETRY_INTERVALS),
     };
-    Box::pin(controller.run(pods)).await;
-}
-
-fn app_pod(metadata: ObjectMeta) -> Option<AppPod> {
-    let app = NamespacedName::new(&metadata.namespace?, metadata.labels?.get(APP_ID)?);
-    Some((app, metadata.name?.into()))
+    Box::pin(controller.run(&caches.pods)).await;
 }
 
 // === impl Controller ===
 
 impl Controller {
-    async fn run(mut self, pods: impl Stream<Item = Event<AppPod>>) {
+    async fn run(mut self, pods: &Pods) {
         self.stores.of(Kind::Component).available().await;
-        let (observer, mut changed) = unbounded_channel();
-        for store in self.stores.all() {
-            store.notify(observer.clone());
-        }
+        let mut changed = self.stores.notifications();
+        let mut secrets = self.secrets.changes();
+        let mut pods = pods.labeled_apps();
         let mut forget = tokio::time::interval(FORGET_INTERVAL);
-        let mut pods = pin!(pods);
         let mut timeout = pin!(sleep(PODS_TIMEOUT));
         loop {
             // Scopes cannot be checked until the pods have been listed.
@@ -102,7 +85,8 @@ impl Controller {
             tokio::select! {
                 biased;
                 Some(name) = changed.recv() => self.queue.add(name, CHECK_DELAY),
-                Some(event) = pods.next() => self.handle_pods(event),
+                Some(secret) = secrets.recv() => self.add_users_of_secret(&secret),
+                Some(event) = pods.recv() => self.handle_pods(event),
                 _ = forget.tick() => self.forget_apps(),
                 () = &mut timeout, if !is_ready => {}
                 name = self.queue.next(), if is_ready => {
@@ -143,12 +127,19 @@ impl Controller {
 
     fn add_scoped_to(&self, apps: &[NamespacedName]) {
         for app in apps {
-            let stores = self.stores.all().iter();
-            let resources = stores.flat_map(|store| store.list(&app.namespace));
+            let resources = self.stores.list(&app.namespace);
             let id = Box::from(app.name.as_str());
             for resource in resources.filter(|resource| resource.scopes().contains(&id)) {
                 self.queue.add(resource.key(), Duration::ZERO);
             }
+        }
+    }
+
+    fn add_users_of_secret(&self, secret: &NamespacedName) {
+        let name = Box::from(secret.name.as_str());
+        let resources = self.stores.list(&secret.namespace);
+        for resource in resources.filter(|resource| resource.secrets().contains(&name)) {
+            self.queue.add(resource.key(), CHECK_DELAY);
         }
     }
 
@@ -157,8 +148,7 @@ impl Controller {
         if deleted.kind != Kind::Component {
             return;
         }
-        let stores = self.stores.all().iter();
-        let resources = stores.flat_map(|store| store.list(&deleted.namespace));
+        let resources = self.stores.list(&deleted.namespace);
         let name = format!("{:?}", deleted.name);
         let names = |resource: &Arc<Resource>| {
             let mut parts = resource.json().windows(name.len());
@@ -187,21 +177,19 @@ impl Controller {
             }
             Err(error) => {
                 let wait = self.queue.failed(name.clone());
-                self.writer.log_failure(name.kind, &*error, wait);
+                self.writer.log_failure(name.kind, &error, wait);
             }
         }
     }
 
     /// Writes the status of a resource if the stored status is out of date. Returns the delay until
-    /// the next check.
-    async fn check(&mut self, resource: &Resource) -> Result<Option<Duration>, BoxError> {
-        let namespace = resource.namespace();
-        let names = resource.secrets().iter();
-        let secrets = self
-            .secrets
-            .presence(namespace, names.map(|name| &**name))
-            .await?;
-        let components = self.stores.of(Kind::Component).list(namespace);
+    /// the next check. A resource whose Secrets have not been read yet is queued again when they are.
+    async fn check(&mut self, resource: &Resource) -> Result<Option<Duration>, kube::Error> {
+        self.adopt_apps(resource);
+        let Some(secrets) = self.secrets.known_presence(resource) else {
+            return Ok(None);
+        };
+        let components = self.stores.of(Kind::Component).list(resource.namespace());
         let components: Vec<&Resource> = components.iter().map(|component| &**component).collect();
         let inputs = StatusInputs {
             secrets: &secrets,
@@ -210,7 +198,7 @@ impl Controller {
         };
         let now = trilby_runtime::now();
         let Some(plan) = plan(resource, inputs, self.readiness, now) else {
-            return Ok(next_check(resource, resource.conditions(), now));
+            return Ok(next_check(resource.conditions(), now));
         };
         self.writer.write(resource, &plan).await?;
         for other in other_actor_stores(resource, &components) {
@@ -218,7 +206,16 @@ impl Controller {
             name.name = other.into();
             self.queue.add(name, CHECK_DELAY);
         }
-        Ok(next_check(resource, &plan.conditions, now))
+        Ok(next_check(&plan.conditions, now))
+    }
+
+    /// Takes over the apps that the previous leader knew, from the status that it wrote. Otherwise,
+    /// a restart would change the status of each resource whose app is scaled to zero.
+    fn adopt_apps(&mut self, resource: &Resource) {
+        let now = self.start.elapsed();
+        if let Some(apps) = self.apps.as_mut().filter(|_| now < FORGET_INTERVAL) {
+            matched_apps(resource).for_each(|app| apps.remember(app, now));
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
 use trilby_model::{Kind, ObjectKey};
 use trilby_operator_core::{
@@ -85,6 +85,22 @@ impl Stores {
         &self.0
     }
 
+    /// Returns a channel that receives the notifications of all stores. See [`Store::notify`].
+    pub(crate) fn notifications(&self) -> UnboundedReceiver<ObjectKey<Kind>> {
+        let (observer, names) = unbounded_channel();
+        for store in self.all() {
+            store.notify(observer.clone());
+        }
+        names
+    }
+
+    /// Returns the resources of all kinds in a namespace.
+    pub(crate) fn list(&self, namespace: &str) -> impl Iterator<Item = Arc<Resource>> {
+        self.all()
+            .iter()
+            .flat_map(move |store| store.list(namespace))
+    }
+
     /// Returns the store of a kind.
     pub fn of(&self, kind: Kind) -> &Arc<Store> {
         &self.0[kind as usize]
@@ -150,16 +166,11 @@ impl Store {
     /// sidecars.
     pub fn notify(&self, observer: UnboundedSender<ObjectKey<Kind>>) {
         let mut state = self.state.lock();
+        for resource in state.index.all() {
+            let _ = observer.send(resource.key());
+        }
+        state.observers.retain(|observer| !observer.is_closed());
         state.observers.push(observer);
-        state
-            .index
-            .all()
-            .for_each(|resource| state.notify(resource));
-    }
-
-    /// Sends the name of a resource to all observers again.
-    pub fn notify_of(&self, resource: &Resource) {
-        self.state.lock().notify(resource);
     }
 
     /// Records that the API server does not serve this kind.
@@ -188,6 +199,11 @@ impl Store {
         let all = state.index.all();
         let written = all.filter(|resource| resource.written() >= Some(time));
         written.cloned().collect()
+    }
+
+    /// Returns the resources of all namespaces.
+    pub fn resources(&self) -> Vec<Arc<Resource>> {
+        self.state.lock().index.all().cloned().collect()
     }
 
     /// Returns the names of all resources.

@@ -4,37 +4,35 @@
 //! If eviction is enabled, the watchdog also evicts these pods so that the injector adds a sidecar
 //! to their replacements. Pods are evicted only while the injector is ready.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
-use futures::TryStreamExt;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod};
 use k8s_openapi::api::policy::v1::Eviction as EvictionRequest;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
     DeleteOptions, OwnerReference, Preconditions,
 };
-use kube::api::{ListParams, ObjectMeta, PartialObjectMeta, Patch, PatchParams, PostParams};
+use kube::api::{ListParams, ObjectMeta, Patch, PatchParams, PostParams};
 use kube::core::Status;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::Instrument;
 use trilby_diagnostics::Reason;
-use trilby_k8s::{Events, list, scoped_api};
+use trilby_k8s::Events;
 use trilby_model::NamespacedName;
-use trilby_operator_core::watchdog::{
-    Eviction, EvictionBackoff, PodPlan, SELECTOR, Schedule, plan, wants_sidecar,
-};
+use trilby_operator_core::watchdog::{Eviction, EvictionBackoff, PodPlan, Schedule, plan};
 use trilby_runtime::{Backoff, chain, reconcile_span};
 
 use crate::Flags;
 use crate::object::reference;
+use crate::pods::Pods;
 
 /// Minimum and maximum delay before a failed pass is retried.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(5), Duration::from_mins(1)];
 
-/// Interval between watchdog passes that report pods but do not evict them. Each pass lists the
-/// metadata of all pods that lack the injector's label.
+/// Interval between watchdog passes that report pods but do not evict them.
 const REPORT_INTERVAL: Duration = Duration::from_mins(5);
 
 const INJECTOR: &str = "app=dapr-sidecar-injector";
@@ -58,24 +56,36 @@ struct Watchdog {
     namespace: String,
     flags: Flags,
     events: Events,
+    pods: Pods,
+    /// UIDs of candidates that need no action. The containers of a pod never change, so these pods
+    /// are not fetched again.
+    settled: HashSet<Box<str>>,
     backoff: EvictionBackoff,
     next_eviction: Instant,
 }
 
 /// Runs watchdog passes on the configured schedule. Never returns.
-pub(crate) async fn run(client: Client, namespace: String, flags: Flags) {
-    Box::pin(Watchdog::new(client, namespace, flags).run()).await;
+pub(crate) async fn run(
+    client: Client,
+    namespace: String,
+    flags: Flags,
+    pods: Pods,
+    events: Events,
+) {
+    Box::pin(Watchdog::new(client, namespace, flags, pods, events).run()).await;
 }
 
 // === impl Watchdog ===
 
 impl Watchdog {
-    fn new(client: Client, namespace: String, flags: Flags) -> Self {
+    fn new(client: Client, namespace: String, flags: Flags, pods: Pods, events: Events) -> Self {
         Self {
-            events: Events::new(client.clone(), "dapr-operator"),
             client,
             namespace,
             flags,
+            events,
+            pods,
+            settled: HashSet::new(),
             backoff: EvictionBackoff::default(),
             next_eviction: Instant::now(),
         }
@@ -118,9 +128,10 @@ impl Watchdog {
     /// retried.
     async fn pass(&mut self) -> Result<Option<Duration>, PassError> {
         let should_evict = self.flags.watch_interval != Schedule::Disabled;
+        let candidates = self.candidates().await;
         let may_evict = should_evict && self.is_injector_ready().await?;
         let begun = now();
-        for pod in self.candidates().await? {
+        for pod in candidates {
             let span = reconcile_span("watchdog", &pod);
             self.visit(&pod, may_evict).instrument(span).await?;
         }
@@ -153,19 +164,14 @@ impl Watchdog {
             .any(|count| count >= 1))
     }
 
-    /// Returns the namespace and name of each pod that should have a sidecar but is not labeled as
-    /// having one. This method lists only pod metadata. The watchdog later fetches the full object
-    /// of each returned pod.
-    async fn candidates(&self) -> Result<Vec<NamespacedName>, kube::Error> {
-        let api = scoped_api(self.client.clone(), self.flags.watched());
-        let pods = list::<PartialObjectMeta<Pod>>(api, ListParams::default().labels(SELECTOR));
-        let candidates = pods.try_filter_map(async |pod| {
-            let metadata = Some(pod.metadata).filter(wants_sidecar);
-            Ok(metadata.and_then(|metadata| {
-                Some(NamespacedName::new(&metadata.namespace?, &metadata.name?))
-            }))
-        });
-        candidates.try_collect().await
+    /// Returns the name of each pod that should have a sidecar but is not labeled as having
+    /// one. The watch has only their metadata, so the watchdog later fetches these pods.
+    async fn candidates(&mut self) -> Vec<NamespacedName> {
+        let mut pods = self.pods.unverified().await;
+        let uids: HashSet<_> = pods.values().collect();
+        self.settled.retain(|uid| uids.contains(uid));
+        pods.retain(|_, uid| !self.settled.contains(uid));
+        pods.into_keys().collect()
     }
 
     async fn reconcile(
@@ -182,7 +188,10 @@ impl Watchdog {
                 let patched = api.patch_metadata(&pod.name_any(), &params, &patch).await;
                 return patched.map(drop);
             }
-            PodPlan::Keep | PodPlan::Label => return Ok(()),
+            PodPlan::Keep | PodPlan::Label => {
+                self.settled.extend(pod.uid().map(Box::from));
+                return Ok(());
+            }
             PodPlan::Missing(owner) => owner.filter(|_| may_evict),
         };
         let evicted = match owner {

@@ -43,6 +43,15 @@ pub fn start_with(client: Client, process: &Process, flags: Flags) {
     );
     // `helm upgrade --wait` thus returns only after the status describes the new image.
     let ready = process.health().target("rollout-status");
-    let controller = Controller::new(client, flags.settings(), metrics, ready);
-    process.spawn_until_stopping("rollouts", leadership.then(controller.run()));
+    let settings = flags.settings();
+    let start = move || {
+        Controller::new(
+            client.clone(),
+            settings.clone(),
+            metrics.clone(),
+            ready.clone(),
+        )
+        .run()
+    };
+    process.spawn_until_stopping("rollouts", leadership.while_leading(start));
 }

@@ -69,8 +69,17 @@ pub fn start_with(environment: Environment, client: Client, process: &Process, f
     let images = environment.sidecars.rollout_images.as_ref();
     let images =
         images.map(|_| follow_config_map(process, client.clone(), namespace, IMAGES_CONFIG_MAP));
-    let running = run(client, environment, anchors, images, settings, watched);
-    process.spawn_until_stopping("instances", leadership.then(running));
+    let start = move || {
+        run(
+            client.clone(),
+            environment.clone(),
+            anchors.clone(),
+            images.clone(),
+            settings.clone(),
+            watched.clone(),
+        )
+    };
+    process.spawn_until_stopping("instances", leadership.while_leading(start));
 }
 
 async fn run(

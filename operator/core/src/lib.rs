@@ -11,7 +11,8 @@
 //! workload -> Template -> TemplateProblem -> Events
 //!
 //! workloads, Services -> ServiceIndex -> ServicePlan
-//! pods -> PodPlan
+//! pods -> PodIndex (Configurations of each app), PodPlan
+//! Secret watch, reads -> SecretCache
 //! pods, changed resource -> Namespace (one sidecar of each app loads it first)
 //! ```
 
@@ -19,10 +20,11 @@ pub mod access_policy;
 pub mod canary;
 pub mod change;
 pub mod change_queue;
-pub mod configuration_refs;
 pub mod index;
+pub mod pods;
 pub mod resource;
 pub mod rolling_restart;
+pub mod secret_cache;
 pub mod secrets;
 pub mod service;
 pub mod sidecar_status;

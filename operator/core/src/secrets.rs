@@ -37,6 +37,11 @@ impl Secret {
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
     }
+
+    /// Returns a secret with the same keys and empty values.
+    pub(crate) fn without_values(&self) -> Self {
+        Self::new(self.0.keys().map(|key| (key.clone(), Vec::new())).collect())
+    }
 }
 
 /// Prints only the keys, never the values.

@@ -19,7 +19,9 @@ pub use actor_store::{is_actor_store, other_actor_stores};
 pub(crate) use actor_store::{kept_store, second_store};
 pub use apps::{AppPod, Apps};
 pub use assessment::{Assessment, is_fault};
-pub use conditions::{REFERENCES, StatusInputs, StatusPlan, conditions, next_check, plan};
+pub use conditions::{
+    REFERENCES, StatusInputs, StatusPlan, conditions, matched_apps, next_check, plan,
+};
 pub use ready::{READY, Readiness};
 pub use references::{missing_components, uses_middleware};
 pub use secrets::{Presence, had_secrets, has_secrets, is_secret_store};

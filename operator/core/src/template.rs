@@ -17,7 +17,7 @@ use trilby_sidecar::{
     misspelt, preview, workload::pod_of,
 };
 
-use crate::configuration_refs::{CONFIG, first_field};
+use crate::pods::{CONFIG, first_field};
 use crate::status::Presence;
 use secret_key::{SecretKey, find_secrets};
 

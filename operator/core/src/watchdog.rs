@@ -7,6 +7,6 @@ mod pod;
 mod schedule;
 
 pub use backoff::{Eviction, EvictionBackoff};
-pub(crate) use pod::has_sidecar;
-pub use pod::{PodPlan, SELECTOR, plan, wants_sidecar};
+pub use pod::{PodPlan, plan};
+pub(crate) use pod::{has_sidecar, may_lack_sidecar};
 pub use schedule::Schedule;

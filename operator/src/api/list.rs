@@ -12,7 +12,7 @@ use trilby_net::{Share, holding};
 use trilby_operator_core::{
     canary::ROLLOUT_TIME,
     resource::Resource,
-    status::{has_secrets, is_actor_store, uses_middleware},
+    status::{is_actor_store, uses_middleware},
 };
 use trilby_runtime::chain;
 
@@ -99,12 +99,9 @@ impl Api {
             Err(error) => error,
         };
         let cause = chain(&error);
-        if error.is_permanent() && has_secrets(resource) {
-            self.stores.of(resource.kind()).notify_of(resource);
-        }
         match error {
             error if is_running && error.is_permanent() => Ok(Entry::Withheld(cause)),
-            RenderError::Secret(_) => Err(Status::unknown(cause)),
+            RenderError::Secret(_) => Err(Status::new(error.code(), cause)),
             RenderError::Unresolved(_) if self.is_essential(&caller.app, resource).await => Err(
                 Status::unavailable(format!("the app needs {resource:?} to start: {cause}")),
             ),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use tonic::Code;
 use trilby_operator_core::{
     resource::{Resource, typed},
     secrets::{Unresolved, resolve},
@@ -16,7 +17,7 @@ pub(super) enum RenderError {
     /// A secret reference cannot be resolved. Only this resource is affected.
     #[error(transparent)]
     Unresolved(#[from] Unresolved),
-    /// Reading a Secret failed, so the correct content of the resource is unknown.
+    /// A Secret has never been read successfully, so the correct content of the resource is unknown.
     #[error(transparent)]
     Secret(#[from] SecretError),
 }
@@ -27,6 +28,16 @@ impl RenderError {
         match self {
             Self::Unresolved(_) => true,
             Self::Secret(error) => error.is_forbidden(),
+        }
+    }
+
+    /// Returns the gRPC status code for the error. A starting daprd retries only `UNAVAILABLE` and
+    /// `RESOURCE_EXHAUSTED` (Dapr: `pkg/operator/client`).
+    pub(super) fn code(&self) -> Code {
+        if self.is_permanent() {
+            Code::Unknown
+        } else {
+            Code::Unavailable
         }
     }
 }

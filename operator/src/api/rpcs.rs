@@ -57,7 +57,8 @@ impl Api {
         let json = response(&resource, &self.secrets).await;
         let json = json.map_err(|error| {
             let place = format!("{}/{name}", caller.namespace);
-            Status::unknown(format!("error getting {place}: {}", chain(&error)))
+            let text = format!("error getting {place}: {}", chain(&error));
+            Status::new(error.code(), text)
         })?;
         let share = self.count(&caller.namespace, json.len())?;
         Ok(holding(json, share))
@@ -68,7 +69,7 @@ impl Api {
     async fn authorize_configuration(&self, caller: &Workload, name: &str) -> Result<(), Status> {
         let namespace = &caller.namespace;
         let app_id = &caller.app_id;
-        match self.pods.refer_to(caller, name).await {
+        match self.pods.confirm_reference(caller, name).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(Status::permission_denied(format!(
                 "configuration {namespace}/{name} is not assigned to app {app_id}"

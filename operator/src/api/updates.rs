@@ -109,7 +109,7 @@ fn resource_event_type(event_type: EventType) -> ResourceEventType {
 ///
 /// A deletion is sent even if the resource's secrets cannot be resolved. For other updates, returns
 /// `None` if a Secret is missing or forbidden. The sidecar then gets the resource after a later list
-/// request. Returns an error if reading a Secret fails for another reason. The error makes the
+/// request. Returns an error if a Secret cannot be read for another reason. The error makes the
 /// sidecar list the resources again immediately.
 async fn json(
     resource: &Resource,
@@ -214,14 +214,13 @@ impl Subscriber {
         }
     }
 
-    /// Returns true if a Secret is missing for a Component that the app's sidecars may have loaded.
-    /// After a restart, the sidecars would run without that Component.
+    /// Returns true if a Secret is missing or unreadable for a Component that the app's sidecars may
+    /// have loaded. After a restart, the sidecars would exit or run without that Component.
     async fn lacks_secret(&self) -> bool {
         let has_any =
             |component: &Arc<Resource>| !component.secrets().is_empty() && had_secrets(component);
         for component in self.components().filter(has_any) {
-            let rendered = event(&component, &self.api.secrets).await;
-            if rendered.is_err_and(|error| error.is_permanent()) {
+            if event(&component, &self.api.secrets).await.is_err() {
                 return true;
             }
         }
@@ -255,8 +254,8 @@ impl Subscriber {
     /// sidecars. This is certain during this operator's time slot, or if all the app's sidecars are
     /// connected to this operator.
     async fn has_restart_turn(&self, replica: &Replica) -> bool {
-        let count = self.unless_stopping(self.api.pods.count(&self.app)).await;
-        let are_all_here = matches!(count, Some(Ok(count)) if count <= replica.count());
+        let count = self.api.pods.count(&self.app);
+        let are_all_here = count.is_some_and(|count| count <= replica.count());
         are_all_here || self.api.operators.may_notify().await
     }
 

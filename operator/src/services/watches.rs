@@ -6,13 +6,13 @@ use kube::api::ListParams;
 use kube::{Client, ResourceExt};
 use serde_json::Value;
 use trilby_crds::ResourceType;
-use trilby_k8s::{
-    Event, Object, is_forbidden, is_missing, scoped_api, watch_optional, watch_reduced,
-};
+use trilby_k8s::{Event, Object, is_forbidden, scoped_api, watch_optional, watch_reduced};
 use trilby_model::shared::MODE;
 use trilby_operator_core::service::{Workload, WorkloadKind};
 
+use super::Settings;
 use crate::object::api;
+use crate::workloads::Workloads;
 
 /// A watch event for the Service controller.
 #[derive(Debug)]
@@ -24,19 +24,26 @@ pub(super) enum Observed {
     Namespaces(Event<(String, Option<String>)>),
 }
 
-/// Returns one endless event stream for each kind that affects Services. Namespaces are watched
-/// only if `with_namespaces` is true. Namespaces affect Services only if shared instances are
-/// enabled.
+/// Returns one endless event stream for each kind that affects Services. Namespaces affect Services
+/// only if shared instances are enabled.
 pub(super) fn watch(
     client: &Client,
-    kinds: Vec<WorkloadKind>,
-    with_namespaces: bool,
-    namespace: Option<&str>,
+    settings: &Settings,
+    workloads: &mut Workloads,
 ) -> Vec<BoxStream<'static, Observed>> {
+    let namespace = settings.namespace.as_deref();
     let mut all = vec![services(client.clone(), namespace)];
-    all.extend(with_namespaces.then(|| namespaces(client.clone(), namespace)));
-    let kinds = kinds.into_iter();
-    all.extend(kinds.map(|kind| workloads(client.clone(), kind, namespace)));
+    if settings.default_mode.is_some() {
+        all.push(namespaces(client.clone(), namespace));
+    }
+    for &kind in &settings.kinds {
+        let events = workloads.for_services(kind);
+        all.push(
+            events
+                .map(move |event| Observed::Workloads(kind, event))
+                .boxed(),
+        );
+    }
     all
 }
 
@@ -70,33 +77,4 @@ fn mode(namespace: &Value) -> Option<(String, Option<String>)> {
     let mode = metadata["annotations"][MODE].as_str();
     let name = metadata["name"].as_str()?;
     Some((name.to_owned(), mode.map(str::to_owned)))
-}
-
-/// Watches the workloads of a kind. If the API server does not serve the kind, the list is empty
-/// until the kind's CRD is installed.
-fn workloads(
-    client: Client,
-    kind: WorkloadKind,
-    namespace: Option<&str>,
-) -> BoxStream<'static, Observed> {
-    let resource = kind.resource_type();
-    let api = api(client, resource, namespace);
-    let read = move |object: Object| {
-        let workload = Workload::read(kind, &object.content)?;
-        if let Some(problem) = workload.problem() {
-            tracing::warn!("{problem}");
-        }
-        Some(workload)
-    };
-    let params = ListParams::default();
-    // Dapr's operator does not watch DaemonSets, so RBAC rules that were written for it omit them.
-    let is_unavailable = match kind {
-        WorkloadKind::DaemonSet => |error: &_| is_missing(error) || is_forbidden(error),
-        _ => is_missing,
-    };
-    let events = watch_optional(api, resource.kind, params, is_unavailable, read);
-    let events = events.map(|event| event.unwrap_or(Event::Reset(Vec::new())));
-    events
-        .map(move |event| Observed::Workloads(kind, event))
-        .boxed()
 }

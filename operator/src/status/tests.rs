@@ -3,12 +3,12 @@ use std::ops::Range;
 use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_faults::{ApiServer, Reaction};
-use trilby_k8s::testing::scripted_api;
+use trilby_k8s::{Events, testing::scripted_api};
 use trilby_runtime::CapturedLog;
 
 use super::*;
-use crate::store::Store;
 use crate::watch::follow;
+use crate::workloads::Workloads;
 
 const COMPONENTS: &str = "/apis/dapr.io/v1alpha1/namespaces/shop/components";
 
@@ -18,11 +18,27 @@ const COMPONENTS: &str = "/apis/dapr.io/v1alpha1/namespaces/shop/components";
     reason = "tests have no `Process` to spawn tasks on"
 )]
 fn start(server: &ApiServer) {
-    let stores = Stores::default();
-    for store in stores.all() {
+    let caches = Caches::new(&server.client(), None);
+    for store in caches.stores.all() {
         tokio::spawn(follow(server.client(), Arc::clone(store), None));
     }
-    tokio::spawn(run(server.client(), None, stores, Readiness::Lenient));
+    tokio::spawn(caches.clone().follow_secrets_and_pods());
+    tokio::spawn(run(server.client(), caches, Readiness::Lenient));
+}
+
+/// Runs the template checks against these Configurations. Never returns.
+async fn check_all_templates(server: &ApiServer, caches: Caches) {
+    let mut workloads = Workloads::new(server.client(), None);
+    let events = Events::new(server.client(), "test");
+    let checking = check_templates(workloads.for_templates(), caches, events);
+    Box::pin(async { tokio::join!(workloads.run(), checking) }).await;
+}
+
+/// Returns caches that hold only these Configurations.
+fn with_configurations(server: &ApiServer, configurations: Vec<Resource>) -> Caches {
+    let caches = Caches::new(&server.client(), None);
+    caches.stores.of(Kind::Configuration).reset(configurations);
+    caches
 }
 
 fn put_component(server: &ApiServer, name: &str, mut component: Value) {
@@ -82,15 +98,16 @@ async fn reports_missing_secret_until_it_exists_with_its_key() {
 #[tokio::test(start_paused = true)]
 async fn log_line_of_a_reconciliation_identifies_its_resource() {
     let log = CapturedLog::start();
-    let stores = Stores::default();
+    let unavailable = scripted_api(|_, _| (500, json!({"code": 500})));
+    let caches = Caches::new(&unavailable.client(), None);
+    let stores = &caches.stores;
     for store in stores.all() {
         store.reset(Vec::new());
     }
     let component = json!({"metadata": {"namespace": "shop", "name": "c"}, "spec": {}});
     let component = Resource::new(Kind::Component, component).unwrap();
     stores.of(Kind::Component).apply(component);
-    let unavailable = scripted_api(|_, _| (500, json!({"code": 500})));
-    let controller = run(unavailable.client(), None, stores, Readiness::Lenient);
+    let controller = run(unavailable.client(), caches, Readiness::Lenient);
     let _ = tokio::time::timeout(PODS_TIMEOUT * 6, controller).await;
 
     let line = log.find("failed to update status").unwrap();
@@ -113,12 +130,51 @@ async fn new_app_satisfies_scope() {
     await_reasons(&server, "c", &["NoProblem", "AllFound", "AllFound"]).await;
 }
 
-#[rstest]
-#[case(json!({"name": "p", "namespace": "shop", "labels": {"b": "c"}}))]
-#[case(json!({"name": "p", "namespace": "shop"}))]
-#[case(json!({"name": "p", "labels": {"dapr.io/app-id": "a"}}))]
-fn pods_without_app_id_or_namespace_have_no_app(#[case] metadata: Value) {
-    assert_eq!(app_pod(serde_json::from_value(metadata).unwrap()), None);
+#[tokio::test(start_paused = true)]
+async fn restart_keeps_the_status_of_an_app_that_is_scaled_to_zero() {
+    let server = ApiServer::new();
+    let matched = json!({"type": "ScopesMatched", "status": "True", "reason": "AllFound",
+        "message": "all apps in scopes exist", "lastTransitionTime": "2026-01-01T00:00:00Z",
+        "observedGeneration": 1});
+    let component = json!({
+        "metadata": {"name": "c", "generation": 1}, "spec": {"type": "state.redis"},
+        "scopes": ["checkout"], "status": {"conditions": [matched]},
+    });
+    server.put(COMPONENTS, component);
+    start(&server);
+    await_reasons(&server, "c", &["NoProblem", "AllFound", "AllFound"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_component_does_not_wait_for_the_secrets_of_older_ones() {
+    let server = ApiServer::new();
+    let put = |name: &str, created: &str| {
+        let entry = json!({"name": "redisPassword", "secretKeyRef": {"name": name, "key": "p"}});
+        let spec = json!({"type": "state.redis", "metadata": [entry]});
+        let metadata = json!({"name": name, "creationTimestamp": created});
+        server.put(COMPONENTS, json!({"metadata": metadata, "spec": spec}));
+    };
+    for number in 0..400 {
+        put(&format!("old-{number}"), "2020-01-01T00:00:00Z");
+    }
+    let delay = Duration::from_secs(1);
+    server.react(move |request| {
+        request
+            .path
+            .contains("/secrets/")
+            .then_some(Reaction::Delay(delay))
+    });
+    start(&server);
+    sleep(delay * 3).await;
+    let created = Instant::now();
+    put("recent", &trilby_runtime::now().to_string());
+    await_reasons(
+        &server,
+        "recent",
+        &["NoProblem", "SecretNotFound", "AllFound"],
+    )
+    .await;
+    assert!(created.elapsed() <= delay * 5, "{:?}", created.elapsed());
 }
 
 #[rstest]
@@ -225,9 +281,7 @@ async fn template_problems_become_events_on_workload(#[case] path: &str) {
     let server = ApiServer::new();
     let annotations = json!({"dapr.io/app-port": "abc"});
     server.put(&format!("/apis/{path}"), workload(annotations));
-    let configurations = Store::new(Kind::Configuration);
-    configurations.reset(Vec::new());
-    let checking = check_templates(server.client(), None, configurations);
+    let checking = check_all_templates(&server, with_configurations(&server, Vec::new()));
     let result = tokio::time::timeout(Duration::from_mins(10), checking).await;
     assert!(result.is_err());
     let expected = ["InvalidAnnotation", "ConfigurationNotFound"];
@@ -243,9 +297,7 @@ async fn listed_workload_is_previewed_as_its_kind(#[case] plural: &str, #[case] 
     let mut workload = workload(json!({}));
     workload["spec"]["template"]["metadata"]["annotations"]["dapr.io/app-id"] = "".into();
     server.put(&format!("/apis/apps/v1/namespaces/shop/{plural}"), workload);
-    let configurations = Store::new(Kind::Configuration);
-    configurations.reset(Vec::new());
-    let checking = check_templates(server.client(), None, configurations);
+    let checking = check_all_templates(&server, with_configurations(&server, Vec::new()));
     let result = tokio::time::timeout(Duration::from_mins(1), checking).await;
     assert!(result.is_err());
     assert_eq!(events(&server), expected);
@@ -258,9 +310,9 @@ async fn workload_gets_events_when_configuration_is_deleted_and_restored() {
     server.put(deployments, workload(json!({})));
     let object = json!({"metadata": {"name": "x", "namespace": "shop"}});
     let configuration = || Resource::new(Kind::Configuration, object.clone()).unwrap();
-    let configurations = Store::new(Kind::Configuration);
-    configurations.reset(vec![configuration()]);
-    let checking = check_templates(server.client(), None, Arc::clone(&configurations));
+    let caches = with_configurations(&server, vec![configuration()]);
+    let configurations = caches.stores.of(Kind::Configuration);
+    let checking = check_all_templates(&server, caches.clone());
     let deleted = async {
         sleep(Duration::from_mins(1)).await;
         assert_eq!(events(&server), [""; 0]);

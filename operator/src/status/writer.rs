@@ -7,7 +7,7 @@ use std::time::Duration;
 use kube::Client;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use trilby_k8s::Events;
 use trilby_model::Kind;
 use trilby_operator_core::{
@@ -18,7 +18,6 @@ use trilby_operator_core::{
 use trilby_runtime::chain;
 
 use crate::object::api;
-use crate::secrets::CALL_INTERVAL;
 
 /// Minimum interval between log messages about failures for the same resource kind.
 const LOG_INTERVAL: Duration = Duration::from_mins(5);
@@ -66,7 +65,6 @@ impl StatusWriter {
                 .publish(&regarding, "Check", *reason, note)
                 .await;
         }
-        sleep(CALL_INTERVAL).await;
         Ok(())
     }
 

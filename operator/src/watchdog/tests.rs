@@ -38,6 +38,10 @@ fn cluster(ready: i32, pods: &[Value]) -> ApiServer {
     server
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "tests have no `Process` to spawn tasks on"
+)]
 fn watchdog(server: &ApiServer, evictions_per_minute: i64, labels_pods: bool) -> Watchdog {
     let flags = Flags {
         watch_interval: Schedule::Once,
@@ -45,7 +49,17 @@ fn watchdog(server: &ApiServer, evictions_per_minute: i64, labels_pods: bool) ->
         watchdog_can_patch_pod_labels: labels_pods,
         ..trilby_config::args::parse_from(["operator".into()]).unwrap()
     };
-    Watchdog::new(server.client(), "dapr-system".to_owned(), flags)
+    let pods = Pods::new(server.client(), None);
+    let followed = pods.clone();
+    tokio::spawn(async move { followed.follow().await });
+    let events = Events::new(server.client(), "test");
+    Watchdog::new(
+        server.client(),
+        "dapr-system".to_owned(),
+        flags,
+        pods,
+        events,
+    )
 }
 
 /// Returns the method and path of each write request. Asserts that each eviction has the pod's UID
@@ -141,6 +155,18 @@ async fn reports_pod_once_if_it_is_not_evicted(
         () = add_pod => {}
     }
     assert_eq!(writes(&server), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_watchdog_only_renews_watches() {
+    let server = cluster(1, &[pod("hand-written", "daprd", Some("r"))]);
+    let mut watchdog = watchdog(&server, 0, false);
+    watchdog.flags.watch_interval = Schedule::Disabled;
+    watchdog.pass().await.unwrap();
+    server.take_requests();
+    let result = tokio::time::timeout(Duration::from_hours(1), Box::pin(watchdog.run())).await;
+    assert!(result.is_err());
+    assert!(server.take_requests().iter().all(Request::is_watch));
 }
 
 #[tokio::test(start_paused = true)]

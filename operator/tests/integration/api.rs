@@ -17,10 +17,11 @@ use trilby_k8s::testing::{Script, scripted_api};
 use trilby_model::Kind;
 use trilby_net::Peer;
 use trilby_operator::{
+    Caches,
     api::Api,
     store::{Store, Stores},
 };
-use trilby_operator_core::resource::Resource;
+use trilby_operator_core::{resource::Resource, secret_cache::FORBIDDEN_TIME};
 use trilby_proto::operator::v1::{self as v1, ResourceEventType, operator_server::Operator};
 
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -28,7 +29,7 @@ type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 /// An event type and the resource that it applies to.
 type Update = (ResourceEventType, Value);
 
-const APP: &str = "spiffe://public/ns/shop/app";
+pub(crate) const APP: &str = "spiffe://public/ns/shop/app";
 
 struct Fixture {
     api: Api,
@@ -54,6 +55,11 @@ macro_rules! call {
 impl Fixture {
     /// Creates an API with empty stores in a cluster with the given pods. The Secrets `redis` and
     /// `large` exist, reading the Secret `broken` fails, and the Secret `private` is forbidden.
+    /// The lists have no resource version, so the watches stay empty.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "tests have no `Process` to spawn tasks on"
+    )]
     fn new(pods: Value) -> Self {
         let pods = Arc::new(Mutex::new(pods));
         let known = Arc::clone(&pods);
@@ -78,13 +84,15 @@ impl Fixture {
             _ => (200, json!({"items": []})),
         });
         let client = api_server.client();
-        let stores = Stores::default();
+        let caches = Caches::new(&client, None);
+        let stores = caches.stores.clone();
+        tokio::spawn(caches.clone().follow_secrets_and_pods());
         for store in stores.all() {
             store.reset(Vec::new());
         }
         let stopping = CancellationToken::new();
         let namespace = "dapr-system";
-        let api = Api::new(stores.clone(), &client, namespace, None, stopping.clone());
+        let api = Api::new(caches, &client, namespace, stopping.clone());
         Self {
             api,
             stores,
@@ -171,7 +179,7 @@ impl Fixture {
     }
 }
 
-fn resource(kind: Kind, name: &str, mut fields: Value) -> Resource {
+pub(crate) fn resource(kind: Kind, name: &str, mut fields: Value) -> Resource {
     fields["metadata"]["name"] = name.into();
     fields["metadata"]["namespace"] = "shop".into();
     Resource::new(kind, fields).unwrap()
@@ -179,7 +187,7 @@ fn resource(kind: Kind, name: &str, mut fields: Value) -> Resource {
 
 /// Builds a request from a peer with the given SPIFFE ID, or without a certificate if `id` is
 /// `None`.
-fn request<T>(id: Option<&str>, replica: u8, message: T) -> Request<T> {
+pub(crate) fn request<T>(id: Option<&str>, replica: u8, message: T) -> Request<T> {
     let address = SocketAddr::from(([10, 0, 0, replica], 1));
     let id = id.map(|id| SpiffeId::new(id).unwrap());
     let mut request = Request::new(message);
@@ -188,7 +196,7 @@ fn request<T>(id: Option<&str>, replica: u8, message: T) -> Request<T> {
 }
 
 /// Extracts the resources from any response type. All types use the same protobuf field number.
-fn resources(response: &impl Message) -> Vec<Value> {
+pub(crate) fn resources(response: &impl Message) -> Vec<Value> {
     let list = v1::ListComponentResponse::decode(&*response.encode_to_vec()).unwrap();
     let documents = list.components.iter();
     documents
@@ -197,7 +205,7 @@ fn resources(response: &impl Message) -> Vec<Value> {
 }
 
 /// Decodes a stream of any event type. All event types have the same protobuf layout.
-fn updates<T: Message + 'static>(events: Response<Events<T>>) -> Events<Update> {
+pub(crate) fn updates<T: Message + 'static>(events: Response<Events<T>>) -> Events<Update> {
     let update = |event: T| {
         let event = v1::ComponentUpdateEvent::decode(&*event.encode_to_vec()).unwrap();
         (event.r#type(), resources(&event).remove(0))
@@ -205,7 +213,7 @@ fn updates<T: Message + 'static>(events: Response<Events<T>>) -> Events<Update> 
     Box::pin(events.into_inner().map(move |event| event.map(update)))
 }
 
-async fn next(events: &mut Events<Update>) -> Update {
+pub(crate) async fn next(events: &mut Events<Update>) -> Update {
     let event = timeout(Duration::from_hours(1), events.next()).await;
     event.unwrap().unwrap().unwrap()
 }
@@ -214,7 +222,7 @@ async fn is_quiet_for(events: &mut Events<Update>, duration: Duration) -> bool {
     timeout(duration, events.next()).await.is_err()
 }
 
-fn secret_reference(secret: &str) -> Value {
+pub(crate) fn secret_reference(secret: &str) -> Value {
     json!([{"name": "a", "secretKeyRef": {"name": secret, "key": "key"}}])
 }
 
@@ -364,7 +372,7 @@ async fn resiliency_scoped_to_other_apps_is_not_found() {
 }
 
 /// Builds a pod of the app `app` that references a Configuration.
-fn pod(namespace: &str, name: &str, configuration: &str) -> Value {
+pub(crate) fn pod(namespace: &str, name: &str, configuration: &str) -> Value {
     json!({"metadata": {"name": name, "namespace": namespace, "annotations": {
         "dapr.io/enabled": "true", "dapr.io/app-id": "app", "dapr.io/config": configuration,
     }}})
@@ -414,7 +422,7 @@ async fn denial_is_not_cached() {
 /// Checks two cases: a missing Secret omits its Component from the list, and an unreadable Secret
 /// fails the whole list. An unreadable Secret may still exist. Omitting its Component would make
 /// sidecars unload the Component.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn missing_secret_omits_component_and_unreadable_secret_fails_list() {
     let fixture = Fixture::new(json!([]));
     for (name, secret) in [("a", "redis"), ("b", "missing"), ("c", "redis")] {
@@ -427,7 +435,7 @@ async fn missing_secret_omits_component_and_unreadable_secret_fails_list() {
     }
     fixture.add_with_secret("unsure", "broken");
     let status = fixture.components().await.unwrap_err();
-    assert_eq!(status.code(), Code::Unknown);
+    assert_eq!(status.code(), Code::Unavailable);
     let text = status.message();
     assert!(
         text.starts_with("failed to read Secret shop/broken: "),
@@ -458,6 +466,7 @@ async fn broken_resource_does_not_block_the_others(
     let fixture = Fixture::new(json!([]));
     fixture.add(kind, "broken", with_key(secret, "key", "True"));
     fixture.add(kind, "working", with_key("redis", "key", "True"));
+    tokio::time::sleep(FORBIDDEN_TIME * 2).await;
     assert_eq!(fixture.withheld(kind).await, ["broken"], "without a stream");
     let mut own = fixture.watch(kind, 1).await.unwrap();
     let mut other = fixture.watch(kind, 2).await.unwrap();
@@ -628,6 +637,8 @@ fn written_now() -> Value {
 #[tokio::test(start_paused = true)]
 async fn by_default_all_replicas_get_a_component_at_once_and_no_pods_are_listed() {
     let fixture = Fixture::new(ready_replicas());
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let calls_of_watches = fixture.api_server.calls();
     let mut first = fixture.watch(Kind::Component, 0).await.unwrap();
     let mut second = fixture.watch(Kind::Component, 1).await.unwrap();
     fixture.add(Kind::Component, "c", written_now());
@@ -635,7 +646,7 @@ async fn by_default_all_replicas_get_a_component_at_once_and_no_pods_are_listed(
         assert!(!is_quiet_for(stream, Duration::from_millis(1)).await);
     }
     assert_eq!(fixture.components().await.unwrap().len(), 1);
-    assert!(fixture.api_server.calls().is_empty());
+    assert_eq!(fixture.api_server.calls(), calls_of_watches);
 }
 
 #[tokio::test(start_paused = true)]

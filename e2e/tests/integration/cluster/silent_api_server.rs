@@ -135,7 +135,7 @@ fn assert_one_leads_at_a_time(install: &Install<'_>) {
         for previous in ["--previous=true", "--previous=false"] {
             let args = ["logs", name, "--namespace", CONTROL_PLANE, previous];
             let log = install.kube.run(&args).unwrap_or_default();
-            terms.extend(leadership_term(&log));
+            terms.extend(leadership_terms(&log));
         }
     }
     terms.sort();
@@ -150,14 +150,11 @@ fn assert_one_leads_at_a_time(install: &Install<'_>) {
 
 /// Returns the log timestamps at which a process acquired and lost leadership. The timestamps can
 /// be compared as strings.
-fn leadership_term(log: &str) -> Option<(String, String)> {
-    let time = |line: &str| Some(line.split('"').nth(1)?.to_owned());
-    let since = log
-        .lines()
-        .find(|line| line.contains("msg=\"acquired leadership\""))?;
-    let lost = log
-        .lines()
-        .find(|line| line.contains("lost leadership of Lease"));
-    let until = lost.map_or_else(|| Some("9999".to_owned()), time);
-    Some((time(since)?, until?))
+fn leadership_terms(log: &str) -> Vec<(String, String)> {
+    let times = |text: &'static str| {
+        let lines = log.lines().filter(move |line| line.contains(text));
+        lines.filter_map(|line| Some(line.split('"').nth(1)?.to_owned()))
+    };
+    let ends = times("lost leadership of Lease").chain(["9999".to_owned()]);
+    times("msg=\"acquired leadership\"").zip(ends).collect()
 }

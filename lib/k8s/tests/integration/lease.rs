@@ -58,6 +58,14 @@ impl Replica {
         begun.elapsed()
     }
 
+    /// Waits until the replica is no longer the leader, and returns the time.
+    async fn stands_by(&mut self) -> Instant {
+        let lost = timeout(60 * SECOND, self.leading.wait_for(|leading| !leading)).await;
+        lost.expect("the replica should stop leading in time")
+            .unwrap();
+        Instant::now()
+    }
+
     /// Waits until the replica's election task exits. Returns the time of the exit and the task's
     /// result.
     async fn ends(self) -> (Instant, Result<(), LeaseError>) {
@@ -86,7 +94,7 @@ fn is_by(request: &Request, identity: &str) -> bool {
 #[case::are_throttled(|| Reaction::Reject { code: 429, retry_after: Some(30) })]
 #[case::are_truncated(|| Reaction::Truncate)]
 #[tokio::test(start_paused = true)]
-async fn leader_exits_before_failover_when_renewals(#[case] reaction: fn() -> Reaction) {
+async fn leader_stands_by_before_failover_when_renewals(#[case] reaction: fn() -> Reaction) {
     let server = ApiServer::new();
     let mut one = Replica::start(&server, "one");
     one.leads().await;
@@ -95,9 +103,7 @@ async fn leader_exits_before_failover_when_renewals(#[case] reaction: fn() -> Re
     assert!(!*other.leading.borrow());
 
     server.react(move |request| is_by(request, "one").then(reaction));
-    let (ended, led) = tokio::join!(one.ends(), other.leads());
-    let (ended, result) = ended;
-    assert!(matches!(result, Err(LeaseError::Lost(NAME))));
+    let (ended, led) = tokio::join!(one.stands_by(), other.leads());
     let began = Instant::now();
     assert!(
         began - ended >= 3 * SECOND,
@@ -109,15 +115,17 @@ async fn leader_exits_before_failover_when_renewals(#[case] reaction: fn() -> Re
 }
 
 #[tokio::test(start_paused = true)]
-async fn partitioned_leader_exits_without_contacting_api_server() {
+async fn partitioned_leader_stands_by_and_leads_again_after_the_outage() {
     let server = ApiServer::new();
     let mut one = Replica::start(&server, "one");
     one.leads().await;
     let lost = Instant::now();
     server.network().set(Condition::Silent);
-    let (ended, result) = one.ends().await;
-    assert!(matches!(result, Err(LeaseError::Lost(_))));
+    let ended = one.stands_by().await;
     assert!(ended - lost <= 10 * SECOND, "{:?}", ended - lost);
+    sleep(120 * SECOND).await;
+    server.network().set(Condition::Normal);
+    one.leads().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -131,7 +139,7 @@ async fn leader_survives_short_outages() {
         server.network().set(Condition::Normal);
         sleep(10 * SECOND).await;
     }
-    assert!(!one.task.is_finished());
+    assert!(!one.leading.has_changed().unwrap());
     assert_eq!(holder(&server)["leaseTransitions"], 0);
 }
 
@@ -142,7 +150,7 @@ async fn steady_leader_sends_only_renewals_and_watches() {
     one.leads().await;
     server.take_requests();
     sleep(3600 * SECOND).await;
-    assert!(!one.task.is_finished());
+    assert!(!one.leading.has_changed().unwrap());
     let (renewals, others): (Vec<_>, Vec<_>) = server
         .take_requests()
         .into_iter()
@@ -193,7 +201,7 @@ async fn a_leader_that_recovers_from_a_short_stall_keeps_the_lease() {
     sleep(LoopMonitor::STALL_TIMEOUT + 4 * SECOND).await;
     drop(stalled);
     sleep(4 * DURATION).await;
-    assert!(!one.task.is_finished());
+    assert!(!one.leading.has_changed().unwrap());
 }
 
 #[tokio::test(start_paused = true)]
@@ -242,7 +250,7 @@ async fn respects_lease_of_dapr_operator_until_it_expires(#[case] time: &str) {
 #[tokio::test(start_paused = true)]
 async fn at_most_one_leader_under_random_failures() {
     let server = ApiServer::new();
-    let mut replicas: Vec<_> = (0..3).map(|_| None).collect();
+    let mut replicas = ["a", "b", "c"].map(|identity| Replica::start(&server, identity));
     let mut terms = 0;
     // Simulate an hour of deterministic, pseudo-random failures.
     for step in 0_u32..360 {
@@ -256,20 +264,14 @@ async fn at_most_one_leader_under_random_failures() {
         if roll == 12 {
             server.network().strand();
         }
-        for (number, replica) in replicas.iter_mut().enumerate() {
-            let ended = replica
-                .as_ref()
-                .is_none_or(|replica: &Replica| replica.task.is_finished());
-            if ended {
-                *replica = Some(Replica::start(&server, &format!("{number}-{step}")));
-                terms += 1;
-            }
-        }
         sleep(10 * SECOND).await;
-        let leading = replicas.iter().flatten();
-        let leading =
-            leading.filter(|replica| !replica.task.is_finished() && *replica.leading.borrow());
-        assert!(leading.count() <= 1, "step {step}");
+        let mut leaders = 0;
+        for replica in &mut replicas {
+            let leads = replica.leading.borrow_and_update();
+            leaders += usize::from(*leads);
+            terms += usize::from(*leads && leads.has_changed());
+        }
+        assert!(leaders <= 1, "step {step}");
     }
-    assert!(terms > 10, "the failures should cause several restarts");
+    assert!(terms > 7, "the failures should cause several failovers");
 }

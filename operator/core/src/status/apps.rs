@@ -60,6 +60,13 @@ impl Apps {
         }
     }
 
+    /// Treats an unknown app as if its last pod had just been deleted.
+    pub fn remember(&mut self, app: NamespacedName, now: Duration) {
+        if !self.knows(&app) {
+            self.gone.insert(app, now);
+        }
+    }
+
     /// Removes and returns the apps that have had no pods for the whole retention period.
     pub fn forget(&mut self, now: Duration) -> Vec<NamespacedName> {
         let is_old = |since: Duration| now.saturating_sub(since) >= RETENTION;

@@ -26,9 +26,6 @@ pub const REFERENCES: &str = "ReferencesResolved";
 const SCOPES: &str = "ScopesMatched";
 const MANAGED_TYPES: [&str; 5] = [VALID, SECRETS, REFERENCES, SCOPES, READY];
 
-/// Interval at which referenced Secrets are checked again. The operator does not watch Secrets.
-const SECRET_CHECK_INTERVAL: Duration = Duration::from_mins(2);
-
 /// How long an app listed in `scopes` may be missing before a problem is reported. Users often
 /// apply resources before they deploy the apps.
 const APP_TIMEOUT: Duration = Duration::from_mins(10);
@@ -64,11 +61,7 @@ pub struct StatusPlan {
 ///
 /// If a dependency is missing, the delay grows over time. The delay is the time since the
 /// dependency went missing, clamped to `RETRY_INTERVALS`.
-pub fn next_check(
-    resource: &Resource,
-    conditions: &[Condition],
-    now: Timestamp,
-) -> Option<Duration> {
+pub fn next_check(conditions: &[Condition], now: Timestamp) -> Option<Duration> {
     // Problems within the resource itself change only when the resource changes.
     let is_own = |condition: &Condition| {
         condition.type_ == VALID && condition.reason != Reason::SidecarStartFails.name()
@@ -81,9 +74,6 @@ pub fn next_check(
     if let Some(age) = faults.map(|condition| age(condition, now)).min() {
         let [first, max] = RETRY_INTERVALS;
         return Some(age.clamp(first, max));
-    }
-    if !resource.secrets().is_empty() {
-        return Some(SECRET_CHECK_INTERVAL);
     }
     let awaits_app = conditions
         .iter()
@@ -224,6 +214,17 @@ fn scopes(resource: &Resource, apps: &Apps, now: Timestamp) -> Assessment {
     }
     let text = format!("scopes: {text}; correct the scope, or the annotation dapr.io/app-id");
     assess(SCOPES, "False", Reason::AppNotFound, text)
+}
+
+/// Returns the apps in the resource's `scopes` if its current status reports that all of them exist.
+pub fn matched_apps(resource: &Resource) -> impl Iterator<Item = NamespacedName> {
+    let is_matched = resource.conditions().iter().any(|condition| {
+        condition.type_ == SCOPES
+            && condition.status == "True"
+            && condition.observed_generation == resource.generation()
+    });
+    let scopes = resource.scopes().iter().filter(move |_| is_matched);
+    scopes.map(|scope| NamespacedName::new(resource.namespace(), scope))
 }
 
 /// Returns true if the status shows that an app in the resource's `scopes` has been missing for too

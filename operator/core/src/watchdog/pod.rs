@@ -4,11 +4,15 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use trilby_model::{DAPRD, ENABLED, enables_sidecar, opt_in, shared::INSTANCE};
 
-/// Label selector for pods that may lack a sidecar. The selector excludes pods with a label from
-/// the injector or the watchdog. The injector labels a pod after adding a sidecar or binding the
-/// pod to a shared instance. The watchdog labels a pod if it finds that the pod has a sidecar.
-pub const SELECTOR: &str =
-    "!dapr.io/sidecar-injected,!dapr.io/watchdog-patched,!trilby.dev/bound-to";
+/// Labels that exempt a pod from the watchdog. The injector labels a pod after adding a sidecar or
+/// binding the pod to a shared instance. The watchdog labels a pod if it finds that the pod has a
+/// sidecar.
+const EXEMPTING_LABELS: [&str; 4] = [
+    "dapr.io/sidecar-injected",
+    "dapr.io/watchdog-patched",
+    "trilby.dev/bound-to",
+    INSTANCE,
+];
 
 /// The watchdog's action for a pod.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,16 +26,17 @@ pub enum PodPlan {
     Missing(Option<OwnerReference>),
 }
 
-/// Returns true if the injector would inject a sidecar, judging by the pod's metadata. Evicting a
-/// pod that the injector skips is pointless, because its replacement would be skipped too.
-pub fn wants_sidecar(metadata: &ObjectMeta) -> bool {
+/// Returns true if the injector would inject a sidecar and no label shows that the pod has one.
+/// Evicting a pod that the injector skips is pointless, because its replacement would be skipped too.
+pub(crate) fn may_lack_sidecar(metadata: &ObjectMeta) -> bool {
     let labels = metadata.labels.as_ref();
     let has_label = |label: &str| labels.is_some_and(|labels| labels.contains_key(label));
-    metadata.annotations.as_ref().is_some_and(|annotations| {
+    let wants_sidecar = metadata.annotations.as_ref().is_some_and(|annotations| {
         let enabled = annotations.get(ENABLED);
         enabled.is_some_and(|value| enables_sidecar(value))
             && opt_in(annotations, has_label).is_some()
-    })
+    });
+    wants_sidecar && !EXEMPTING_LABELS.into_iter().any(has_label)
 }
 
 /// Returns the watchdog's action for a pod.
@@ -40,7 +45,7 @@ pub fn plan(pod: &Pod) -> PodPlan {
     let owner = owners.find(|owner| owner.controller == Some(true));
     // Static pods belong to the kubelet, and evicting them does not replace them.
     let is_static = owner.is_some_and(|owner| owner.kind == "Node");
-    if !wants_sidecar(&pod.metadata) || is_terminating(pod) || is_labeled(pod) || is_static {
+    if !may_lack_sidecar(&pod.metadata) || is_terminating(pod) || is_static {
         return PodPlan::Keep;
     }
     if has_sidecar(pod) {
@@ -55,15 +60,6 @@ fn is_terminating(pod: &Pod) -> bool {
         .as_ref()
         .and_then(|status| status.phase.as_deref());
     pod.metadata.deletion_timestamp.is_some() || matches!(phase, Some("Succeeded" | "Failed"))
-}
-
-/// Returns true if the pod has a label that exempts it from the watchdog. This repeats the check in
-/// `SELECTOR`, because a server may ignore selectors.
-fn is_labeled(pod: &Pod) -> bool {
-    let selected = SELECTOR.split(',').map(|term| term.trim_start_matches('!'));
-    let labels = pod.metadata.labels.as_ref();
-    let mut all = selected.chain([INSTANCE]);
-    all.any(|label| labels.is_some_and(|labels| labels.contains_key(label)))
 }
 
 /// Returns true if the pod has a daprd container. A native sidecar is an init container.

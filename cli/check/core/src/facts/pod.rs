@@ -11,7 +11,7 @@ use trilby_model::{
     pod::{SIDECAR_IMAGE, TEMPLATE_HASH, deployment_name},
 };
 use trilby_operator_core::{
-    configuration_refs::{CONFIG, first_field},
+    pods::{CONFIG, first_field},
     termination::{Failure, container_status, last_failure, start_failure},
     watchdog::{PodPlan, plan},
 };

@@ -126,7 +126,7 @@ fn written(fields: &Value, plan: &StatusPlan) -> Resource {
 fn healthy_component_status_is_written_once() {
     let fields = json!({});
     let plan = Known::all().plan(&component(&fields)).unwrap();
-    let next = next_check(&component(&fields), &plan.conditions, Timestamp::now());
+    let next = next_check(&plan.conditions, Timestamp::now());
     assert_eq!(next, None);
     let expected = [
         ("Valid", "True", "NoProblem"),
@@ -261,7 +261,7 @@ fn missing_app_is_a_problem_only_after_timeout() {
     assert_eq!(awaited.worsened, []);
     assert!(awaited.conditions[2].message.contains("app ID \"x\""));
     let awaiting = written(&fields, &awaited);
-    let next = next_check(&awaiting, &awaited.conditions, NOW.parse().unwrap());
+    let next = next_check(&awaited.conditions, NOW.parse().unwrap());
     assert_eq!(next, Some(APP_TIMEOUT));
     assert_eq!(known.plan(&awaiting), None);
     let overdue = known.plan_at(&awaiting, LATER).unwrap();
@@ -275,7 +275,6 @@ fn missing_app_is_a_problem_only_after_timeout() {
 #[case(Presence::Missing, NOW, 2)]
 #[case(Presence::Missing, "2026-01-01T00:00:30Z", 30)]
 #[case(Presence::Missing, LATER, 60)]
-#[case(with_key("s"), NOW, 120)]
 fn rechecks_missing_secret_with_backoff(
     #[case] presence: Presence,
     #[case] now: &str,
@@ -283,7 +282,7 @@ fn rechecks_missing_secret_with_backoff(
 ) {
     let resource = component(&secret_reference());
     let plan = Known::secret(presence).plan(&resource).unwrap();
-    let next = next_check(&resource, &plan.conditions, now.parse().unwrap());
+    let next = next_check(&plan.conditions, now.parse().unwrap());
     assert_eq!(next, Some(Duration::from_secs(seconds)));
 }
 
