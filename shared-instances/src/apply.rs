@@ -17,8 +17,8 @@ use crate::reconciler::{BLOCKED_RETRY_INTERVAL, ReconcileJob, Reconciler, entrop
 // === impl Reconciler ===
 
 impl Reconciler<'_> {
-    /// Applies the plan and updates the status. If applying fails, the error is written to the
-    /// status. The error is also returned, so that the reconciliation is retried.
+    /// Applies the plan and updates the status. If applying fails, the error is returned, so that
+    /// the reconciliation is retried. It is also written to the status, unless it may be transient.
     pub(crate) async fn apply(
         &mut self,
         plan: &Plan,
@@ -30,6 +30,9 @@ impl Reconciler<'_> {
         };
         let applied = self.build(plan, job, &mut outcome).await;
         if let Err(error) = &applied {
+            if self.may_be_transient(error) {
+                return applied;
+            }
             outcome.error = Some(chain(error));
             outcome.is_forbidden = error.is_forbidden();
         }
@@ -79,7 +82,7 @@ impl Reconciler<'_> {
             return Ok(());
         };
         let inputs = TemplateInputs {
-            secrets: self.context.may_read_secrets(plan).await,
+            secrets: self.context.may_read_secrets(plan).await?,
             daprd_token: Some(tokens.daprd_digest()),
             ..job.decision.inputs.clone()
         };

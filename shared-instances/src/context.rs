@@ -11,11 +11,13 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use serde::de::DeserializeOwned;
 use trilby_identity::TrustAnchors;
-use trilby_k8s::{ConfigMapData, Events};
+use trilby_k8s::{ConfigMapData, Events, is_forbidden};
 use trilby_model::shared::MODE;
 use trilby_runtime::{Backoff, chain};
 use trilby_shared_instances_core::{Gateway, Peers, Plan};
 use trilby_sidecar::{EnvironmentError, SidecarConfig};
+
+use crate::error::{ReconcileError, failed};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// Path of the service account token. If this file exists in the controller's own container, the
@@ -139,32 +141,28 @@ impl Context {
     }
 
     /// Returns true if the service accounts of all workloads that use the instance may read all
-    /// Secrets in the namespace. Returns false if no workload uses the instance, or if an access
-    /// review fails.
-    pub(crate) async fn may_read_secrets(&self, plan: &Plan) -> bool {
+    /// Secrets in the namespace. Returns false if no workload uses the instance.
+    ///
+    /// # Errors
+    /// Fails if the API server cannot answer. Assuming a denial would take the Secrets away from a
+    /// running instance. If this controller may not ask, the result is false.
+    pub(crate) async fn may_read_secrets(&self, plan: &Plan) -> Result<bool, ReconcileError> {
         for account in plan.accounts() {
-            if !self
-                .account_may_read_secrets(&plan.namespace, account)
-                .await
-            {
-                return false;
+            match self.review_secret_access(&plan.namespace, account).await {
+                Ok(true) => {}
+                Ok(false) => return Ok(false),
+                Err(error) if is_forbidden(&error) => {
+                    tracing::warn!(
+                        error = chain(&error),
+                        account,
+                        "failed to check whether service account may read Secrets; assuming it may not"
+                    );
+                    return Ok(false);
+                }
+                Err(error) => return Err(failed("review the access to Secrets", error)),
             }
         }
-        !plan.accounts().is_empty()
-    }
-
-    async fn account_may_read_secrets(&self, namespace: &str, account: &str) -> bool {
-        self.review_secret_access(namespace, account)
-            .await
-            .unwrap_or_else(|error| {
-                let error = chain(&error);
-                tracing::warn!(
-                    error,
-                    account,
-                    "failed to check whether service account may read Secrets; assuming it may not"
-                );
-                false
-            })
+        Ok(!plan.accounts().is_empty())
     }
 
     async fn review_secret_access(

@@ -28,6 +28,18 @@ impl ReconcileError {
     pub(crate) fn is_forbidden(&self) -> bool {
         matches!(self, Self::Api { source, .. } if is_forbidden(source))
     }
+
+    /// Returns true if a request failed for another reason than an invalid object.
+    pub(crate) fn may_be_transient(&self) -> bool {
+        match self {
+            Self::Api {
+                source: kube::Error::Api(status),
+                ..
+            } => !matches!(status.code, 400 | 422),
+            Self::Api { .. } => true,
+            Self::Json(_) | Self::Random | Self::Anchors => false,
+        }
+    }
 }
 
 /// Treats a write as done if its object was deleted or replaced in the meantime.

@@ -37,7 +37,8 @@ impl Reconciler<'_> {
             Err(source) => {
                 let error = failed("create a SharedInstance", source);
                 let note = chain(&error);
-                for requester in requesters.iter().filter(|_| error.is_forbidden()) {
+                let is_rejected = error.is_forbidden() && !self.may_be_transient(&error);
+                for requester in requesters.iter().filter(|_| is_rejected) {
                     let events = &self.context.events;
                     events
                         .warn_once(requester, "Bind", Reason::ObjectRejected, &note)

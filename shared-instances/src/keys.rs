@@ -20,7 +20,11 @@ impl Reconciler<'_> {
             return self.write_status(plan, SecretState::NotRead).await;
         }
         let secret = match self.write_secret(plan).await {
-            Err(error) if error.is_forbidden() => SecretState::Rejected(chain(&error)),
+            Err(error)
+                if error.is_forbidden() && !(plan.is_issued() && self.may_be_transient(&error)) =>
+            {
+                SecretState::Rejected(chain(&error))
+            }
             result => result?,
         };
         match secret {

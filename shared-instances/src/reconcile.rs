@@ -24,6 +24,8 @@ pub(crate) struct State {
     pub(crate) notices: Vec<Notice>,
     /// The last time at which the Secrets of all API keys were read.
     secrets_checked: Option<Instant>,
+    /// True if the last reconciliation failed.
+    has_failed: bool,
 }
 
 /// The result of one reconciliation.
@@ -51,11 +53,9 @@ pub(crate) async fn reconcile(
     let checks_secrets = state
         .secrets_checked
         .is_none_or(|time| time.elapsed() >= SECRET_CHECK_INTERVAL);
-    if checks_secrets {
-        state.secrets_checked = Some(Instant::now());
-    }
     let mut reconciler = Reconciler {
         checks_secrets,
+        is_retry: state.has_failed,
         context: &context,
         app: &app,
         applied: &mut state.applied,
@@ -63,6 +63,11 @@ pub(crate) async fn reconcile(
     };
     let result = run(&mut reconciler, job).await;
     let result = result.map(|()| reconciler.requeue_after);
+    // A check that failed is repeated once, with the first retry.
+    if checks_secrets && (result.is_ok() || state.has_failed) {
+        state.secrets_checked = Some(Instant::now());
+    }
+    state.has_failed = result.is_err();
     Reconciled { app, state, result }
 }
 

@@ -35,6 +35,8 @@ pub(crate) struct Reconciler<'a> {
     pub(crate) applied: &'a mut AppliedObjects,
     /// True if the Secrets of issued API keys are read again, and repaired if necessary.
     pub(crate) checks_secrets: bool,
+    /// True if the previous reconciliation of the app failed.
+    pub(crate) is_retry: bool,
     /// Time until the app must be reconciled again.
     pub(crate) requeue_after: Option<Duration>,
 }
@@ -48,6 +50,12 @@ impl Reconciler<'_> {
             self.requeue_after
                 .map_or(after, |current| current.min(after)),
         );
+    }
+
+    /// Returns true for the first failed request. A starting API server refuses requests for about
+    /// a second, which must not change a status or cause an Event.
+    pub(crate) fn may_be_transient(&self, error: &ReconcileError) -> bool {
+        !self.is_retry && error.may_be_transient()
     }
 
     pub(crate) fn objects(&self, key: &LocalObjectKey) -> Api<DynamicObject> {

@@ -80,6 +80,7 @@ async fn changes_strategy_only_if_trilby_owns_it(#[case] manager: &str, #[case] 
     let app = app();
     let reconciler = Reconciler {
         checks_secrets: true,
+        is_retry: false,
         context: &context,
         app: &app,
         applied: &mut applied,
@@ -125,6 +126,24 @@ async fn reports_failure_in_status_and_returns_it() {
     );
 }
 
+#[tokio::test]
+async fn reports_failed_request_only_when_it_repeats() {
+    let registry = with_instance(&json!({}), &json!({}));
+    let script = scripted_api(|_, _| (403, json!({"kind": "Status", "code": 403})));
+    let context = context_with_anchors(&script);
+    let first = reconcile(
+        Arc::clone(&context),
+        app(),
+        job(&registry),
+        State::default(),
+    )
+    .await;
+    assert!(first.result.is_err());
+    assert_eq!(script.calls(), ["GET"]);
+    reconcile(context, app(), job(&registry), first.state).await;
+    assert_eq!(script.calls(), ["GET", "GET", APPLY]);
+}
+
 #[rstest]
 #[case::patched(200, true)]
 #[case::deleted(404, true)]
@@ -143,6 +162,7 @@ async fn handover_skips_deleted_or_replaced_services(#[case] code: u16, #[case] 
     let app = app();
     let reconciler = Reconciler {
         checks_secrets: true,
+        is_retry: false,
         context: &context,
         app: &app,
         applied: &mut applied,
