@@ -274,10 +274,11 @@ dapr_rbac:
     # Namespace whose `default` service account may read Secrets if `dapr_rbac.secretReader.enabled`
     # is true.
     namespace: default
-  # Create a ValidatingAdmissionPolicy that lets the injector and the operator change only the
-  # `caBundle` of their webhooks. The policy requires Kubernetes 1.30 and is omitted on older
-  # clusters.
-  webhookPolicy: {enabled: true}
+  # Create ValidatingAdmissionPolicies that limit the patches of the injector, the operator and sentry
+  # to the fields that they need. The policies require Kubernetes 1.30 and are omitted on older
+  # clusters. Without them, sentry sets no pod condition, and the injector does not end the back-off
+  # of workloads after an outage.
+  admissionPolicies: {enabled: true}
   serviceAccount:
     # Annotations for the injector's service account.
     injector: {annotations: {}}

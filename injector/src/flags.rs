@@ -22,6 +22,9 @@ pub struct Flags {
     /// Name of the mutating webhook configuration whose CA bundle the injector keeps up to date
     #[arg(long, default_value = "dapr-sidecar-injector")]
     pub webhook_name: String,
+    /// Namespace in which to retry refused pods after an outage (empty for all namespaces)
+    #[arg(long, default_value = "")]
+    pub watch_namespace: String,
     /// Path of a kubeconfig file to use instead of the pod's service account
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,

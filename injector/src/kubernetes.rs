@@ -4,26 +4,35 @@
 use std::time::Duration;
 
 use futures::Stream;
-use http::{Request, header::ACCEPT};
+use http::{Request, header::CONTENT_TYPE};
+use k8s_openapi::api::core::v1::Event as CoreEvent;
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
 use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::json;
+use tokio::time::Instant;
 use trilby_config::name::is_label;
-use trilby_injector_core::{Account, BarePod, WITHOUT_DAPR};
-use trilby_k8s::{Event, is_forbidden, is_missing, watch_optional};
+use trilby_injector_core::{Account, RETRIED_AT};
+use trilby_k8s::{Event, is_forbidden, is_missing, scoped_api, watch_optional};
+use trilby_runtime::{Backoff, chain};
 use trilby_sidecar::Component;
 
-use crate::namespaces::Metadata;
+use crate::{namespaces::Metadata, webhook::PROBE_PATH};
 
-/// Timeout of one API call. The timeout is short because startup and each admission review must
-/// finish within ten seconds.
+/// Timeout of one API call. The timeout is short because an admission review must finish within ten
+/// seconds.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of objects per page of a list request.
 const PAGE_SIZE: usize = 500;
-/// `Accept` header value that requests a list with only the metadata of each object.
-const METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
+/// Initial and maximum delay before a failed call is repeated during startup.
+const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5)];
+/// How long a call is repeated during startup while it is forbidden. An API server returns 403
+/// while it starts, and while an installer replaces the RBAC objects.
+const FORBIDDEN_PATIENCE: Duration = Duration::from_secs(90);
+/// Scheme, name and port of the injector's Service, as the API server's proxy expects them.
+const SERVICE: &str = "https:dapr-sidecar-injector:443";
 /// Name of the control plane's Configuration.
 const CONFIGURATION: &str = "daprsystem";
 
@@ -137,15 +146,36 @@ impl Kubernetes {
         }
     }
 
-    /// Returns an Event publisher for the injector.
-    pub fn events(&self) -> trilby_k8s::Events {
-        trilby_k8s::Events::new(self.0.clone(), "dapr.io/sidecar-injector")
+    /// Lists the Events with the given reason in `namespace`, or in all namespaces.
+    pub(crate) fn events(
+        &self,
+        namespace: Option<&str>,
+        reason: &str,
+    ) -> impl Stream<Item = Result<CoreEvent, kube::Error>> + Send + use<> {
+        let params = ListParams::default().fields(&format!("reason={reason}"));
+        trilby_k8s::list(scoped_api(self.0.clone(), namespace), params)
+    }
+
+    /// Makes the API server call the injector's Service in `namespace`.
+    pub(crate) async fn probe_webhook(&self, namespace: &str) -> Result<(), CallError> {
+        let path = format!("/api/v1/namespaces/{namespace}/services/{SERVICE}/proxy{PROBE_PATH}");
+        let request = Request::get(path).body(Vec::new());
+        self.text("call the injector", request).await.map(drop)
+    }
+
+    /// Updates an annotation through the `status` subresource at `path`, which cannot change the
+    /// workload's spec. A condition would break scripts that read the first condition of a Job.
+    pub(crate) async fn mark_retried(&self, path: &str) -> Result<(), CallError> {
+        let now = trilby_runtime::now().to_string();
+        let patch = json!({"metadata": {"annotations": {RETRIED_AT: now}}});
+        let request = Request::patch(path).header(CONTENT_TYPE, "application/merge-patch+json");
+        let request = request.body(patch.to_string().into_bytes());
+        self.text("annotate the workload", request).await.map(drop)
     }
 
     /// Watches the metadata of all namespaces. The stream never ends. It yields `None` if the
-    /// injector may not list namespaces, as with `global.rbac.namespaced`.
+    /// injector may not list namespaces, as with the RBAC rules of Dapr's chart.
     pub fn namespaces(&self) -> impl Stream<Item = Option<Event<Metadata>>> + Send + use<> {
-        let is_unavailable = |error: &kube::Error| is_forbidden(error) || is_missing(error);
         let api = Api::all(self.0.clone());
         watch_optional(
             api,
@@ -177,22 +207,6 @@ impl Kubernetes {
         Ok(list.items.unwrap_or_default())
     }
 
-    /// Lists the pods in `namespace` that have no sidecar and are not bound to a shared instance.
-    /// Returns only the first page of results.
-    ///
-    /// # Errors
-    /// Returns an error if `namespace` is not a valid name, or if the API call fails or times out.
-    pub async fn pods_without_sidecar(&self, namespace: &str) -> Result<Vec<BarePod>, CallError> {
-        let action = "list pods";
-        validate_namespace(action, namespace)?;
-        let path = format!(
-            "/api/v1/namespaces/{namespace}/pods?limit={PAGE_SIZE}&labelSelector={WITHOUT_DAPR}"
-        );
-        let request = Request::builder().uri(path).header(ACCEPT, METADATA);
-        let list: List<BarePod> = self.read(action, request.body(Vec::new())).await?;
-        Ok(list.items.unwrap_or_default())
-    }
-
     /// Returns true if mTLS is enabled in the control plane's Configuration. Also returns true if
     /// the field or the whole Configuration is missing.
     ///
@@ -210,17 +224,18 @@ impl Kubernetes {
         Ok(mtls.and_then(|mtls| mtls.enabled).unwrap_or(true))
     }
 
-    /// Watches the control plane's Configuration. The stream never ends.
+    /// Watches the control plane's Configuration. The stream never ends. It yields `None` if the
+    /// injector may not watch the Configuration.
     pub fn configuration(
         &self,
         namespace: &str,
-    ) -> impl Stream<Item = Event<DynamicObject>> + Send + use<> {
+    ) -> impl Stream<Item = Option<Event<DynamicObject>>> + Send + use<> {
         let kind = GroupVersionKind::gvk("dapr.io", "v1alpha1", "Configuration");
         let kind = ApiResource::from_gvk(&kind);
         let api = Api::namespaced_with(self.0.clone(), namespace, &kind);
         let name = format!("metadata.name={CONFIGURATION}");
         let params = ListParams::default().fields(&name);
-        trilby_k8s::watch_reduced(api, "Configuration", params, Some)
+        watch_optional(api, "Configuration", params, is_unavailable, Some)
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(
@@ -228,16 +243,9 @@ impl Kubernetes {
         action: &'static str,
         path: &str,
     ) -> Result<T, CallError> {
-        self.read(action, Request::builder().uri(path).body(Vec::new()))
-            .await
-    }
-
-    async fn read<T: DeserializeOwned>(
-        &self,
-        action: &'static str,
-        request: http::Result<Request<Vec<u8>>>,
-    ) -> Result<T, CallError> {
-        let text = self.text(action, request).await?;
+        let text = self
+            .text(action, Request::get(path).body(Vec::new()))
+            .await?;
         serde_json::from_str(&text).map_err(|error| CallError {
             action,
             source: CallCause::Api(Box::new(kube::Error::SerdeError(error))),
@@ -255,6 +263,38 @@ impl Kubernetes {
         let response = response.map_err(|_| failed(CallCause::Timeout))?;
         response.map_err(|error| failed(CallCause::Api(Box::new(error))))
     }
+}
+
+/// Repeats `call` while it fails because of the API server's state. Startup uses this function, so
+/// that the injector neither exits nor assumes a default because of a transient error. The injector
+/// is not ready meanwhile, and the replicas that are already running keep serving.
+pub(crate) async fn until_answered<T, F>(call: impl Fn() -> F) -> Result<T, CallError>
+where
+    F: Future<Output = Result<T, CallError>>,
+{
+    let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
+    let mut first_forbidden = None;
+    loop {
+        let error = match call().await {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        let may_pass = if error.is_forbidden() {
+            first_forbidden.get_or_insert_with(Instant::now).elapsed() < FORBIDDEN_PATIENCE
+        } else {
+            error.is_transient()
+        };
+        if !may_pass {
+            return Err(error);
+        }
+        let error = chain(&error);
+        tracing::warn!(error, "failed to call the API server; retrying");
+        backoff.wait().await;
+    }
+}
+
+fn is_unavailable(error: &kube::Error) -> bool {
+    is_forbidden(error) || is_missing(error)
 }
 
 /// Validates a namespace name before it is used in a URL path. The name comes from an untrusted
@@ -285,7 +325,16 @@ impl Version {
 // === impl CallError ===
 
 impl CallError {
-    fn is_not_found(&self) -> bool {
+    /// Returns true if the API server is unreachable, overloaded or failing.
+    fn is_transient(&self) -> bool {
+        match (&self.source, self.status()) {
+            (_, Some(code)) => matches!(code, 401 | 408 | 429 | 500..),
+            (CallCause::Api(error), None) => !matches!(**error, kube::Error::SerdeError(_)),
+            (cause, None) => matches!(cause, CallCause::Timeout),
+        }
+    }
+
+    pub(crate) fn is_not_found(&self) -> bool {
         self.status() == Some(404)
     }
 

@@ -6,26 +6,28 @@
 //! API server ── POST /mutate ──> webhook ── trilby-injector-core decides
 //!                                  ├─ anchors     reloads the trust anchors file
 //!                                  ├─ namespaces  watches namespace annotations
-//!                                  ├─ mtls        watches and polls the Configuration daprsystem
-//!                                  ├─ events      queues Events for the owners of skipped pods
-//!                                  └─ API         lists Components, only for pods that request them
-//! start ── trust anchors ──> caBundle of the webhook configuration, on change and periodically
+//!                                  ├─ mtls        watches the Configuration daprsystem
+//!                                  └─ components  lists Components, only for pods that request them
+//! start ── trust anchors ──> caBundle of the webhook configuration, on every change
+//! retries ── after an outage ──> workloads whose pods were refused
 //! ```
 //!
 //! An admission review makes no network calls, unless the pod requests the pluggable Components of
 //! its namespace.
 
-pub mod events;
+mod components;
 mod flags;
 pub mod kubernetes;
 mod metrics;
 pub mod mtls;
 pub mod namespaces;
 pub mod preview;
+mod retries;
 mod settings;
 mod start;
 pub mod webhook;
 
+pub use components::Components;
 pub use flags::{Command, Flags};
 pub use kubernetes::Kubernetes;
 pub use metrics::Metrics;

@@ -1,8 +1,8 @@
 //! A background task that tracks whether new sidecars should use mTLS.
 //!
 //! The injector reads the control plane's Configuration again whenever a watch reports a change.
-//! The injector also polls, because Dapr's chart grants `get` permission on the Configuration but
-//! not `watch`.
+//! It polls only after a failed read, and if it cannot watch. Dapr's chart grants `get` permission
+//! on the Configuration but not `watch`.
 
 use std::{convert::Infallible, pin::pin, time::Duration};
 
@@ -10,17 +10,23 @@ use futures::StreamExt;
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::Kubernetes;
+use crate::{
+    Kubernetes,
+    kubernetes::{CallError, until_answered},
+};
 
 /// Interval between reads of the Configuration. Polling is the fallback for when the Configuration
 /// cannot be watched.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Reads the initial mTLS setting. If the read fails, mTLS is assumed to be enabled, which is the
-/// safe default.
+/// Reads the initial mTLS setting. If the read fails permanently, mTLS is assumed to be enabled,
+/// which is the safe default.
 pub async fn read(kubernetes: &Kubernetes, namespace: &str) -> watch::Sender<bool> {
     let enabled = watch::Sender::new(true);
-    refresh(kubernetes, namespace, &enabled).await;
+    update(
+        &enabled,
+        until_answered(|| kubernetes.mtls(namespace)).await,
+    );
     enabled
 }
 
@@ -36,18 +42,22 @@ pub async fn follow(
     stopping: CancellationToken,
 ) -> Result<(), Infallible> {
     let mut changes = pin!(kubernetes.configuration(&namespace));
+    let mut is_watched = false;
+    let mut is_current = false;
     loop {
         tokio::select! {
             () = stopping.cancelled() => return Ok(()),
-            () = sleep(POLL_INTERVAL) => {}
-            Some(_) = changes.next() => {}
+            () = sleep(POLL_INTERVAL), if !(is_watched && is_current) => {}
+            Some(change) = changes.next() => is_watched = change.is_some(),
         }
-        refresh(&kubernetes, &namespace, &enabled).await;
+        let read = kubernetes.mtls(&namespace).await;
+        is_current = read.is_ok();
+        update(&enabled, read);
     }
 }
 
-async fn refresh(kubernetes: &Kubernetes, namespace: &str, enabled: &watch::Sender<bool>) {
-    match kubernetes.mtls(namespace).await {
+fn update(enabled: &watch::Sender<bool>, read: Result<bool, CallError>) {
+    match read {
         Ok(current) => {
             if enabled.send_replace(current) != current {
                 tracing::info!(

@@ -6,7 +6,7 @@ use trilby_identity_core::TrustDomain;
 use trilby_injector_core::{Callers, PatternError};
 use trilby_sidecar::{EnvironmentError, SidecarConfig};
 
-use crate::Kubernetes;
+use crate::kubernetes::CallError;
 
 const TRUST_ANCHORS: &str = "/var/run/dapr.io/tls/ca.crt";
 
@@ -79,8 +79,8 @@ impl Settings {
 
     /// Disables the features that the cluster's Kubernetes version does not support. The API server
     /// would reject pods that use those features.
-    pub(crate) async fn fit_to(self, kubernetes: &Kubernetes) -> Self {
-        let version = kubernetes.version().await.unwrap_or_else(|error| {
+    pub(crate) fn fit_to(self, version: Result<(u32, u32), CallError>) -> Self {
+        let version = version.unwrap_or_else(|error| {
             tracing::warn!(%error, "failed to get Kubernetes version; assuming an old version");
             (0, 0)
         });

@@ -12,11 +12,11 @@ use trilby_model::rollout::IMAGES_CONFIG_MAP;
 use trilby_runtime::{Process, RootRefused};
 
 use crate::{
-    Flags, Kubernetes, Metrics, Settings, SettingsError,
-    events::{self, Events},
-    kubernetes::CallError,
+    Components, Flags, Kubernetes, Metrics, Settings, SettingsError,
+    kubernetes::{CallError, until_answered},
     mtls,
     namespaces::Namespaces,
+    retries::Retries,
     webhook::{self, Webhook},
 };
 
@@ -66,8 +66,8 @@ pub enum StartError {
 /// Starts all tasks of the injector, and returns once the webhook is listening.
 ///
 /// # Errors
-/// Returns an error if a setting is invalid, the process runs as root, the API server is
-/// unreachable, or the port cannot be bound.
+/// Returns an error if a setting is invalid, the process runs as root, the service accounts
+/// cannot be listed, or the port cannot be bound.
 pub async fn start(flags: Flags, process: Process) -> Result<(), StartError> {
     let settings = settings(&flags)?;
     trilby_runtime::refuse_root()?;
@@ -96,10 +96,12 @@ pub async fn start_with(
     // Start the slowest step first, so that key generation overlaps with the API calls below.
     let identity = request_identity(&process, &settings, anchors.clone())?;
     let kubernetes = Kubernetes::new(client.clone());
-    let settings = settings.fit_to(&kubernetes).await;
+    let settings = complete(settings, &kubernetes).await?;
+    let namespace = &settings.config.namespace;
+    let retries = Retries::new(kubernetes.clone(), namespace, &flags.watch_namespace);
 
     let images = follow_rollout_images(&process, &client, &settings).await;
-    let webhook = webhook(&process, &kubernetes, settings, anchors.clone(), images).await?;
+    let webhook = webhook(&process, &kubernetes, settings, anchors.clone(), images).await;
     // A pod that is admitted earlier would silently lack the defaults of its namespace.
     webhook.namespaces.synced().await;
     listed.ready();
@@ -107,10 +109,12 @@ pub async fn start_with(
     provided.ready();
     serve(&process, &flags, &identity, webhook::router(webhook)).await?;
     listening.ready();
+    process.spawn_until_stopping("retries", retries.clone().run());
     process.spawn_until_stopping("ca-bundle", async move {
         let on_attempt = |result: Result<(), &kube::Error>| {
             if result.is_ok() {
                 configured.ready();
+                retries.request();
             }
         };
         keep_ca_bundle::<MutatingWebhookConfiguration>(
@@ -153,39 +157,44 @@ fn request_identity(
     Ok(Provider::new(request, anchors)?.spawn(process))
 }
 
+/// Adds the UIDs of the allowed service accounts and the cluster's version to the settings.
+///
+/// This function must finish before the optional watches start. Every chart allows its calls, so a
+/// later 403 means that a permission is missing, not that the API server is still starting.
+async fn complete(mut settings: Settings, kubernetes: &Kubernetes) -> Result<Settings, CallError> {
+    let accounts = until_answered(|| kubernetes.service_accounts()).await?;
+    for missing in settings.callers.resolve(&accounts) {
+        tracing::debug!(
+            account = missing,
+            "allowed service account does not exist yet; matching it by name only"
+        );
+    }
+    Ok(settings.fit_to(until_answered(|| kubernetes.version()).await))
+}
+
 async fn webhook(
     process: &Process,
     kubernetes: &Kubernetes,
     settings: Settings,
     anchors: TrustAnchors,
     rollout_images: Option<ConfigMapData>,
-) -> Result<Webhook, CallError> {
+) -> Webhook {
     let Settings {
-        config,
-        mut callers,
-        ..
+        config, callers, ..
     } = settings;
-    let accounts = kubernetes.service_accounts().await?;
-    for missing in callers.resolve(&accounts) {
-        tracing::debug!(
-            account = missing,
-            "allowed service account does not exist yet; matching it by name only"
-        );
-    }
     let metrics = Metrics::default();
     process.metrics(|registry| metrics.register(registry));
-    Ok(Webhook {
+    Webhook {
         callers,
         anchors,
         rollout_images,
         namespaces: follow_namespaces(process, kubernetes),
-        events: publish_events(process, kubernetes),
         mtls: follow_mtls(process, kubernetes, &config.namespace).await,
         identity_token: TOKEN_PATHS.iter().any(|path| Path::new(path).exists()),
-        kubernetes: kubernetes.clone(),
+        components: Components::new(kubernetes.clone()),
         metrics,
         config,
-    })
+    }
 }
 
 /// Waits for the images of the current rollout, if sidecar rollouts are enabled. Without them, new
@@ -215,13 +224,6 @@ fn follow_namespaces(process: &Process, kubernetes: &Kubernetes) -> Namespaces {
         .follow(kubernetes.namespaces(), process.stopping());
     process.spawn("namespaces", task);
     namespaces
-}
-
-fn publish_events(process: &Process, kubernetes: &Kubernetes) -> Events {
-    let (events, owners) = events::queue();
-    let task = events::publish(kubernetes.clone(), owners, process.stopping());
-    process.spawn("events", task);
-    events
 }
 
 async fn follow_mtls(

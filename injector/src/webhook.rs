@@ -7,29 +7,31 @@ use axum::{
     Json, Router,
     body::Bytes,
     extract::{DefaultBodyLimit, State, rejection::BytesRejection},
-    http::{HeaderMap, StatusCode, header::CONTENT_TYPE},
+    http::{
+        HeaderMap, StatusCode,
+        header::{CONNECTION, CONTENT_TYPE},
+    },
     response::{IntoResponse, Response},
-    routing::any,
+    routing::{any, get},
 };
 use serde_json::{Value, value::RawValue};
 use tokio::sync::watch;
 use tracing::{Instrument, Span, field::Empty};
 use trilby_identity::TrustAnchors;
-use trilby_injector_core::{Callers, PodOwner, Review, admit};
+use trilby_injector_core::{Callers, Review, admit};
 use trilby_k8s::ConfigMapData;
 use trilby_sidecar::{
-    Candidate, Component, Denial, Injection, InjectionInputs, InjectionPlan, SidecarConfig, Skip,
-    Warning,
+    Candidate, Component, Denial, Destination, Injection, InjectionInputs, InjectionPlan,
+    SidecarConfig, Skip, Warning,
     shared::{Binding, take_over},
 };
 
-use crate::{
-    Kubernetes, Metrics, events::Events, kubernetes::CallError, metrics::Reason,
-    namespaces::Namespaces,
-};
+use crate::{Components, Metrics, kubernetes::CallError, metrics::Reason, namespaces::Namespaces};
 
 /// Kind of the `OpenFunction` resource. The webhook mutates only Pods and objects of this kind.
 const FUNCTION: &str = "Function";
+/// Path that the injector calls through the API server, to find out whether it is reachable.
+pub(crate) const PROBE_PATH: &str = "/reachable";
 /// Maximum size of a request body, in bytes. The API server accepts objects of up to 3 MiB, and a
 /// review is only slightly larger than its object.
 pub(crate) const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
@@ -57,10 +59,8 @@ pub struct Webhook {
     pub identity_token: bool,
     /// Sidecar defaults from namespace annotations.
     pub namespaces: Namespaces,
-    /// Queue for Events about pods that did not get a sidecar.
-    pub events: Events,
-    /// Client used to list Components.
-    pub kubernetes: Kubernetes,
+    /// Source of the Components that define pluggable component containers.
+    pub components: Components,
     /// Counters of injection requests and their results.
     pub metrics: Metrics,
 }
@@ -69,8 +69,14 @@ pub struct Webhook {
 pub fn router(webhook: Webhook) -> Router {
     Router::new()
         .route("/mutate", any(mutate))
+        .route(PROBE_PATH, get(probe))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(Arc::new(webhook))
+}
+
+/// Closes the connection, because a `NetworkPolicy` may block only new connections.
+async fn probe() -> impl IntoResponse {
+    [(CONNECTION, "close")]
 }
 
 async fn mutate(
@@ -136,7 +142,14 @@ impl Webhook {
             .as_ref()
             .and_then(|data| data.borrow().clone());
         let config = self.config.with_rollout_images(images);
-        let admission = admit(&review.request, &self.callers, &config, &defaults);
+        let anchors = self.anchors.ready().await;
+        let destination = Destination {
+            namespace: &review.request.namespace,
+            config: &config,
+            trust_anchors: anchors.pem(),
+        };
+        let admission = admit(&review.request, &self.callers, &config, &defaults)
+            .refresh(review.request.object, destination);
         let app_id = admission.app_id;
         Span::current().record("app_id", &app_id);
         match admission.plan {
@@ -176,8 +189,8 @@ impl Webhook {
             );
             Denial::Components(error.to_string())
         };
-        self.kubernetes
-            .components(candidate.namespace())
+        self.components
+            .list(candidate.namespace())
             .await
             .map_err(denied)
     }
@@ -218,16 +231,12 @@ impl Webhook {
         skip: Skip,
         warnings: &[Warning],
     ) -> Response {
-        if !warnings.is_empty() {
-            self.events.enqueue(PodOwner::of(&review.request));
-        }
         if matches!(skip, Skip::NotAPod | Skip::Unauthorized) {
             let user = truncate(&review.request.user_info.username);
             tracing::error!(user, "skipped sidecar injection: {skip}");
             self.metrics.failed(app_id, Reason::PodPatch);
-        } else {
-            log_warnings(warnings);
         }
+        log_warnings(warnings);
         Json(review.allow(warnings)).into_response()
     }
 

@@ -134,7 +134,7 @@ dapr_rbac:
       annotations: ["object",{}]
     sharedInstances:
       annotations: ["object",{}]
-  webhookPolicy:
+  admissionPolicies:
     enabled: ["boolean",true]
 dapr_rollouts:
   affinity: ["object",{}]

@@ -145,11 +145,17 @@ rules:
     resources: [components]
     verbs: [get, list]
   - apiGroups: [""]
-    resources: [pods]
-    verbs: [list]
-  - apiGroups: [events.k8s.io]
     resources: [events]
-    verbs: [create, patch]
+    verbs: [list]
+  - apiGroups: [""]
+    resources: [replicationcontrollers/status]
+    verbs: [get, patch]
+  - apiGroups: [apps]
+    resources: [replicasets/status, statefulsets/status, daemonsets/status]
+    verbs: [get, patch]
+  - apiGroups: [batch]
+    resources: [jobs/status]
+    verbs: [get, patch]
 ---
 # Source: dapr/charts/dapr_rbac/templates/operator.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -173,10 +179,10 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # Get the Secrets that Dapr resources refer to, by name only.
+  # Get the Secrets that Dapr resources refer to, and watch the metadata of Secrets for changes.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get]
+    verbs: [get, list, watch]
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, update, patch, delete]
@@ -403,6 +409,10 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [dapr-trust-bundle]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [services/proxy]
+    resourceNames: ["https:dapr-sidecar-injector:443"]
     verbs: [get]
 ---
 # Source: dapr/charts/dapr_rbac/templates/operator.yaml
@@ -1661,8 +1671,7 @@ webhooks:
         operator: DoesNotExist
     failurePolicy: Fail
     reinvocationPolicy: IfNeeded
-    # The injector publishes Events, except for dry-run requests.
-    sideEffects: NoneOnDryRun
+    sideEffects: None
     admissionReviewVersions: [v1, v1beta1]
 ---
 # Source: dapr/charts/dapr_operator/templates/dapr_operator_webhook_config.yaml
@@ -1717,7 +1726,7 @@ spec:
     controlPlaneTrustDomain: "cluster.local"
     sentryAddress: "dapr-sentry.dapr-system.svc.cluster.local:443"
 ---
-# Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
+# Source: dapr/charts/dapr_rbac/templates/policies.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -1762,7 +1771,88 @@ spec:
       message: the Dapr control plane may change only clientConfig.caBundle of its webhook
       reason: Forbidden
 ---
-# Source: dapr/charts/dapr_rbac/templates/webhook_policy.yaml
+# Source: dapr/charts/dapr_rbac/templates/policies.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-pod-status
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [pods/status]
+        operations: [UPDATE]
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-sentry']
+  validations:
+    - expression: >-
+        [[dyn(object).?metadata.orValue({}), dyn(oldObject).?metadata.orValue({})]].all(maps,
+        maps.all(each, each.all(key, key in ['managedFields']
+        || key in maps[0] && key in maps[1] && maps[0][key] == maps[1][key])))
+        &&
+        [[dyn(object).?status.orValue({}), dyn(oldObject).?status.orValue({})]].all(maps,
+        maps.all(each, each.all(key, key in ['conditions']
+        || key in maps[0] && key in maps[1] && maps[0][key] == maps[1][key])))
+        && object.status.?conditions.orValue([]).filter(each, each.type != 'trilby.dev/TrustAnchorsExpiring')
+        == oldObject.status.?conditions.orValue([]).filter(each, each.type != 'trilby.dev/TrustAnchorsExpiring')
+      message: sentry may change only the condition trilby.dev/TrustAnchorsExpiring of a pod
+      reason: Forbidden
+---
+# Source: dapr/charts/dapr_rbac/templates/policies.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-workload-status
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: ["replicationcontrollers/status"]
+        operations: [UPDATE]
+      - apiGroups: ["apps"]
+        apiVersions: [v1]
+        resources: ["replicasets/status","statefulsets/status","daemonsets/status"]
+        operations: [UPDATE]
+      - apiGroups: ["batch"]
+        apiVersions: [v1]
+        resources: ["jobs/status"]
+        operations: [UPDATE]
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-injector']
+  validations:
+    - expression: >-
+        [[dyn(object).?metadata.orValue({}), dyn(oldObject).?metadata.orValue({})]].all(maps,
+        maps.all(each, each.all(key, key in ['managedFields', 'annotations']
+        || key in maps[0] && key in maps[1] && maps[0][key] == maps[1][key])))
+        &&
+        [[dyn(object).?metadata.?annotations.orValue({}), dyn(oldObject).?metadata.?annotations.orValue({})]].all(maps,
+        maps.all(each, each.all(key, key in ['trilby.dev/pod-creation-retried-at']
+        || key in maps[0] && key in maps[1] && maps[0][key] == maps[1][key])))
+        && object.?status == oldObject.?status
+      message: the injector may change only the annotation trilby.dev/pod-creation-retried-at of a workload
+      reason: Forbidden
+---
+# Source: dapr/charts/dapr_rbac/templates/policies.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -1775,4 +1865,34 @@ metadata:
     app.kubernetes.io/version: '1.18.2-trilby.1'
 spec:
   policyName: dapr-webhook-configurations
+  validationActions: [Deny]
+---
+# Source: dapr/charts/dapr_rbac/templates/policies.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-pod-status
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.1'
+spec:
+  policyName: dapr-pod-status
+  validationActions: [Deny]
+---
+# Source: dapr/charts/dapr_rbac/templates/policies.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-workload-status
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.2-trilby.1'
+spec:
+  policyName: dapr-workload-status
   validationActions: [Deny]

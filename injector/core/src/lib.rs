@@ -1,16 +1,17 @@
 //! Decides how the injector responds to an `AdmissionReview`. This crate does no I/O.
 //!
 //! [`admit`] checks the kind of the object and authorizes the caller. `trilby-sidecar` then builds
-//! the patch, and [`Review`] encodes the response.
+//! the patch, and [`Review`] encodes the response. [`RetrySchedule`] and [`Suspects`] decide which
+//! workloads retry pod creation after an outage.
 
 mod admission;
 mod callers;
 mod glob;
-mod notice;
+mod retries;
 mod review;
 
 pub use admission::admit;
 pub use callers::{Account, Callers, PatternError};
 pub use glob::{Glob, GlobError};
-pub use notice::{BarePod, Notice, PodOwner, WITHOUT_DAPR};
+pub use retries::{Evidence, RETRIED_AT, RetrySchedule, Suspects, Workload};
 pub use review::{GroupVersionKind, Request, Response, Review, ReviewError, UserInfo};

@@ -41,9 +41,6 @@ pub struct Request<'a> {
     /// The user who sent the request to the API server.
     #[serde(default, deserialize_with = "nullable")]
     pub user_info: UserInfo,
-    /// True if the API server will not persist the object.
-    #[serde(default, deserialize_with = "nullable")]
-    pub dry_run: bool,
     /// The object being admitted, as unparsed JSON.
     #[serde(borrow)]
     pub object: Option<&'a RawValue>,

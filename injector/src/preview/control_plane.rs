@@ -7,10 +7,10 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
 use kube::core::{Selector, SelectorExt};
-use serde_json::Value;
+use serde_json::{Value, value::to_raw_value};
 use trilby_config::truthy;
 use trilby_sidecar::{
-    Candidate, Component, InjectionInputs, InjectionPlan, Warning, shared::Binding,
+    Candidate, Component, Destination, InjectionInputs, InjectionPlan, Warning, shared::Binding,
 };
 
 use super::{
@@ -70,7 +70,7 @@ impl ControlPlane {
         let scheduler = scheduler && deployed.get(SCHEDULER).is_none_or(|on| truthy(on));
         let mut settings = Settings::read(&lookup, "", scheduler)?;
         if let Some(kubernetes) = kubernetes {
-            settings = settings.fit_to(kubernetes).await;
+            settings = settings.fit_to(kubernetes.version().await);
         }
         Ok(Self {
             namespaces: selector(webhook.namespace_selector),
@@ -97,6 +97,12 @@ impl ControlPlane {
         let name = pod["metadata"]["namespace"].as_str().unwrap_or_default();
         let subject = subject(object, name);
         let admission = trilby_sidecar::preview(&pod, &self.settings.config, &namespace.defaults)?;
+        let destination = Destination {
+            namespace: name,
+            config: &self.settings.config,
+            trust_anchors: &self.inputs.trust_anchors,
+        };
+        let admission = admission.refresh(Some(&to_raw_value(&pod)?), destination);
         match admission.plan {
             InjectionPlan::Skip(skip, warnings) => {
                 let headline = format!("{subject}: no sidecar: {skip}");
@@ -111,7 +117,7 @@ impl ControlPlane {
                 self.injected(*candidate, namespace, pod, headline).await
             }
             InjectionPlan::Amend(injection) => {
-                let headline = format!("{subject}: existing sidecar adapted to added containers");
+                let headline = format!("{subject}: the pod already has a sidecar");
                 Outcome::patched(pod, headline, Vec::new(), injection)
             }
             InjectionPlan::Bind(binding) => self.bound(*binding, namespace, pod, &subject),

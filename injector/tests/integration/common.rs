@@ -9,14 +9,13 @@ use tokio::sync::watch;
 use trilby_identity::TrustAnchors;
 use trilby_identity_core::TrustBundle;
 use trilby_injector::{
-    Kubernetes, Metrics, Settings, events, namespaces::Namespaces, webhook::Webhook,
+    Components, Kubernetes, Metrics, Settings, namespaces::Namespaces, webhook::Webhook,
 };
 
 /// A request to the fake API server. `line` has the form `GET /path?query`.
 pub(crate) struct Call {
     pub(crate) line: String,
     pub(crate) accept: String,
-    pub(crate) body: Vec<u8>,
 }
 
 /// Returns a client for a fake API server. The server passes each request to `handler` and responds
@@ -33,8 +32,7 @@ pub(crate) fn kubernetes(
             let accept = accept
                 .map_or("", |accept| accept.to_str().unwrap())
                 .to_owned();
-            let body = request.into_body().collect_bytes().await.unwrap().to_vec();
-            Ok::<_, Infallible>(response(handler(Call { line, accept, body })))
+            Ok::<_, Infallible>(response(handler(Call { line, accept })))
         }
     });
     Kubernetes::new(Client::new(service, "default"))
@@ -82,8 +80,7 @@ pub(crate) fn webhook(kubernetes: Kubernetes, mtls: bool, metrics: Metrics) -> W
         mtls: watch::Sender::new(mtls).subscribe(),
         identity_token: true,
         namespaces: Namespaces::default(),
-        events: events::queue().0,
-        kubernetes,
+        components: Components::new(kubernetes),
         metrics,
     }
 }

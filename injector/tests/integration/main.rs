@@ -3,9 +3,9 @@
 #![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
-mod events;
 mod namespaces;
 mod preview;
+mod retries;
 mod startup;
 mod upkeep;
 mod uptime;

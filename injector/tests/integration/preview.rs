@@ -41,8 +41,10 @@ fn template(annotations: &Value) -> Value {
 }
 
 fn job(annotations: &Value) -> Value {
+    let mut template = template(annotations);
+    template["spec"]["restartPolicy"] = "Never".into();
     json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "nightly"},
-        "spec": {"template": template(annotations)}})
+        "spec": {"template": template}})
 }
 
 #[test]

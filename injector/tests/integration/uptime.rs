@@ -8,11 +8,12 @@ use trilby_faults::{
     uptime::{assert_certified, command_line, free_port, sixty_days},
 };
 use trilby_injector::{Flags, Settings, start_with};
-use trilby_runtime::Service;
+use trilby_runtime::{Service, supervise};
 
 const SENTRY: &str = "spiffe://td/ns/dapr-system/dapr-sentry";
 const INJECTOR: &str = "spiffe://td/ns/dapr-system/dapr-injector";
-const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations";
+pub(crate) const WEBHOOKS: &str =
+    "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations";
 const DAY: Duration = Duration::from_hours(24);
 
 pub(crate) fn settings(sentry: &Sentry) -> Settings {
@@ -49,6 +50,22 @@ pub(crate) fn service(port: u16) -> (Service, Flags) {
         routes: axum::Router::new(),
     };
     (service, flags)
+}
+
+/// Runs an injector until `test` has finished.
+pub(crate) async fn with_injector(
+    sentry: &Sentry,
+    server: &ApiServer,
+    test: impl Future<Output = ()>,
+) {
+    let (service, flags) = service(free_port());
+    let settings = settings(sentry);
+    let client = server.client();
+    let start = |process| start_with(settings, client, flags, process);
+    tokio::select! {
+        result = supervise(service, start) => unreachable!("the injector exited: {result:?}"),
+        () = test => {}
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,7 @@
 //! Tests the webhook's router in memory, without a network listener.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use axum::{
     Router,
     body::{Body, to_bytes},
@@ -11,6 +13,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 use trilby_injector::{Metrics, webhook::router};
+use trilby_runtime::CapturedLog;
 
 use crate::common::{Call, kubernetes, review, webhook};
 
@@ -318,4 +321,53 @@ async fn reports_metrics_under_dapr_names() {
             "{line} is not in\n{text}"
         );
     }
+}
+
+#[tokio::test]
+async fn log_line_of_a_review_identifies_its_app() {
+    let log = CapturedLog::start();
+    let review = review(&[("enabled", "yes"), ("app-id", "cart")]);
+    mutate(offline_router(), &review).await;
+
+    let line = log.find("no sidecar is injected").unwrap();
+    assert_eq!(line["namespace"], "default");
+    assert_eq!(line["app_id"], "cart");
+}
+
+#[tokio::test]
+async fn updates_the_sidecar_of_a_restored_pod() {
+    let mut review = review(&[]);
+    let original = patched(&review, &mutate(offline_router(), &review).await);
+    // Each router has its own root certificate.
+    let other_cluster = offline_router();
+    review["request"]["namespace"] = "restored".into();
+    let expected = patched(&review, &mutate(other_cluster.clone(), &review).await);
+    review["request"]["object"] = original;
+    let restored = patched(&review, &mutate(other_cluster, &review).await);
+    assert_eq!(restored, expected);
+}
+
+#[tokio::test]
+async fn uses_the_last_known_components_while_the_list_fails() {
+    let has_answered = AtomicBool::new(false);
+    let api = kubernetes(move |_| {
+        let container = json!({"name": "store", "image": "store"}).to_string();
+        let annotations = json!({"dapr.io/component-container": container});
+        let list = json!({"items": [{"metadata": {"name": "store", "annotations": annotations}}]});
+        (!has_answered.swap(true, Ordering::Relaxed)).then_some(list)
+    });
+    let router = router(webhook(api, true, Metrics::default()));
+    let mut review = review(&[("inject-pluggable-components", "true")]);
+    let first = mutate(router.clone(), &review).await;
+    assert_eq!(mutate(router.clone(), &review).await, first);
+    review["request"]["namespace"] = "unknown".into();
+    assert_eq!(mutate(router, &review).await["response"]["allowed"], false);
+}
+
+#[tokio::test]
+async fn each_probe_needs_a_new_connection() {
+    let request = Request::get("/reachable").body(Body::empty()).unwrap();
+    let response = offline_router().oneshot(request).await.unwrap();
+    assert_eq!(response.status(), StatusCode::OK);
+    assert_eq!(response.headers()["connection"], "close");
 }

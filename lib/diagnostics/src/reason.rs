@@ -326,8 +326,8 @@ reasons! { findings {
     SidecarMissing Critical
         "pods request a sidecar but are running without one. Either the injector was unavailable, \
          or the account that created the pods is not allowed to use the injector",
-        "restart the workload. If the sidecar is still missing, run `kubectl describe` on the \
-         workload and read the injector's Event";
+        "restart the workload. If the sidecar is still missing, add the account that creates the \
+         pods to `dapr_sidecar_injector.allowedServiceAccounts`. The injector's log names it";
     SidecarCrashing Critical
         "the daprd sidecar fails to start or keeps crashing. The message shows daprd's last error",
         "fix the error that the message shows. The most common cause is a misconfigured \
@@ -1015,10 +1015,6 @@ reasons! { findings {
          app. The operator keeps retrying",
         "fix the cause that the message reports, such as a quota, an admission policy, or an app \
          ID that starts with a digit";
-    SidecarSkipped Critical
-        "the injector added no sidecar to a pod that seems to request one",
-        "fix the cause that the message reports. Most often, the account that creates the pod is \
-         missing from `dapr_sidecar_injector.allowedServiceAccounts`";
     SentryNotReady Critical
         "sentry issues no certificates, because it is waiting for the Configuration `daprsystem` \
          or for a usable trust bundle",

@@ -11,7 +11,7 @@ use serde_json::{
 };
 use trilby_model::{APP_ID, app_id::check, shared::Names};
 
-use self::annotations::{missing_annotations, mode};
+use self::annotations::{missing_annotations, mode, opt_in_warnings};
 use crate::{
     Candidate, Defaults, Injection, SettingOrigin, SidecarConfig, Warning,
     amendment::amend,
@@ -21,7 +21,7 @@ use crate::{
     shared::Binding,
 };
 
-pub use self::{annotations::opt_in_warnings, denial::Denial};
+pub use self::denial::Denial;
 
 /// Maximum length of an app ID. The Service name `<app-id>-dapr` must fit into the 63 characters of
 /// a DNS label.

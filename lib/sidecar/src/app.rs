@@ -44,18 +44,18 @@ pub(crate) fn add_variables(
         .try_for_each(|variable| operations.add(&["spec", list, &index, "env", "-"], variable))
 }
 
-/// Adds `mount` to the container at `index`. Does nothing if the container already has a mount with
-/// the same name or path.
+/// Adds `mount` to the container at `index` in `list`. Does nothing if the container already has a
+/// mount with the same name or path.
 pub(crate) fn add_mount(
     operations: &mut Operations,
-    index: usize,
+    (list, index): (&str, usize),
     container: &Container,
     mount: &VolumeMount,
 ) -> Result<(), serde_json::Error> {
     let index = index.to_string();
     let mounts = &container.volume_mounts;
     if mounts.is_empty() {
-        return operations.add(&["spec", "containers", &index, "volumeMounts"], [mount]);
+        return operations.add(&["spec", list, &index, "volumeMounts"], [mount]);
     }
     if mounts
         .iter()
@@ -63,5 +63,5 @@ pub(crate) fn add_mount(
     {
         return Ok(());
     }
-    operations.add(&["spec", "containers", &index, "volumeMounts", "-"], mount)
+    operations.add(&["spec", list, &index, "volumeMounts", "-"], mount)
 }

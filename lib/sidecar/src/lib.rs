@@ -12,6 +12,8 @@
 //!   └─ Bind    Binding::bind(cluster) ─ Injection
 //! ```
 //!
+//! [`Admission::refresh`] then handles a sidecar that was copied from another namespace or cluster.
+//!
 //! The `pod` module parses only the few pod fields that affect injection. The `patch` module
 //! changes the pod through explicit JSON Patch operations. This design preserves fields from newer
 //! Kubernetes versions.
@@ -33,11 +35,13 @@ mod operations;
 mod options;
 mod patch;
 mod pod;
+mod restored;
 pub mod shared;
 mod shutdown;
 mod sidecar;
 mod sidecar_config;
 mod spelling;
+mod start_order;
 mod volumes;
 mod warning;
 pub mod workload;
@@ -45,7 +49,7 @@ pub mod workload;
 #[cfg(test)]
 mod testing;
 
-pub use admission::{Admission, Denial, InjectionPlan, Skip, opt_in_warnings, plan, preview};
+pub use admission::{Admission, Denial, InjectionPlan, Skip, plan, preview};
 pub use candidate::Candidate;
 pub use components::Component;
 pub use conflicts::NodeDns;
@@ -53,7 +57,8 @@ pub use defaults::{Defaults, Setting, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
 pub use injection::Injection;
 pub use listeners::Listener;
-pub use pod::{Metadata, Owner, PartialPod, Toleration, nullable};
+pub use pod::{Metadata, PartialPod, Toleration, nullable};
+pub use restored::Destination;
 pub use sidecar_config::{
     Actors, InjectionInputs, Native, PullPolicy, SecurityDefaults, SidecarConfig,
     TerminationMessagePolicy,

@@ -20,7 +20,7 @@ use crate::{Native, Setting, SettingOrigin, SidecarConfig, Warning, defaults::Se
 
 pub(crate) use self::{
     app::{App, PROTOCOL},
-    container::{Components, Container, Mount, Probe},
+    container::{Components, Container, Mount, Probe, START_BEFORE},
     env::{from_field, from_secret, plain},
     runtime::{
         CONFIGURATION, Limits, Listen, Log, SHORT_DELAY, SHUTDOWN_DELAY, Services, Shutdown,
@@ -72,11 +72,8 @@ impl Options {
         sources: SettingSources<'_>,
         config: &SidecarConfig,
     ) -> Self {
-        let native = match config.native {
-            Native::All => true,
-            Native::WhereNeeded => sources.pod.is_job_pod() || sources.pod.is_knative_pod(),
-            Native::None => false,
-        };
+        // `SidecarConfig::for_pod` has resolved `Native::WhereNeeded` for a pod that needs it.
+        let native = config.native == Native::All;
         let container = Container::read(reader, config.image_for(sources.pod), native);
         let daprd = Release::of(&container.image);
         Self {

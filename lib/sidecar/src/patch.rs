@@ -5,6 +5,7 @@ use std::slice;
 
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::{Volume, VolumeMount};
+use serde::Serialize;
 use trilby_model::{APP_ID, DAPRD, rollout::CHOSEN_IMAGE, shared::SIDECAR_INJECTED};
 
 use crate::{
@@ -19,6 +20,7 @@ use crate::{
 };
 
 const CONTAINERS: &str = "containers";
+const INIT_CONTAINERS: &str = "initContainers";
 /// Label that monitoring systems use to find pods whose daprd serves metrics.
 pub(crate) const METRICS_ENABLED: &str = "dapr.io/metrics-enabled";
 
@@ -38,7 +40,8 @@ impl Candidate {
         components: &[Component],
     ) -> Result<Injection, serde_json::Error> {
         let containers = self.component_containers(components);
-        let sockets = self.sockets(!containers.is_empty());
+        let component_count = containers.len();
+        let sockets = self.sockets(component_count > 0);
         let mounts = self.mounts(inputs, sockets.as_ref());
         let delay = self.shutdown_delay();
         let mut volumes = Volumes::of(&self.pod);
@@ -57,10 +60,11 @@ impl Candidate {
         let sidecar = self.sidecar(config, inputs, mounts, sockets.as_ref(), delay);
         let daprd = sidecar.container();
         self.warnings.extend(self.conflicts(&daprd));
-        operations.add(&["spec", self.list(), "-"], daprd)?;
+        self.warnings.extend(self.start_order_warning());
+        self.add_container(&mut operations, component_count, daprd)?;
         self.add_labels(&mut operations)?;
         self.add_annotations(&mut operations)?;
-        self.add_to_apps(&mut operations)?;
+        self.add_to_apps(&mut operations, component_count + 1)?;
         let delay_additions = delay
             .into_iter()
             .flat_map(|delay| delay.additions(&self.pod));
@@ -82,7 +86,7 @@ impl Candidate {
             operations.add(&["metadata", "labels"], serde_json::Map::new())?;
         }
         if self.is_native() && self.pod.spec.init_containers.is_empty() {
-            operations.add(&["spec", "initContainers"], [(); 0])?;
+            operations.add(&["spec", INIT_CONTAINERS], [(); 0])?;
         }
         Ok(())
     }
@@ -124,29 +128,26 @@ impl Candidate {
         }
     }
 
-    const fn is_native(&self) -> bool {
+    pub(crate) const fn is_native(&self) -> bool {
         self.options.container.native
     }
 
-    /// Returns true if the app containers should wait for daprd to start. They can wait only if
-    /// daprd is a native sidecar. They must not wait if daprd itself may wait for one of
-    /// them, for a mesh proxy or for a debugger client.
-    fn blocks_app_start(&self) -> bool {
-        let waits = self.containers(true).next().is_some()
-            || self.pod.has_companion()
-            || self.pod.has_late_proxy();
-        self.is_native() && !waits && self.options.listen.debug_port.is_none()
-    }
-
-    /// Returns the name of the pod's container list that will receive daprd. A native sidecar
-    /// becomes the last init container. The pod's own init containers therefore run before daprd,
-    /// as they do with a regular sidecar.
-    const fn list(&self) -> &'static str {
-        if self.is_native() {
-            "initContainers"
+    /// Adds daprd or a component container. `offset` is the number of containers that were added
+    /// before it.
+    fn add_container(
+        &self,
+        operations: &mut Operations,
+        offset: usize,
+        container: impl Serialize,
+    ) -> Result<(), serde_json::Error> {
+        let list = if self.is_native() {
+            INIT_CONTAINERS
         } else {
             CONTAINERS
-        }
+        };
+        let position = self.start_position().map(|first| first + offset);
+        let position = position.map_or_else(|| "-".to_owned(), |index| index.to_string());
+        operations.add(&["spec", list, &position], container)
     }
 
     fn add_labels(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
@@ -177,18 +178,29 @@ impl Candidate {
             .try_for_each(|(key, value)| operations.add(&["metadata", "annotations", key], value))
     }
 
-    fn add_to_apps(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
+    /// Adds the variables and the socket to the containers that can call daprd. `added` is the number
+    /// of containers that the patch has inserted before the later init containers.
+    fn add_to_apps(
+        &self,
+        operations: &mut Operations,
+        added: usize,
+    ) -> Result<(), serde_json::Error> {
+        let regular = self.containers(false);
+        let regular = regular.map(|(index, container)| ((CONTAINERS, index), container));
+        let later = self.later_init_containers();
+        let later = later.map(|(index, container)| ((INIT_CONTAINERS, index + added), container));
+        let apps: Vec<_> = regular.chain(later).collect();
         let variables = app::variables(&self.options);
-        for (index, container) in self.containers(false) {
-            app::add_variables(operations, (CONTAINERS, index), container, &variables)?;
+        for (place, container) in &apps {
+            app::add_variables(operations, *place, container, &variables)?;
         }
         let path = &self.options.container.socket_path;
         if path.is_empty() {
             return Ok(());
         }
         let mount = volumes::mount(volumes::SOCKET, path);
-        self.containers(false)
-            .try_for_each(|(index, container)| app::add_mount(operations, index, container, &mount))
+        apps.into_iter()
+            .try_for_each(|(place, container)| app::add_mount(operations, place, container, &mount))
     }
 
     /// Returns the patch operations that set up pluggable components. The operations cover the
@@ -214,20 +226,20 @@ impl Candidate {
                 container,
                 slice::from_ref(&variable),
             )?;
-            app::add_mount(&mut operations, index, container, mount)?;
+            app::add_mount(&mut operations, (CONTAINERS, index), container, mount)?;
         }
-        for container in added {
+        for (offset, container) in added.into_iter().enumerate() {
             let empty = container.volumes().iter().map(|name| volumes::empty(name));
             operations.add_volumes(volumes, empty.collect())?;
             let container = container.finish(&variable, mount, self.is_native(), delay)?;
-            operations.add(&["spec", self.list(), "-"], container)?;
+            self.add_container(&mut operations, offset, container)?;
         }
         Ok(operations)
     }
 
     /// If `declared` is true, returns the pod's containers that are declared as pluggable
     /// components. Otherwise, returns all other containers.
-    fn containers(&self, declared: bool) -> impl Iterator<Item = (usize, &Container)> {
+    pub(crate) fn containers(&self, declared: bool) -> impl Iterator<Item = (usize, &Container)> {
         let names = &self.options.components.declared;
         let containers = self.pod.spec.containers.iter().enumerate();
         containers.filter(move |(_, container)| names.contains(&container.name) == declared)

@@ -53,24 +53,13 @@ pub struct Metadata {
 }
 
 /// An entry in a pod's `ownerReferences`.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Owner {
-    /// API version of the owner.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Owner {
     #[serde(default, deserialize_with = "nullable")]
-    pub api_version: String,
-    /// Kind of the owner.
-    #[serde(default, deserialize_with = "nullable")]
-    pub kind: String,
-    /// Name of the owner.
-    #[serde(default, deserialize_with = "nullable")]
-    pub name: String,
-    /// UID of the owner.
-    #[serde(default, deserialize_with = "nullable")]
-    pub uid: String,
+    kind: String,
     /// True if this owner is the pod's controller. A pod has at most one controller.
     #[serde(default, deserialize_with = "nullable")]
-    pub(crate) controller: bool,
+    controller: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -247,7 +236,7 @@ impl Container {
 impl PartialPod {
     /// Parses the metadata of `object`. Returns `None` if the object is missing or cannot be
     /// parsed.
-    pub fn read(object: Option<&RawValue>) -> Option<Self> {
+    pub(crate) fn read(object: Option<&RawValue>) -> Option<Self> {
         serde_json::from_str(object?.get()).ok()
     }
 }
@@ -261,7 +250,7 @@ impl Metadata {
     }
 
     /// Returns the owner reference of the pod's controller, if it has one.
-    pub fn controller(&self) -> Option<&Owner> {
+    fn controller(&self) -> Option<&Owner> {
         self.owner_references.iter().find(|owner| owner.controller)
     }
 
@@ -270,13 +259,6 @@ impl Metadata {
     pub(crate) fn terminates_before_replacement(&self) -> bool {
         self.controller()
             .is_some_and(|owner| matches!(owner.kind.as_str(), "StatefulSet" | "DaemonSet"))
-    }
-
-    /// Returns true if a Job controls the pod, including a Job created by a `CronJob`. Such a pod
-    /// must run to completion.
-    pub(crate) fn is_job_pod(&self) -> bool {
-        self.controller()
-            .is_some_and(|owner| owner.kind == "Job" && owner.api_version.starts_with("batch/"))
     }
 
     /// Returns true if the pod belongs to a revision of a Knative Service.
@@ -411,24 +393,6 @@ mod tests {
     fn finds_daprd(#[case] list: &str) {
         let object = json!({"spec": {list: [{"name": "a"}, {"name": "daprd"}]}});
         assert!(read(&object).unwrap().is_injected());
-    }
-
-    #[rstest]
-    #[case::job("batch/v1", "Job", true, true)]
-    #[case::older("batch/v1beta1", "Job", true, true)]
-    #[case::not_the_controller("batch/v1", "Job", false, false)]
-    #[case::another_kind("batch/v1", "CronJob", true, false)]
-    #[case::another_group("batch.example/v1", "Job", true, false)]
-    fn detects_job_pods(
-        #[case] version: &str,
-        #[case] kind: &str,
-        #[case] controller: bool,
-        #[case] expected: bool,
-    ) {
-        let owner = json!({"apiVersion": version, "kind": kind, "controller": controller});
-        let other = json!({"apiVersion": "v1", "kind": "Other", "controller": null});
-        let object = json!({"metadata": {"ownerReferences": [other, owner]}, "spec": {}});
-        assert_eq!(read(&object).unwrap().metadata.is_job_pod(), expected);
     }
 
     #[rstest]

@@ -15,7 +15,10 @@ use k8s_openapi::{
 };
 use trilby_model::{DAPRD, pod::PUBLIC_PORT};
 
-pub(crate) use self::spec::{HTTP_PORT, Health, PodSecurity, Sidecar};
+pub(crate) use self::{
+    env::{CONTROL_PLANE_NAMESPACE, NAMESPACE, TRUST_ANCHORS},
+    spec::{HTTP_PORT, Health, PodSecurity, Sidecar},
+};
 use crate::options::{Options, Probe};
 
 // === impl Sidecar ===

@@ -162,13 +162,12 @@ impl SidecarConfig {
     /// daprd exits within 100 ms if a Component cannot connect to that container. The kubelet starts
     /// no regular container until it has seen a native sidecar running, which can then take minutes.
     pub(crate) fn for_pod(&self, pod: &Pod) -> Cow<'_, Self> {
-        let native = match self.native {
-            Native::WhereNeeded if pod.has_companion() => Native::None,
-            Native::WhereNeeded if pod.runs_to_completion() => Native::All,
-            _ => return Cow::Borrowed(self),
-        };
+        let is_needed = pod.runs_to_completion() || pod.metadata.is_knative_pod();
+        if self.native != Native::WhereNeeded || !is_needed || pod.has_companion() {
+            return Cow::Borrowed(self);
+        }
         Cow::Owned(Self {
-            native,
+            native: Native::All,
             ..self.clone()
         })
     }

@@ -40,7 +40,7 @@ fn quotes_around_numbers_and_booleans_change_nothing(#[case] values: &str) {
 #[case("global.ha.enabled=null,global.mtls.enabled=null")]
 #[case("global.tag=null,dapr_sentry.ports.targetPort=null,global.k8sLabels=null")]
 #[case("global.sharedInstances=null,global.networkPolicy=null,global.scheduler.placement=null")]
-#[case("dapr_scheduler.replicaCount=null,dapr_rbac.webhookPolicy=null")]
+#[case("dapr_scheduler.replicaCount=null,dapr_rbac.admissionPolicies=null")]
 #[case("global.strictValues=true")]
 fn unknown_keys_and_nulls_change_nothing(#[case] values: &str) {
     assert_eq!(render(&["--set", values]).unwrap(), render(&[]).unwrap());

@@ -114,6 +114,7 @@ fn namespaced_services_watch_only_their_namespace() {
     assert!(chart.removed().contains(&validation.to_owned()));
     chart.assert_flags(SENTRY, &["--watch-namespace dapr-system"]);
     chart.assert_flags(PLACEMENT, &["--watch-namespace=dapr-system"]);
+    chart.assert_flags(INJECTOR, &["--watch-namespace=dapr-system"]);
     chart.assert_flags(SCHEDULER, &["--follow-namespaces=false"]);
     assert_contains(
         &chart.injection_webhook()["namespaceSelector"]["matchExpressions"],

@@ -90,7 +90,7 @@ fn a_stolen_token_cannot_redirect_a_webhook() {
 
 #[test]
 fn the_policy_is_omitted_if_disabled_or_unsupported() {
-    let disabled = objects(&["dapr_rbac.webhookPolicy.enabled=false"]);
+    let disabled = objects(&["dapr_rbac.admissionPolicies.enabled=false"]);
     assert!(of_kind(&disabled, "ValidatingAdmissionPolicy").is_empty());
     let unsupported = render(&["--kube-version", "1.29.0"]).unwrap();
     assert!(!unsupported.contains("ValidatingAdmissionPolicy"));

@@ -10,6 +10,7 @@ use trilby_e2e::{Apps, steps::pod};
 use crate::cluster::stage::with_apps;
 
 const MANIFEST: &str = include_str!("../../../manifests/jobs.yaml");
+const SINGLE_PODS: &str = include_str!("../../../manifests/single-pods.yaml");
 
 #[test]
 fn jobs_with_dapr_calls_complete_or_fail_by_their_own_exit_code() {
@@ -26,6 +27,22 @@ fn jobs_with_dapr_calls_complete_or_fail_by_their_own_exit_code() {
         });
         let cron = cron.unwrap();
         assert_eq!(wait_for_result(apps, &cron), "Complete");
+    });
+}
+
+/// The manifest explains each pod. A pod fails if one of its calls to daprd fails.
+#[test]
+fn pods_without_a_job_use_their_sidecar_and_complete() {
+    with_apps(|_, apps| {
+        let kube = apps.kube;
+        let printed = kube.apply(&SINGLE_PODS.replace("${IMAGE}", &apps.image));
+        let printed = printed.unwrap();
+        assert!(!printed.contains("Warning"), "{printed}");
+        let succeeded = "--for=jsonpath={.status.phase}=Succeeded";
+        for pod in ["pod/step", "pod/empty-config", "pod/migration"] {
+            kube.run(&["wait", succeeded, "--timeout=2m", pod])
+                .unwrap_or_else(|error| panic!("{error:#}\n{}", kube.pod_table()));
+        }
     });
 }
 

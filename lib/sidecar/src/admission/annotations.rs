@@ -33,7 +33,7 @@ pub(super) fn mode(
 
 /// Returns a warning if a pod seems intended for Dapr but does not opt in. An example is a pod
 /// whose `dapr.io/enabled` annotation is "yes".
-pub fn opt_in_warnings(metadata: &Metadata) -> Vec<Warning> {
+pub(super) fn opt_in_warnings(metadata: &Metadata) -> Vec<Warning> {
     let annotations = &metadata.annotations;
     let enabled = annotations.get(ENABLED);
     let warn = |key: &str, problem: &str, remedy: &str| {

@@ -12,6 +12,9 @@ use trilby_model::{pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 use super::{env::Env, reader::Reader};
 use crate::{SettingOrigin, SidecarConfig};
 
+/// Annotation that names the init container before which a native sidecar starts.
+pub(crate) const START_BEFORE: &str = "trilby.dev/start-sidecar-before";
+
 #[derive(Clone, Debug)]
 pub(crate) struct Container {
     pub(crate) image: String,
@@ -30,6 +33,8 @@ pub(crate) struct Container {
     /// these sockets are not used.
     pub(crate) socket_path: String,
     pub(crate) native: bool,
+    /// Name of the init container before which daprd starts, if any.
+    pub(crate) start_before: Option<String>,
 }
 
 /// Settings of a container probe. All durations are in seconds.
@@ -77,6 +82,7 @@ impl Container {
             mounts: mounts(reader),
             socket_path: reader.text("dapr.io/unix-domain-socket-path", ""),
             native: self::native(reader, native),
+            start_before: Some(reader.text(START_BEFORE, "")).filter(|name| !name.is_empty()),
         }
     }
 }

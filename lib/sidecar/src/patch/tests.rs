@@ -300,8 +300,7 @@ fn respects_component_scopes() {
 
 fn pod_of_job(annotations: &[(&str, &str)]) -> Value {
     let mut pod = pod(annotations);
-    pod["metadata"]["ownerReferences"] =
-        json!([{"apiVersion": "batch/v1", "kind": "Job", "controller": true}]);
+    pod["spec"]["restartPolicy"] = "Never".into();
     pod["spec"]["initContainers"] = json!([{"name": "prepare"}]);
     pod
 }

@@ -11,6 +11,9 @@ use crate::{
 /// Name of the environment variable that holds an allowlist. The `secretstores.local.env` component
 /// may read only the variables in that list.
 const ALLOWED_NAMES: &str = "DAPR_ENV_KEYS";
+pub(crate) const NAMESPACE: &str = "NAMESPACE";
+pub(crate) const TRUST_ANCHORS: &str = "DAPR_TRUST_ANCHORS";
+pub(crate) const CONTROL_PLANE_NAMESPACE: &str = "DAPR_CONTROLPLANE_NAMESPACE";
 
 pub(super) fn env(sidecar: &Sidecar<'_>) -> Vec<EnvVar> {
     let options = &sidecar.options.container;
@@ -32,10 +35,10 @@ pub(super) fn env(sidecar: &Sidecar<'_>) -> Vec<EnvVar> {
 fn base(sidecar: &Sidecar<'_>) -> Vec<EnvVar> {
     let config = sidecar.config;
     let mut env = vec![
-        plain("NAMESPACE", sidecar.namespace),
-        plain("DAPR_TRUST_ANCHORS", sidecar.inputs.trust_anchors.as_str()),
+        plain(NAMESPACE, sidecar.namespace),
+        plain(TRUST_ANCHORS, sidecar.inputs.trust_anchors.as_str()),
         from_field("POD_NAME", "metadata.name"),
-        plain("DAPR_CONTROLPLANE_NAMESPACE", config.namespace.as_str()),
+        plain(CONTROL_PLANE_NAMESPACE, config.namespace.as_str()),
         plain(
             "DAPR_CONTROLPLANE_TRUST_DOMAIN",
             config.trust_domain.as_str(),

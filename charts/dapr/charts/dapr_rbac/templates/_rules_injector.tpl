@@ -12,15 +12,33 @@
   verbs: [get, list, watch, patch]
 {{- end }}
 
-{{- /* Allows the injector to find pods that were admitted without a sidecar, and to report the
-reason in an Event. It reads only pod metadata. */}}
-{{- define "rbac.injectorEventRules" -}}
+{{- /* Allows the injector to end the back-off of workloads whose pods were refused during an outage.
+The chart grants these rules only together with the policy dapr-workload-status. */}}
+{{- define "rbac.injectorRetryRules" -}}
 - apiGroups: [""]
-  resources: [pods]
-  verbs: [list]
-- apiGroups: [events.k8s.io]
   resources: [events]
-  verbs: [create, patch]
+  verbs: [list]
+{{- include "rbac.workloadStatuses" . | nindent 0 }}
+{{- end }}
+
+{{- define "rbac.workloadStatuses" -}}
+- apiGroups: [""]
+  resources: [replicationcontrollers/status]
+  verbs: [get, patch]
+- apiGroups: [apps]
+  resources: [replicasets/status, statefulsets/status, daemonsets/status]
+  verbs: [get, patch]
+- apiGroups: [batch]
+  resources: [jobs/status]
+  verbs: [get, patch]
+{{- end }}
+
+{{- /* Allows the injector to check that the API server can reach it. */}}
+{{- define "rbac.injectorProbeRules" -}}
+- apiGroups: [""]
+  resources: [services/proxy]
+  resourceNames: ["https:dapr-sidecar-injector:443"]
+  verbs: [get]
 {{- end }}
 
 {{- /* Allows the injector to read Components, for pods that request pluggable components. */}}

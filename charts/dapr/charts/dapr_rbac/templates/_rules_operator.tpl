@@ -10,10 +10,10 @@
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# Get the Secrets that Dapr resources refer to, by name only.
+# Get the Secrets that Dapr resources refer to, and watch the metadata of Secrets for changes.
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [get]
+  verbs: [get, list, watch]
 - apiGroups: [""]
   resources: [services]
   verbs: [get, list, watch, create, update, patch, delete]

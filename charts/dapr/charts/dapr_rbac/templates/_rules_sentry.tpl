@@ -10,10 +10,13 @@ cluster-scoped, so a Role cannot grant this. */}}
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
-{{- /* Sentry sets a condition on pods whose trusted root certificates are about to expire. */}}
+{{- /* Sentry sets a condition on pods whose trusted root certificates are about to expire. The
+policy dapr-pod-status limits the patch to that condition. */}}
+{{- if include "rbac.hasPolicies" . }}
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [patch]
+{{- end }}
 - apiGroups: [dapr.io]
   resources: [configurations]
   verbs: [get, list, watch]

@@ -1,7 +1,11 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- $clusterRules := include "rbac.injectorClusterRules" . }}
-{{- $workloadRules := printf "%s\n%s" (include "rbac.injectorComponentRules" .) (include "rbac.injectorEventRules" .) }}
+{{- $workloadRules := include "rbac.injectorComponentRules" . }}
 {{- $releaseRules := printf "%s\n%s" (include "rbac.injectorConfigurationRules" .) (include "rbac.trustBundleRules" .) }}
+{{- if include "rbac.hasPolicies" . }}
+{{- $workloadRules = printf "%s\n%s" $workloadRules (include "rbac.injectorRetryRules" .) }}
+{{- $releaseRules = printf "%s\n%s" $releaseRules (include "rbac.injectorProbeRules" .) }}
+{{- end }}
 {{- if .Values.global.sidecarRollouts.enabled }}
 {{- $releaseRules = printf "%s\n%s" $releaseRules (include "rbac.sidecarImageRules" .) }}
 {{- end }}

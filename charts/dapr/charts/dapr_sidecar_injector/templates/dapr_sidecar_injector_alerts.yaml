@@ -12,6 +12,6 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: {{ `"Pods that requested a Dapr sidecar did not get one ({{ $labels.reason }})"` }}
-            description: To find the cause, look for a FailedCreate or SidecarSkipped Event on the owners of the pods.
+            description: To find the cause, look for FailedCreate Events on the owners of the pods, and read the injector's log.
             {{ include "trilby.runbook" "DaprPodsWithoutSidecar" }}
 {{- end }}

@@ -38,6 +38,9 @@ spec:
             - --healthz-port
             - {{ .Values.healthzPort | quote }}
             - --scheduler-enabled={{ .Values.global.scheduler.enabled }}
+            {{- if .Values.global.rbac.namespaced }}
+            - --watch-namespace={{ .Release.Namespace }}
+            {{- end }}
             {{- if .Values.global.revision }}
             - --webhook-name={{ include "trilby.clusterScopedName" (list . "dapr-sidecar-injector") }}
             {{- end }}

@@ -63,7 +63,6 @@ webhooks:
     {{- end }}
     failurePolicy: {{ ternary .Values.webhookFailurePolicy "Ignore" $conditions }}
     reinvocationPolicy: IfNeeded
-    # The injector publishes Events, except for dry-run requests.
-    sideEffects: NoneOnDryRun
+    sideEffects: None
     admissionReviewVersions: [v1, v1beta1]
 {{- end }}
