@@ -15,6 +15,8 @@ use crate::{
 };
 
 const REMEDY: &str = "see the rows marked WORSE";
+/// The program that sets up the sandbox's network, and its Debian package.
+const IPROUTE: (&str, &str) = ("/usr/sbin/ip", "iproute2");
 
 /// Arguments of `cargo xtask parity`.
 #[derive(Debug, Args)]
@@ -27,6 +29,12 @@ pub(crate) struct Parity {
     /// Store Trilby's jobs in PostgreSQL, and run only the scenarios without Kubernetes
     #[arg(long, conflicts_with = "pods")]
     postgres: bool,
+    /// Run only the scenario in a large cluster
+    #[arg(long, conflicts_with_all = ["scenarios", "pods", "postgres"])]
+    large_cluster: bool,
+    /// Pass these flags to the scenario in a large cluster, such as `-- --size small --only trilby`
+    #[arg(last = true, value_name = "FLAGS", requires = "large_cluster")]
+    large_cluster_flags: Vec<String>,
 }
 
 // === impl Parity ===
@@ -34,14 +42,18 @@ pub(crate) struct Parity {
 impl Parity {
     /// Returns true if the selected scenarios include those about pods.
     pub(crate) fn needs_cluster(&self) -> bool {
-        self.scenarios.is_empty() && !self.postgres
+        self.pods || self.selects_all()
+    }
+
+    fn selects_all(&self) -> bool {
+        self.scenarios.is_empty() && !self.pods && !self.postgres && !self.large_cluster
     }
 }
 
 /// Runs the selected scenarios.
 pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
     let mut result = Ok(());
-    if !args.pods {
+    if !args.pods && !args.large_cluster {
         let mut parity = command(workspace, Profile::Release, Group::Originals)?;
         if args.postgres {
             // The suite has no access to the network.
@@ -50,6 +62,9 @@ pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
         }
         result = run_command(parity.args(&args.scenarios), REMEDY);
     }
+    if args.large_cluster || args.selects_all() {
+        result = result.and(large_cluster(workspace, &args.large_cluster_flags));
+    }
     if args.needs_cluster() {
         Tools::ensure(workspace, &[Group::Originals], Progress)?;
         while_running(workspace, false, || {
@@ -57,6 +72,35 @@ pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
         })?;
     }
     result
+}
+
+/// Runs the scenario in a large cluster. It is part of the `bench` binary, whose clients and
+/// process handling it shares.
+fn large_cluster(workspace: &Path, flags: &[String]) -> Result<()> {
+    debian::ensure(&[IPROUTE], Progress)?;
+    let tools = [Group::Kubernetes, Group::Originals, Group::Etcd];
+    Tools::ensure(workspace, &tools, Progress)?;
+    let programs = [
+        "bench",
+        "injector",
+        "operator",
+        "placement",
+        "scheduler",
+        "sentry",
+    ];
+    build::programs(
+        workspace,
+        Profile::Release,
+        "the large-cluster scenario",
+        &programs,
+        Progress,
+    )?;
+    let mut bench = Command::new(Profile::Release.folder(workspace).join("bench"));
+    bench
+        .current_dir(workspace)
+        .arg("large-cluster")
+        .args(flags);
+    run_command(&mut bench, "see the rows marked MISSED or WORSE")
 }
 
 /// Runs the short selection of scenarios with the binaries of the other tests.
@@ -68,10 +112,7 @@ pub(crate) fn quick(workspace: &Path) -> Result<()> {
 
 /// Installs what the suite needs, and returns the command that runs it.
 fn command(workspace: &Path, profile: Profile, dapr: Group) -> Result<Command> {
-    let packages = [
-        ("/usr/sbin/ip", "iproute2"),
-        ("/usr/bin/redis-server", "redis-server"),
-    ];
+    let packages = [IPROUTE, ("/usr/bin/redis-server", "redis-server")];
     debian::ensure(&packages, Progress)?;
     python::ensure(workspace, "parity", "e2e/parity/app/requirements.txt")?;
     Tools::ensure(workspace, &[Group::Daprd, Group::Etcd, dapr], Progress)?;

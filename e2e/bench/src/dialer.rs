@@ -5,7 +5,7 @@ use std::{fs, io, net::Ipv4Addr, path::Path, sync::Arc};
 use anyhow::{Context, Result};
 use hyper_util::rt::TokioIo;
 use rustls::{ClientConfig, pki_types::ServerName};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
@@ -25,6 +25,7 @@ pub(crate) type Stream = TokioIo<TlsStream<TcpStream>>;
 pub(crate) struct Dialer {
     tls: Arc<ClientConfig>,
     port: u16,
+    source: Ipv4Addr,
 }
 
 // === impl Dialer ===
@@ -65,18 +66,32 @@ impl Dialer {
         Self::with(Some(&identity), &stage.anchors(), app_id, port)
     }
 
-    fn with(identity: Option<&Identity>, anchors: &Path, app_id: &str, port: u16) -> Result<Self> {
+    /// Like [`Self::new`], but the dialer presents the current certificate of `identity`, if set.
+    pub(crate) fn with(
+        identity: Option<&Identity>,
+        anchors: &Path,
+        app_id: &str,
+        port: u16,
+    ) -> Result<Self> {
         let anchors = read(anchors)?;
         let id = format!("spiffe://{TRUST_DOMAIN}/ns/{NAMESPACE}/{app_id}");
         let tls = trilby_identity::tls::client(identity, &anchors, SpiffeId::new(id)?)?;
-        Ok(Self { tls, port })
+        let source = Ipv4Addr::UNSPECIFIED;
+        Ok(Self { tls, port, source })
+    }
+
+    /// Makes the dialer connect from the local address `source`.
+    pub(crate) fn bound_to(self, source: Ipv4Addr) -> Self {
+        Self { source, ..self }
     }
 
     /// Returns a copy of this dialer that connects to `port`. Another process of the same service
     /// must listen on that port.
     pub(crate) fn at(&self, port: u16) -> Self {
-        let tls = self.tls.clone();
-        Self { tls, port }
+        Self {
+            port,
+            ..self.clone()
+        }
     }
 
     /// Opens a gRPC channel. The host in `url` is only a label and is not resolved.
@@ -99,7 +114,14 @@ impl Dialer {
     }
 
     pub(crate) async fn connect(&self) -> io::Result<TlsStream<TcpStream>> {
-        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).await?;
+        let socket = TcpSocket::new_v4()?;
+        // Without `bind`, the kernel can reuse the ports of recently closed connections.
+        if !self.source.is_unspecified() {
+            socket.bind((self.source, 0).into())?;
+        }
+        let stream = socket
+            .connect((Ipv4Addr::LOCALHOST, self.port).into())
+            .await?;
         stream.set_nodelay(true)?;
         // rustls requires a server name, but the verifier never checks it.
         let name = ServerName::try_from("bench").map_err(io::Error::other)?;

@@ -9,6 +9,7 @@
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
 //! postgres: the scheduler on PostgreSQL: workflows next to Dapr, churn, point-in-time recovery
 //! flood: Trilby only, the latency of each port during a flood of idle connections
+//! large-cluster: both charts in a large cluster with simulated sidecars, for `cargo xtask parity`
 //! ```
 //!
 //! Each child process is killed when the value that owns it is dropped, so an error or a signal
@@ -21,6 +22,7 @@ mod dialer;
 mod figures;
 mod flags;
 mod flood;
+mod large_cluster;
 mod limits;
 mod load;
 mod manifests;
@@ -63,6 +65,7 @@ async fn run(flags: &flags::Flags) -> Result<()> {
         Some(flags::Mode::Console) => console::run(&flags.workspace, flags.idle_time()).await,
         Some(flags::Mode::Flood(args)) => flood::run(&flags.workspace, args).await,
         Some(flags::Mode::Postgres { test }) => workloads::postgres::run(flags, *test).await,
+        Some(flags::Mode::LargeCluster(args)) => large_cluster::run(&flags.workspace, args).await,
         None => report::run(flags).await,
     }
 }

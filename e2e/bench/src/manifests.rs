@@ -51,7 +51,12 @@ pub(crate) fn validation_webhook() -> String {
 
 /// Returns the CRDs in `charts/dapr/crds` as one manifest.
 pub(crate) fn crds(workspace: &Path) -> Result<String> {
-    let folder = workspace.join("charts/dapr/crds");
+    crds_of_chart(&workspace.join("charts/dapr"))
+}
+
+/// Returns the CRDs of the Helm chart in the directory `chart` as one manifest.
+pub(crate) fn crds_of_chart(chart: &Path) -> Result<String> {
+    let folder = chart.join("crds");
     let mut manifest = String::new();
     for entry in
         fs::read_dir(&folder).with_context(|| format!("failed to read {}", folder.display()))?

@@ -13,7 +13,7 @@ pub(crate) const NAMESPACE: &str = "dapr-system";
 pub(crate) const TRUST_DOMAIN: &str = "cluster.local";
 
 /// Whether a control plane binary is Trilby's or Dapr's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Implementation {
     Trilby,
     Dapr,
@@ -248,7 +248,7 @@ impl Service {
 
 /// Returns the environment variables for all services. These variables disable the UID check, which
 /// normally stops a service from running as the root user.
-fn environment() -> Vec<(String, String)> {
+pub(crate) fn environment() -> Vec<(String, String)> {
     vec![
         ("NAMESPACE".into(), NAMESPACE.into()),
         (

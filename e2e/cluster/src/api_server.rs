@@ -10,13 +10,16 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use trilby_packaging::command::{output, tail};
 
-/// Maximum time to wait for readiness. Long enough for a heavily loaded host.
-const READY_TIMEOUT: Duration = Duration::from_mins(1);
+/// Maximum time to wait for readiness. Long enough for a large cluster on a heavily loaded host.
+const READY_TIMEOUT: Duration = Duration::from_mins(3);
 /// Number of log lines that an error includes when a process exits.
 const LAST_LINES: usize = 8;
 /// The administrator's bearer token. The token is only sent over loopback, and only this server
 /// accepts it.
 const TOKEN: &str = "admin";
+/// The subfolder for the data and logs of both processes.
+const SUBFOLDER: &str = "kubernetes";
+const CA_FILE: &str = "apiserver.crt";
 
 /// A running API server, independent of the local cluster. Dropping it stops the API server first,
 /// then etcd.
@@ -27,11 +30,13 @@ pub struct ApiServer {
     bin: PathBuf,
     folder: PathBuf,
     kubeconfig: PathBuf,
+    port: u16,
 }
 
 /// A child process that is killed on drop.
 #[derive(Debug)]
 struct Process {
+    command: Command,
     child: Child,
     log: PathBuf,
 }
@@ -44,8 +49,8 @@ impl ApiServer {
     /// [`crate::Group::Kubernetes`] must be installed.
     ///
     /// # Errors
-    /// Fails if a process cannot be started, or if the API server exits or is not ready within a
-    /// minute.
+    /// Fails if a process cannot be started, or if the API server exits or is not ready within
+    /// three minutes.
     pub fn start(workspace: &Path, folder: &Path) -> Result<Self> {
         Self::start_with_flags(workspace, folder, &["--authorization-mode=AlwaysAllow"])
     }
@@ -57,7 +62,7 @@ impl ApiServer {
     /// Fails for the same reasons as [`Self::start`].
     pub fn start_with_flags(workspace: &Path, folder: &Path, flags: &[&str]) -> Result<Self> {
         let bin = workspace.join(".cache/bin");
-        let folder = folder.join("kubernetes");
+        let folder = folder.join(SUBFOLDER);
         fs::create_dir_all(&folder)?;
         let [clients, peers, port] = free_ports()?;
         let arguments = etcd_arguments(&folder, clients, peers);
@@ -76,11 +81,51 @@ impl ApiServer {
             bin,
             folder,
             kubeconfig,
+            port,
         };
         until("the API server is ready", READY_TIMEOUT, || {
             started.is_ready()
         })?;
         Ok(started)
+    }
+
+    /// Returns etcd's data directory for a server that is started in `folder`. The server keeps any
+    /// data that the directory already contains.
+    pub fn data_directory(folder: &Path) -> PathBuf {
+        folder.join(SUBFOLDER).join("etcd")
+    }
+
+    /// Kills the API server. etcd keeps running.
+    ///
+    /// # Errors
+    /// Fails if the process cannot be killed.
+    pub fn kill(&mut self) -> Result<()> {
+        self.server.kill()
+    }
+
+    /// Starts the API server on the same port after [`Self::kill`]. Does not wait until the API
+    /// server is ready.
+    ///
+    /// # Errors
+    /// Fails if the process cannot be started.
+    pub fn start_again(&mut self) -> Result<()> {
+        self.server.child = self.server.command.spawn()?;
+        Ok(())
+    }
+
+    /// Returns the process ID of the API server.
+    pub fn pid(&self) -> u32 {
+        self.server.child.id()
+    }
+
+    /// Returns the port on which the API server listens at 127.0.0.1.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Returns the path of the file that clients use to verify the API server's certificate.
+    pub fn ca_file(&self) -> PathBuf {
+        self.folder.join(CA_FILE)
     }
 
     /// Returns the path of the administrator's kubeconfig.
@@ -102,6 +147,16 @@ impl ApiServer {
     /// Fails if an object is rejected.
     pub fn apply(&self, name: &str, manifest: &str) -> Result<()> {
         self.send(&["apply"], name, manifest).map(drop)
+    }
+
+    /// Like [`Self::apply`], but applies on the server side and overwrites the fields of other
+    /// managers. Unlike client-side apply, this works for objects of any size.
+    ///
+    /// # Errors
+    /// Fails if an object is rejected.
+    pub fn overwrite(&self, name: &str, manifest: &str) -> Result<()> {
+        let args = ["apply", "--server-side", "--force-conflicts"];
+        self.send(&args, name, manifest).map(drop)
     }
 
     /// Applies a manifest as a server-side dry run and returns kubectl's output for each object.
@@ -169,7 +224,17 @@ impl Process {
         let child = command
             .spawn()
             .with_context(|| format!("failed to start {name}"))?;
-        Ok(Self { child, log })
+        Ok(Self {
+            command,
+            child,
+            log,
+        })
+    }
+
+    fn kill(&mut self) -> Result<()> {
+        self.child.kill()?;
+        self.child.wait()?;
+        Ok(())
     }
 
     /// Checks that the process is still running. If it has exited, returns an error that includes
@@ -187,9 +252,8 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Both calls only fail if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        // This only fails if the process has already exited.
+        let _ = self.kill();
     }
 }
 
@@ -247,7 +311,7 @@ fn admin_kubeconfig(folder: &Path, port: u16) -> Value {
         "apiVersion": "v1", "kind": "Config", "current-context": name,
         "clusters": [{"name": name, "cluster": {
             "server": format!("https://127.0.0.1:{port}"),
-            "certificate-authority": folder.join("apiserver.crt"),
+            "certificate-authority": folder.join(CA_FILE),
         }}],
         "users": [{"name": name, "user": {"token": TOKEN}}],
         "contexts": [{"name": name, "context": {"cluster": name, "user": name}}],

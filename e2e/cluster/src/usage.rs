@@ -30,18 +30,34 @@ pub fn memory(pid: u32) -> Result<Memory> {
     Ok(sum)
 }
 
+/// Returns the sum of the peak resident memory (`VmHWM`) of a process and its children, in KiB.
+///
+/// # Errors
+/// Fails if one of the processes has exited.
+pub fn peak_memory(pid: u32) -> Result<u64> {
+    let peak = |pid| {
+        parse_kib(&read(pid, "status")?, "VmHWM:")
+            .with_context(|| format!("failed to parse the peak memory of process {pid}"))
+    };
+    family(pid)?.into_iter().map(peak).sum()
+}
+
 /// Returns the total CPU time of a process and its children, including exited threads. The
 /// resolution is one clock tick.
 ///
 /// # Errors
 /// Fails if the process or one of its children has exited.
 pub fn cpu(pid: u32) -> Result<Duration> {
-    let mut ticks = 0;
-    for pid in family(pid)? {
-        let stat = read(pid, "stat")?;
-        ticks += parse_stat(&stat)
-            .with_context(|| format!("failed to parse the CPU time of process {pid}"))?;
-    }
+    family(pid)?.into_iter().map(cpu_without_children).sum()
+}
+
+/// Like [`cpu`], but does not count child processes.
+///
+/// # Errors
+/// Fails if the process has exited.
+pub fn cpu_without_children(pid: u32) -> Result<Duration> {
+    let ticks = parse_stat(&read(pid, "stat")?)
+        .with_context(|| format!("failed to parse the CPU time of process {pid}"))?;
     let per_second = rustix::param::clock_ticks_per_second();
     Ok(Duration::from_millis(ticks * 1000 / per_second))
 }
@@ -69,14 +85,15 @@ fn read(pid: u32, file: &str) -> Result<String> {
 }
 
 fn parse_status(status: &str) -> Option<Memory> {
-    let kib = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-        line.trim().strip_suffix(" kB")?.parse().ok()
-    };
     Some(Memory {
-        resident: kib("VmRSS:")?,
-        anonymous: kib("RssAnon:")?,
+        resident: parse_kib(status, "VmRSS:")?,
+        anonymous: parse_kib(status, "RssAnon:")?,
     })
+}
+
+fn parse_kib(status: &str, name: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
+    line.trim().strip_suffix(" kB")?.parse().ok()
 }
 
 /// Returns the sum of user and system time, in clock ticks (fields 14 and 15 of `/proc/PID/stat`).
@@ -113,6 +130,7 @@ mod tests {
     fn reads_usage_of_current_process() {
         let memory = memory(std::process::id()).unwrap();
         assert!(memory.resident > memory.anonymous && memory.anonymous > 0);
+        assert!(peak_memory(std::process::id()).unwrap() > memory.anonymous);
         cpu(std::process::id()).unwrap();
     }
 
