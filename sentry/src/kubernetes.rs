@@ -4,11 +4,12 @@
 mod expiry;
 mod pods;
 mod reachable;
+mod retry;
 mod wait;
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use kube::{Api, Client, api::PostParams};
 use tokio::time::timeout;
@@ -21,10 +22,13 @@ use trilby_sentry_core::validator::{
     kubernetes::{self, ControlPlane, LEGACY_AUDIENCE, ServiceAccount, TrustDomainSource},
 };
 
+use retry::with_retries;
+
 pub use expiry::TrustAnchorMonitor;
 pub(crate) use pods::dependent_pod;
 pub use pods::{Namespaces, Pods};
 pub(crate) use reachable::monitor_api_server;
+pub use retry::Unavailable;
 pub(crate) use wait::until_ready;
 
 /// Maximum number of concurrent `TokenReview` requests per client address. The limit prevents a
@@ -64,8 +68,8 @@ impl Kubernetes {
     /// the caller is granted.
     ///
     /// # Errors
-    /// Fails if the request or token is invalid, the claimed identity does not match the pod, or a
-    /// request to the API server fails.
+    /// Fails if the request or token is invalid, the claimed identity does not match the pod, or
+    /// the API server keeps failing. The last error has [`Unavailable`] in its chain.
     pub async fn validate(
         &self,
         caller: &SigningCaller<'_>,
@@ -76,7 +80,8 @@ impl Kubernetes {
         let name = kubernetes::pod_name(token, &self.audiences, trilby_runtime::now())?;
         let account = self.review(token, source).await?;
         let pod = self.pods.find(&account, &name).await;
-        let pod = pod.context("failed to get pod of identity")?;
+        let failed = "failed to get pod of identity";
+        let pod = pod.context(failed)?.context(failed)?;
         let trust_domain = match kubernetes::authorize(caller, &account, &pod, &self.own)? {
             TrustDomainSource::Known(trust_domain) => trust_domain,
             TrustDomainSource::Configuration(name) => {
@@ -89,9 +94,8 @@ impl Kubernetes {
 
     async fn review(&self, token: &str, source: IpAddr) -> Result<ServiceAccount> {
         let permit = timeout(REVIEW_TIMEOUT, self.reviews.take(source.into())).await;
-        let _permit = permit
-            .ok()
-            .context("token review failed: too many concurrent requests from this address")?;
+        let busy = "token review failed: too many concurrent requests from this address";
+        let _permit = permit.map_err(|_| Unavailable(busy.to_owned()))?;
         let review = TokenReview {
             spec: TokenReviewSpec {
                 token: Some(token.to_owned()),
@@ -100,9 +104,12 @@ impl Kubernetes {
             ..TokenReview::default()
         };
         let reviews = Api::<TokenReview>::all(self.client.clone());
-        let reviewed = reviews.create(&PostParams::default(), &review).await;
-        let reviewed = reviewed.map_err(|error| anyhow!("token review failed: {error}"))?;
-        let status = reviewed.status.unwrap_or_default();
+        let params = PostParams::default();
+        let reviewed = with_retries(|| reviews.create(&params, &review)).await;
+        let status = reviewed
+            .context("token review failed")?
+            .status
+            .unwrap_or_default();
         Ok(kubernetes::service_account(&status)?)
     }
 
@@ -110,13 +117,18 @@ impl Kubernetes {
     /// apps set a trust domain and a change must take effect immediately.
     async fn configured_trust_domain(&self, namespace: &str, name: &str) -> Result<TrustDomain> {
         // The name comes from an untrusted pod annotation and goes into the URL path unescaped.
-        ensure!(is_subdomain(name), "failed to get configuration");
+        let failed = "failed to get configuration";
+        ensure!(is_subdomain(name), failed);
         let configurations = Api::<Configuration>::namespaced(self.client.clone(), namespace);
-        let found = configurations.get(name).await.map_err(|error| {
-            let error = trilby_runtime::chain(&error);
-            tracing::warn!(error, namespace, name, "failed to get Configuration");
-            anyhow!("failed to get configuration")
-        })?;
+        let found = with_retries(|| configurations.get_opt(name)).await;
+        let Some(found) = found.context(failed)? else {
+            tracing::warn!(
+                namespace,
+                name,
+                "failed to get Configuration: it does not exist"
+            );
+            bail!(failed);
+        };
         let access = found.spec.and_then(|spec| spec.access_control);
         let name = access
             .and_then(|access| access.trust_domain)

@@ -2,14 +2,17 @@
 
 use std::net::IpAddr;
 
-use tonic::Status;
+use tonic::{Code, Status};
 use trilby_proto::sentry::v1::{SignCertificateRequest, sign_certificate_request::TokenValidator};
 use trilby_sentry_core::{
     settings::Method,
     validator::{Grant, SigningCaller, insecure},
 };
 
-use crate::{jwks::Jwks, kubernetes::Kubernetes};
+use crate::{
+    jwks::Jwks,
+    kubernetes::{Kubernetes, Unavailable},
+};
 
 /// The enabled validators.
 #[derive(Clone, Default)]
@@ -61,6 +64,16 @@ impl Validators {
                 return Err(Status::invalid_argument(text));
             }
         };
-        granted.map_err(|error| Status::permission_denied(format!("{error:#}")))
+        granted.map_err(|error| Status::new(code(&error), format!("{error:#}")))
+    }
+}
+
+/// Returns the status code for a failed authentication. A starting daprd retries `UNAVAILABLE` and
+/// exits on `PERMISSION_DENIED` (Dapr: `pkg/security`).
+fn code(error: &anyhow::Error) -> Code {
+    if error.is::<Unavailable>() {
+        Code::Unavailable
+    } else {
+        Code::PermissionDenied
     }
 }

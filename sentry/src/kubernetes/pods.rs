@@ -11,12 +11,13 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use trilby_k8s::{Event, list, scoped_api, watch_reduced};
 use trilby_model::{NamespacedName, pod::ANCHORS_EXPIRING};
-use trilby_runtime::chain;
 use trilby_sentry_core::{
     images::Image,
     rotation::KnownRoots,
     validator::kubernetes::{Pod, ServiceAccount},
 };
+
+use super::retry::{Unavailable, with_retries};
 
 /// Label that the injector sets on pods with a sidecar. Only these pods are watched. The few other
 /// pods that request a certificate are fetched individually.
@@ -216,20 +217,24 @@ impl Pods {
     /// Returns the pod `name` in the service account's namespace. First waits for the initial list
     /// of pods. Fetches the pod from the API server if the pod is not cached, or if the cached UID
     /// differs from the UID in the token.
-    pub(super) async fn find(&self, account: &ServiceAccount, name: &str) -> Option<Pod> {
+    pub(super) async fn find(
+        &self,
+        account: &ServiceAccount,
+        name: &str,
+    ) -> Result<Option<Pod>, Unavailable> {
         self.synced().await;
         let key = NamespacedName::new(&account.namespace, name);
         let known = self.known.read().get(&key).map(|(pod, _)| pod.clone());
         if let Some(pod) = known.filter(|pod| pod.matches_token(account)) {
-            return Some(pod);
+            return Ok(Some(pod));
         }
         let pods = Api::namespaced(self.client.clone(), &account.namespace);
-        let found = pods.get(name).await.inspect_err(|error| {
-            let error = chain(error);
+        let found = with_retries(|| pods.get_opt(name)).await?;
+        if found.is_none() {
             let namespace = &account.namespace;
-            tracing::warn!(error, namespace, name, "failed to get pod");
-        });
-        found.ok().map(|pod| identity(&pod))
+            tracing::warn!(namespace, name, "failed to get pod: it does not exist");
+        }
+        Ok(found.as_ref().map(identity))
     }
 
     /// Returns the distinct sets of roots that running sidecars trust, or `None` until the pods

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 use trilby_faults::{ApiServer, Reaction, Request};
 use trilby_identity_core::{SpiffeId, TrustDomain};
-use trilby_sentry::kubernetes::{Kubernetes, Pods};
+use trilby_sentry::kubernetes::{Kubernetes, Pods, Unavailable};
 use trilby_sentry_core::validator::{Grant, SigningCaller, kubernetes::ControlPlane};
 
 use crate::cluster::namespaces;
@@ -179,10 +179,11 @@ async fn fetches_pod_that_is_not_watched() {
     authenticate(&server, "cart", "shop", TOKEN).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rejects_request_when_token_review_fails() {
     let server = cluster(None, &json!({"authenticated": false}));
     let unknown = authenticate(&server, "cart", "shop", TOKEN).await;
+    assert!(!unknown.as_ref().unwrap_err().is::<Unavailable>());
     assert_rejected(unknown, "authentication failed");
     server.react(|request| {
         let forbidden = Reaction::Reject {
@@ -192,7 +193,25 @@ async fn rejects_request_when_token_review_fails() {
         is_review(request).then_some(forbidden)
     });
     let result = authenticate(&server, "cart", "shop", TOKEN).await;
+    assert!(result.as_ref().unwrap_err().is::<Unavailable>());
     assert_rejected(result, "token review failed");
+}
+
+/// A starting API server returns 403 for about a second.
+#[tokio::test(start_paused = true)]
+async fn authenticates_despite_a_transient_error() {
+    for path in ["/tokenreviews", "/configurations/"] {
+        let server = cluster(Some(pod("appconfig")), &accepted());
+        let started = tokio::time::Instant::now() + Duration::from_secs(1);
+        server.react(move |request| {
+            if request.path.contains(path) && tokio::time::Instant::now() < started {
+                return Some(Reaction::Respond(403, json!({"code": 403})));
+            }
+            let review = json!({"status": accepted()});
+            is_review(request).then_some(Reaction::Respond(201, review))
+        });
+        authenticate(&server, "cart", "shop", TOKEN).await.unwrap();
+    }
 }
 
 #[tokio::test(start_paused = true)]
