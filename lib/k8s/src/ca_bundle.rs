@@ -9,9 +9,9 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use json_patch::{AddOperation, PatchOperation, jsonptr::PointerBuf};
 use kube::{
     Api, Client, Error, Resource,
-    api::{Patch, PatchParams},
+    api::{ListParams, Patch, PatchParams},
 };
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use tracing::Instrument;
 use trilby_identity::TrustAnchors;
@@ -19,12 +19,11 @@ use trilby_runtime::{chain, reconcile_span};
 
 use crate::Repairs;
 
-/// Keeps the CA bundle of the cluster-scoped object `name` in sync with the trust anchors. Writes
-/// the bundle at startup, and after every change to the trust anchors or to the object. The API
-/// server ignores a write that changes nothing. Never returns.
+/// Keeps the CA bundle of the cluster-scoped object `name` in sync with the trust anchors. Checks
+/// the bundle at startup, and after every change to the trust anchors or to the object. Never returns.
 ///
 /// `patch` receives the bundle as base64-encoded PEM and returns the patch to apply. `on_attempt`
-/// is called with the result of every write.
+/// is called with the result of every check, including the write if one was needed.
 pub async fn keep_ca_bundle<K>(
     client: Client,
     name: &str,
@@ -33,7 +32,7 @@ pub async fn keep_ca_bundle<K>(
     on_attempt: impl Fn(Result<(), &Error>),
 ) -> Infallible
 where
-    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
+    K: Resource<DynamicType = ()> + Clone + Serialize + DeserializeOwned + Debug + Send + 'static,
 {
     let api = Api::<K>::all(client.clone());
     let mut bundle = anchors.ready().await;
@@ -46,11 +45,9 @@ where
             newer = anchors.changed(&bundle) => bundle = newer,
         }
         let patch = patch(STANDARD.encode(bundle.pem()));
-        let params = PatchParams::default();
         let span = reconcile_span("ca-bundle", name);
-        let written = api.patch_metadata(name, &params, &patch);
-        let written = written.instrument(span.clone()).await;
-        on_attempt(written.as_ref().map(drop));
+        let written = ensure(&api, name, &patch).instrument(span.clone()).await;
+        on_attempt(written.as_ref().copied());
         let was_failing = std::mem::replace(&mut is_failing, written.is_err());
         if let Err(error) = written {
             if !was_failing {
@@ -60,6 +57,32 @@ where
             repairs.request();
         }
     }
+}
+
+/// Patches the object, unless the patch would change nothing.
+async fn ensure<K>(api: &Api<K>, name: &str, patch: &Patch<Value>) -> Result<(), Error>
+where
+    K: Resource<DynamicType = ()> + Clone + Serialize + DeserializeOwned + Debug,
+{
+    // The watch already needs `list`, so this needs no further permission.
+    let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
+    let listed = api.list(&by_name).await.into_iter().flatten();
+    let mut objects = listed.filter_map(|object| serde_json::to_value(object).ok());
+    if objects.any(|object| object["metadata"]["name"] == name && is_applied(patch, &object)) {
+        return Ok(());
+    }
+    let params = PatchParams::default();
+    api.patch_metadata(name, &params, patch).await.map(drop)
+}
+
+fn is_applied(patch: &Patch<Value>, object: &Value) -> bool {
+    let mut patched = object.clone();
+    match patch {
+        Patch::Merge(patch) => json_patch::merge(&mut patched, patch),
+        Patch::Json(patch) if json_patch::patch(&mut patched, patch).is_ok() => {}
+        _ => return false,
+    }
+    patched == *object
 }
 
 /// Returns a patch that sets the `caBundle` of the first webhook in a webhook configuration. The

@@ -16,7 +16,7 @@ const HOUR: Duration = Duration::from_hours(1);
 
 /// Creates or replaces the webhook configuration, without a CA bundle.
 fn replace(server: &ApiServer) {
-    let webhooks = json!([{"clientConfig": {}}]);
+    let webhooks = json!([{"name": "a", "clientConfig": {}}]);
     let configuration = json!({"metadata": {"name": "injector"}, "webhooks": webhooks});
     server.put(WEBHOOKS, configuration);
 }
@@ -52,10 +52,12 @@ async fn repairs_each_replacement_and_leaves_an_intact_object_alone() {
     let server = ApiServer::new();
     start_replica(&server);
     sleep(SECOND).await;
+    server.take_requests();
     for _ in 0..8 {
         replace(&server);
         sleep(SECOND).await;
         assert!(has_bundle(&server));
+        assert_eq!(writes(&server), 1);
     }
     server.take_requests();
     sleep(HOUR).await;

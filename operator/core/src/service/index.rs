@@ -12,6 +12,7 @@ use trilby_model::{
 };
 
 use super::desired::App;
+use super::managed_fields::applied_fields;
 use super::workload::{Workload, WorkloadKind};
 
 /// The action to take on a Service.
@@ -199,9 +200,17 @@ impl ServiceIndex {
 
     /// Adds or replaces a Service. Returns its key.
     pub fn apply_service(&mut self, mut service: Service) -> Option<NamespacedName> {
+        let key = key(&service)?;
+        // The Service records what a previous operator applied, so a restart rewrites nothing. The
+        // record of an own write takes precedence, because a webhook may have changed the content.
+        let version = &service.metadata.resource_version;
+        if self.applied.get(&key).is_none_or(|(_, own)| own != version)
+            && let Some(applied) = applied_fields(&service)
+        {
+            self.applied(key.clone(), applied, version.clone());
+        }
         service.metadata.managed_fields = None;
         service.status = None;
-        let key = key(&service)?;
         self.services.insert(key.clone(), service);
         Some(key)
     }

@@ -1,6 +1,9 @@
-//! Takes over Service fields from previous field managers.
+//! Reads which fields of a Service the operator manages, and takes over fields from previous field
+//! managers.
 
+use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use serde_json::{Map, Value};
 
 /// The operator's field manager name for server-side apply.
 pub const FIELD_MANAGER: &str = "dapr-operator";
@@ -29,10 +32,70 @@ pub fn adopted_fields(entries: &[ManagedFieldsEntry]) -> Option<Vec<ManagedField
     Some(entries)
 }
 
+/// Returns the name of the Service and the fields that the operator has applied and still owns.
+/// Applying exactly these fields again would change nothing.
+///
+/// Returns `None` if the operator owns no fields, or has yet to take over those of a previous manager.
+pub(super) fn applied_fields(service: &Service) -> Option<Service> {
+    let entries = service.metadata.managed_fields.as_deref()?;
+    if entries.iter().any(is_former) {
+        return None;
+    }
+    let is_own = |entry: &&ManagedFieldsEntry| writer(entry) == Some((FIELD_MANAGER, "Apply"));
+    let fields = entries.iter().find(is_own)?.fields_v1.as_ref()?;
+    let owned = select(&serde_json::to_value(service).ok()?, &fields.0);
+    let mut applied: Service = serde_json::from_value(owned).ok()?;
+    applied.metadata.name.clone_from(&service.metadata.name);
+    applied
+        .metadata
+        .namespace
+        .clone_from(&service.metadata.namespace);
+    Some(applied)
+}
+
+/// Returns the parts of `value` that the set `fields` names. In a set, `f:NAME` names a field of an
+/// object, `k:JSON` names the list item with these fields, and an empty set names the whole value
+/// (Kubernetes API reference: `FieldsV1`).
+fn select(value: &Value, fields: &Value) -> Value {
+    let Some(fields) = fields.as_object().filter(|fields| !fields.is_empty()) else {
+        return value.clone();
+    };
+    match value {
+        Value::Object(object) => {
+            let field = |(name, value): (&String, &Value)| {
+                Some((
+                    name.clone(),
+                    select(value, fields.get(&format!("f:{name}"))?),
+                ))
+            };
+            object.iter().filter_map(field).collect()
+        }
+        Value::Array(items) => {
+            let item = |item: &Value| {
+                let (_, fields) = fields.iter().find(|(key, _)| names_item(key, item))?;
+                Some(select(item, fields))
+            };
+            items.iter().filter_map(item).collect()
+        }
+        _ => value.clone(),
+    }
+}
+
+fn names_item(key: &str, item: &Value) -> bool {
+    let key = key.strip_prefix("k:");
+    let key = key.and_then(|json| serde_json::from_str::<Map<_, _>>(json).ok());
+    key.is_some_and(|key| key.iter().all(|(name, value)| item[name] == *value))
+}
+
 fn is_former(entry: &ManagedFieldsEntry) -> bool {
+    writer(entry).is_some_and(|writer| FORMER_MANAGERS.contains(&writer))
+}
+
+/// Returns the manager and operation of an entry, unless the entry is about a subresource.
+fn writer(entry: &ManagedFieldsEntry) -> Option<(&str, &str)> {
+    let is_main = entry.subresource.as_deref().unwrap_or_default().is_empty();
     let writer = entry.manager.as_deref().zip(entry.operation.as_deref());
-    writer.is_some_and(|writer| FORMER_MANAGERS.contains(&writer))
-        && entry.subresource.as_deref().unwrap_or_default().is_empty()
+    writer.filter(|_| is_main)
 }
 
 #[cfg(test)]

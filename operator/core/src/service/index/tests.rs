@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 
 mod old_pods;
+mod restart;
 mod sharing;
 
 /// Builds a Deployment in the namespace `shop` with the given pod annotations and labels.
