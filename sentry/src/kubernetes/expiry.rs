@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::Instrument;
 use trilby_diagnostics::Reason;
-use trilby_k8s::Events;
+use trilby_k8s::{Events, is_forbidden};
 use trilby_model::{NamespacedName, pod::ANCHORS_EXPIRING};
 use trilby_runtime::reconcile_span;
 use trilby_sentry_core::rotation::ExpiryStage;
@@ -76,21 +76,26 @@ impl TrustAnchorMonitor {
                 .filter(|sidecar| stage(sidecar) == Some(level));
             self.metrics.sidecars(level, expiring.count());
         }
+        let mut may_patch = true;
         for sidecar in &sidecars {
             let end = sidecar.roots.within(&bundle).not_after();
             if let Some(stage) = stage(sidecar) {
                 let span = reconcile_span("trust-anchors", name(&sidecar.pod));
-                self.notify(sidecar, end, stage, now).instrument(span).await;
+                let notifying = self.notify(sidecar, end, stage, now, &mut may_patch);
+                notifying.instrument(span).await;
             }
         }
     }
 
+    /// Sets the condition and publishes the Event. `may_patch` is cleared when a patch is forbidden,
+    /// which is the case in a cluster without admission policies. Pods then get only the Event.
     async fn notify(
         &self,
         sidecar: &Sidecar,
         end: Option<Timestamp>,
         stage: ExpiryStage,
         now: Timestamp,
+        may_patch: &mut bool,
     ) {
         if sidecar.notified.as_deref() == Some(stage.reason().name()) {
             return;
@@ -107,13 +112,25 @@ impl TrustAnchorMonitor {
             "message": note,
             "lastTransitionTime": now.round(Unit::Second).unwrap_or(now).to_string(),
         });
-        if let Err(error) = self.set_condition(&sidecar.pod, &condition).await {
-            let error = trilby_runtime::chain(&error);
-            tracing::warn!(error, "failed to set pod condition");
+        if *may_patch {
+            match self.set_condition(&sidecar.pod, &condition).await {
+                Ok(()) => {}
+                Err(error) if is_forbidden(&error) => *may_patch = false,
+                Err(error) => {
+                    let error = trilby_runtime::chain(&error);
+                    return tracing::warn!(error, "failed to set pod condition");
+                }
+            }
+        }
+        let reason = Reason::TrustAnchorsExpiring;
+        if *may_patch {
+            self.events
+                .publish(&sidecar.pod, "Poll", reason, &note)
+                .await;
         } else {
-            let events = &self.events;
-            let reason = Reason::TrustAnchorsExpiring;
-            events.publish(&sidecar.pod, "Poll", reason, &note).await;
+            self.events
+                .warn_once(&sidecar.pod, "Poll", reason, &note)
+                .await;
         }
     }
 

@@ -93,6 +93,20 @@ async fn sets_a_condition_and_writes_one_event() {
 }
 
 #[tokio::test]
+async fn writes_the_event_without_permission_to_set_the_condition() {
+    let bundle = authority(29);
+    let cluster = cluster(&bundle, &pod(&bundle, None));
+    let forbid = || {
+        cluster.server.react(|request| {
+            let refusal = trilby_faults::Reaction::Respond(403, json!({"code": 403}));
+            request.path.ends_with("/status").then_some(refusal)
+        });
+    };
+    poll(&cluster, forbid).await;
+    assert_eq!(events(&cluster), ["Pod TrustAnchorsExpiring"]);
+}
+
+#[tokio::test]
 async fn skips_notified_healthy_and_terminated_pods() {
     let expiring = authority(29);
     let healthy = authority(200);
