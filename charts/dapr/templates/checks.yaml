@@ -69,6 +69,9 @@ checks read the cluster, so `helm template` skips them. */}}
 {{- if semverCompare "<1.30-0" .Capabilities.KubeVersion.Version }}
 {{- fail "global.sidecarRollouts.enabled and dapr_sentry.rotation.restarts require Kubernetes 1.30, because an admission policy must confine the rollout controller: set both to false" }}
 {{- end }}
+{{- if not .Values.dapr_rbac.admissionPolicies.enabled }}
+{{- fail "global.sidecarRollouts.enabled and dapr_sentry.rotation.restarts need the pod condition that sentry may set only under an admission policy: set dapr_rbac.admissionPolicies.enabled to true" }}
+{{- end }}
 {{- if kindIs "invalid" $sidecar.shutdownDelaySeconds }}
 {{- fail "global.sidecarRollouts.enabled and dapr_sentry.rotation.restarts restart workloads, which can fail calls to pods without a shutdown delay: set dapr_sidecar_injector.shutdownDelaySeconds to 25, or to 0 to accept such failures" }}
 {{- end }}
