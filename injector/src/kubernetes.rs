@@ -167,9 +167,9 @@ impl Kubernetes {
     /// workload's spec. A condition would break scripts that read the first condition of a Job.
     pub(crate) async fn mark_retried(&self, path: &str) -> Result<(), CallError> {
         let now = trilby_runtime::now().to_string();
-        let patch = json!({"metadata": {"annotations": {RETRIED_AT: now}}});
+        let body = json!({"metadata": {"annotations": {RETRIED_AT: now}}});
         let request = Request::patch(path).header(CONTENT_TYPE, "application/merge-patch+json");
-        let request = request.body(patch.to_string().into_bytes());
+        let request = request.body(body.to_string().into_bytes());
         self.text("annotate the workload", request).await.map(drop)
     }
 

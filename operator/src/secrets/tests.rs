@@ -17,8 +17,8 @@ fn put(server: &ApiServer, name: &str, value: &str) {
     );
 }
 
-fn secret(value: &str) -> Option<Secret> {
-    Some(Secret::new([("key".to_owned(), value.into())].into()))
+fn secret(value: &str) -> Secret {
+    Secret::new([("key".to_owned(), value.into())].into())
 }
 
 /// Returns the paths of the requests for single Secrets since the last call.
@@ -64,7 +64,10 @@ async fn reads_a_secret_only_when_it_changes() {
     with_cache(&server, async |secrets| {
         assert!(reads(&server).iter().all(|path| path.ends_with("/redis")));
         for _ in 0..60 {
-            assert_eq!(secrets.read("shop", "redis").await.unwrap(), secret("old"));
+            assert_eq!(
+                secrets.read("shop", "redis").await.unwrap(),
+                Some(secret("old"))
+            );
             put(&server, "unrelated", "bmV3");
             server.compact();
             sleep(MINUTE).await;
@@ -72,7 +75,10 @@ async fn reads_a_secret_only_when_it_changes() {
         assert_eq!(reads(&server), [""; 0]);
         put(&server, "redis", "bmV3");
         sleep(MINUTE).await;
-        assert_eq!(secrets.read("shop", "redis").await.unwrap(), secret("new"));
+        assert_eq!(
+            secrets.read("shop", "redis").await.unwrap(),
+            Some(secret("new"))
+        );
         assert_eq!(reads(&server).len(), 1);
         server.delete(&format!("{SECRETS}/redis"));
         sleep(MINUTE).await;
@@ -88,7 +94,10 @@ async fn waits_for_the_new_version_of_a_changed_secret() {
         server.react(|_| Some(Reaction::Delay(Duration::from_secs(1))));
         put(&server, "redis", "bmV3");
         sleep(Duration::from_millis(100)).await;
-        assert_eq!(secrets.read("shop", "redis").await.unwrap(), secret("new"));
+        assert_eq!(
+            secrets.read("shop", "redis").await.unwrap(),
+            Some(secret("new"))
+        );
     })
     .await;
 }
@@ -108,12 +117,15 @@ async fn serves_the_last_value_while_the_api_server(#[case] reaction: fn() -> Re
         sleep(MINUTE / 10).await;
         for _ in 0..9 {
             let read = timeout(Duration::ZERO, secrets.read("shop", "redis")).await;
-            assert_eq!(read.unwrap().unwrap(), secret("old"));
+            assert_eq!(read.unwrap().unwrap(), Some(secret("old")));
             sleep(MINUTE / 10).await;
         }
         server.react(|_| None);
         sleep(MINUTE).await;
-        assert_eq!(secrets.read("shop", "redis").await.unwrap(), secret("new"));
+        assert_eq!(
+            secrets.read("shop", "redis").await.unwrap(),
+            Some(secret("new"))
+        );
     })
     .await;
 }
@@ -126,7 +138,10 @@ async fn finds_a_rotated_secret_without_permission_to_watch() {
     with_cache(&server, async |secrets| {
         put(&server, "redis", "bmV3");
         sleep(2 * MINUTE).await;
-        assert_eq!(secrets.read("shop", "redis").await.unwrap(), secret("new"));
+        assert_eq!(
+            secrets.read("shop", "redis").await.unwrap(),
+            Some(secret("new"))
+        );
     })
     .await;
 }

@@ -38,7 +38,7 @@ impl Secrets {
             match event {
                 Ok(Event::Init) => listed.clear(),
                 Ok(Event::InitApply(secret)) => {
-                    _ = listed.insert(name(&secret), version(&secret).into())
+                    listed.insert(name(&secret), version(&secret).into());
                 }
                 Ok(Event::InitDone) => {
                     let versions = mem::take(&mut listed);

@@ -51,8 +51,8 @@ impl Admin {
         self.send(Method::POST, &collection(object), object).await?;
         if let Some(status) = object.get("status") {
             let path = format!("{}/status", path(object));
-            let patch = json!({"status": status});
-            self.send(Method::PATCH, &path, &patch).await?;
+            let body = json!({"status": status});
+            self.send(Method::PATCH, &path, &body).await?;
         }
         Ok(())
     }

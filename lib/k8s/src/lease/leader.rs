@@ -163,7 +163,7 @@ mod tests {
         let tasks = Arc::new(());
         let start = || async {
             let _running = Arc::clone(&tasks);
-            pending().await
+            pending::<()>().await;
         };
         let mut running = pin!(Leadership(changes).while_leading(start));
         for leads in [false, true, false, true] {
