@@ -183,13 +183,16 @@ impl SidecarPod {
     }
 }
 
-/// Deserializes pod metadata without annotations and managed fields. Dropping them saves memory,
-/// because placement caches all pods.
+/// Deserializes only the pod metadata that placement and its watch read. This saves memory, because
+/// a list holds all pods at once.
 fn reduced_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+    let all = ObjectMeta::deserialize(deserializer)?;
     Ok(ObjectMeta {
-        annotations: None,
-        managed_fields: None,
-        ..ObjectMeta::deserialize(deserializer)?
+        name: all.name,
+        namespace: all.namespace,
+        resource_version: all.resource_version,
+        deletion_timestamp: all.deletion_timestamp,
+        ..ObjectMeta::default()
     })
 }
 

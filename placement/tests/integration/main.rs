@@ -2,6 +2,7 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "tests may panic")]
 
+mod api_server;
 mod common;
 mod limits;
 mod mtls;
