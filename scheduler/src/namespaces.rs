@@ -106,7 +106,10 @@ async fn delete_jobs(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use std::sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    };
 
     use bytes::Bytes;
     use rstest::rstest;
@@ -143,6 +146,29 @@ mod tests {
             )
             .await;
             assert_eq!(store.get(OLD).await.unwrap().is_some(), survives);
+        })
+        .await;
+    }
+
+    #[rstest]
+    #[tokio::test]
+    async fn a_failed_check_is_repeated_and_deletes_nothing(#[values(403, 429, 500)] code: u16) {
+        with_test_store(async |etcd| {
+            let store: Store = Arc::new(EtcdStore::for_tests(etcd));
+            store
+                .create(OLD, Bytes::new(), Priority::NewWork)
+                .await
+                .unwrap();
+            let has_failed = AtomicBool::new(false);
+            let server = scripted_api(move |_, _| {
+                let is_retry = has_failed.swap(true, Ordering::Relaxed);
+                let code = if is_retry { 200 } else { code };
+                (code, json!({"code": code, "metadata": {}}))
+            });
+            let api = Api::all(server.client());
+            clean_up(&api, &store, "staging", &PodEvents::default()).await;
+            assert_eq!(server.calls().len(), 2);
+            assert!(store.get(OLD).await.unwrap().is_some());
         })
         .await;
     }

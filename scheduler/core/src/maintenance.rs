@@ -55,7 +55,7 @@ pub struct Planner {
     previous_revision: i64,
     compacted_revision: i64,
     /// The lowest used space since the last compaction or the first sample. A replica that has just
-    /// started does not compact, because the replicas read the history while they load their jobs.
+    /// started does not compact, because a compaction would slow down the loading of its jobs.
     baseline: Option<u64>,
 }
 

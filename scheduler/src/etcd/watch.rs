@@ -14,7 +14,8 @@ use trilby_proto::etcd::{
 use super::Client;
 
 /// Maximum size of a watch response, in bytes. It is effectively unlimited, because one response
-/// contains all changes of a revision.
+/// contains all changes of a revision, or of up to 1,000 revisions if the watch has fallen behind.
+/// A rejected response would make the replica reload its jobs and repeat the running ones.
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 /// Target number of changes per batch. A batch can be larger, because a watch response is never
 /// split between batches.
@@ -24,7 +25,6 @@ const BATCH_SIZE: usize = 100;
 pub(crate) struct Watch {
     etcd: Client,
     responses: BoxStream<'static, Result<WatchResponse, Status>>,
-    compacted: Option<i64>,
 }
 
 // === impl Watch ===
@@ -32,6 +32,10 @@ pub(crate) struct Watch {
 impl Watch {
     /// Watches the keys from `start` up to but not including `end`. The watch reports only changes
     /// that are newer than revision `after`.
+    ///
+    /// `after` must be a revision that the caller has just read. To catch up, etcd copies the
+    /// values of all keys that were written since then, even outside the range, and blocks writes
+    /// meanwhile (`syncWatchers` in `server/mvcc/watchable_store.go`).
     pub(crate) async fn open(
         etcd: &Client,
         start: &str,
@@ -52,14 +56,7 @@ impl Watch {
         Ok(Self {
             etcd: etcd.clone(),
             responses,
-            compacted: None,
         })
-    }
-
-    /// Returns the revision at which etcd's history begins, if the watch failed because it needed
-    /// older revisions.
-    pub(crate) fn compacted(&self) -> Option<i64> {
-        self.compacted
     }
 
     /// Waits for at least one change, and returns it together with other changes that have already
@@ -88,10 +85,7 @@ impl Watch {
             if response.canceled {
                 let reason = match response.compact_revision {
                     0 => response.cancel_reason,
-                    revision => {
-                        self.compacted = Some(revision);
-                        format!("the history before revision {revision} was compacted")
-                    }
+                    revision => format!("the history before revision {revision} was compacted"),
                 };
                 return Err(Status::aborted(reason));
             }

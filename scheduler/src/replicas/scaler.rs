@@ -14,7 +14,10 @@ use tracing::Instrument;
 use trilby_proto::{etcd::Member, replicas::v1::ListPeersRequest};
 use trilby_runtime::{chain, reconcile_span};
 
-use super::{Topology, is_member_of, stateful_set::StatefulSet};
+use super::{
+    Topology, is_member_of,
+    stateful_set::{ReadError, StatefulSet},
+};
 use crate::etcd::{Client, Members, Peer, has_started, label, report_failure};
 
 /// Interval between checks of etcd's member list.
@@ -24,6 +27,11 @@ const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a terminating replica waits for surplus etcd members to be removed. The wait starts at
 /// most 6 s into the shutdown, and the whole shutdown may take at most 20 s.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a terminating replica retries if it may not read the StatefulSet. A starting API server
+/// denies requests for about a second. `helm uninstall` removes the permission for good.
+const DENIED_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval between reads of the StatefulSet while the same desired replicas are down.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// How long a learner may take to catch up. etcd allows only one learner at a time, so a stuck
 /// learner blocks all other joins.
 const LEARNER_TIMEOUT: Duration = Duration::from_mins(5);
@@ -38,6 +46,13 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Scaler {
     topology: Topology,
     members: Members,
+}
+
+/// The last check that found idle etcd members, but no surplus member among them.
+#[derive(Debug)]
+struct IdleCheck {
+    members: Vec<u64>,
+    time: Instant,
 }
 
 // === impl Scaler ===
@@ -66,15 +81,16 @@ impl Scaler {
 
     async fn reconcile(&self) -> Infallible {
         let mut learner_seen = None;
+        let mut last_check = None;
         let mut last_success = Instant::now();
         loop {
             sleep(INTERVAL).await;
             let members = self.members.list().await.unwrap_or_default();
             self.promote(&members, &mut learner_seen).await;
-            match self.shrink(&members).await {
+            match self.shrink(&members, &mut last_check).await {
                 Ok(()) => last_success = Instant::now(),
                 Err(error) if last_success.elapsed() > REPORT_FAILURE_AFTER => {
-                    report_failure(&self.topology.events, chain(&*error));
+                    self.report(&error);
                     last_success = Instant::now();
                 }
                 Err(error) => tracing::debug!(
@@ -82,6 +98,17 @@ impl Scaler {
                     "failed to remove surplus etcd members; retrying"
                 ),
             }
+        }
+    }
+
+    /// Reports a failed removal. An error of the API server causes no Event, because no member may
+    /// be due for removal.
+    fn report(&self, error: &anyhow::Error) {
+        if error.is::<ReadError>() {
+            let error = chain(&**error);
+            tracing::warn!(error, "failed to check for surplus etcd members; retrying");
+        } else {
+            report_failure(&self.topology.events, chain(&**error));
         }
     }
 
@@ -124,9 +151,9 @@ impl Scaler {
 
     /// Removes the surplus members, and continues if a removal fails. etcd may refuse to remove a
     /// running member until a stopped member has been removed.
-    async fn shrink(&self, members: &[Member]) -> Result<()> {
+    async fn shrink(&self, members: &[Member], last_check: &mut Option<IdleCheck>) -> Result<()> {
         let mut surplus = match &self.topology.stateful_set {
-            Some(stateful_set) => self.scaled_away(stateful_set, members).await?,
+            Some(stateful_set) => self.scaled_away(stateful_set, members, last_check).await?,
             None => self.unlisted(members).await?,
         };
         if surplus.len() > 1 {
@@ -153,21 +180,30 @@ impl Scaler {
         &self,
         stateful_set: &StatefulSet,
         members: &'m [Member],
-    ) -> Result<Vec<&'m Member>> {
+        last_check: &mut Option<IdleCheck>,
+    ) -> Result<Vec<&'m Member>, ReadError> {
         // Without a quorum no member can be removed, and other reports cover that condition.
         let Ok(active) = self.members.active_replicas().await else {
             return Ok(Vec::new());
         };
         let is_idle = |member: &&Member| !active.contains(&member.name);
         let mut idle: Vec<_> = members.iter().filter(is_idle).collect();
-        if !idle.is_empty() {
-            let pods = stateful_set.desired_pods().await?;
-            let pods = pods.filter(|pods| pods.contains(&self.topology.own.name));
-            idle.retain(|member| {
-                pods.as_ref()
-                    .is_some_and(|pods| pods.is_surplus(&member.name))
-            });
+        let ids: Vec<_> = idle.iter().map(|member| member.id).collect();
+        // A replica can be down for days. A scale-down terminates a pod, which changes `ids`.
+        last_check.take_if(|last| last.members != ids || last.time.elapsed() > RECHECK_INTERVAL);
+        if idle.is_empty() || last_check.is_some() {
+            return Ok(Vec::new());
         }
+        let pods = stateful_set.desired_pods().await?;
+        let pods = pods.filter(|pods| pods.contains(&self.topology.own.name));
+        idle.retain(|member| {
+            pods.as_ref()
+                .is_some_and(|pods| pods.is_surplus(&member.name))
+        });
+        *last_check = idle.is_empty().then(|| IdleCheck {
+            members: ids,
+            time: Instant::now(),
+        });
         Ok(idle)
     }
 
@@ -228,32 +264,44 @@ impl Scaler {
     /// Kubernetes terminates all surplus pods at once, and restarts one of the other pods at the
     /// same time. Together, these pods are a majority of the etcd members.
     async fn drain(&self, stateful_set: &StatefulSet) {
+        let mut has_seen_surplus = false;
         let drained = timeout(DRAIN_TIMEOUT, async {
-            while self.may_have_surplus(stateful_set).await {
+            let mut last_undenied = Instant::now();
+            loop {
+                match self.has_surplus(stateful_set).await {
+                    Ok(false) => return,
+                    Err(error) if error.is_denied() => {
+                        if last_undenied.elapsed() > DENIED_TIMEOUT {
+                            return;
+                        }
+                    }
+                    result => {
+                        has_seen_surplus |= result.is_ok();
+                        last_undenied = Instant::now();
+                    }
+                }
                 sleep(DRAIN_INTERVAL).await;
             }
         });
-        if drained.await.is_err() {
-            let note = "failed to confirm before shutdown that etcd has no surplus members; if the \
-                        scheduler was scaled down and has no quorum, restore its replica count";
+        if drained.await.is_ok() {
+            return;
+        }
+        let note = "failed to confirm before shutdown that etcd has no surplus members; if the \
+                    scheduler was scaled down and has no quorum, restore its replica count";
+        if has_seen_surplus {
             report_failure(&self.topology.events, note.to_owned());
+        } else {
+            tracing::warn!("{note}");
         }
     }
 
-    async fn may_have_surplus(&self, stateful_set: &StatefulSet) -> bool {
+    async fn has_surplus(&self, stateful_set: &StatefulSet) -> Result<bool, ReadError> {
         // An etcd that is down, has been removed or is a learner does not count toward the quorum.
         let members = self.members.list().await.unwrap_or_default();
         if members.len() <= 1 {
-            return false;
+            return Ok(false);
         }
-        match stateful_set.desired_pods().await {
-            Ok(Some(pods)) => members.iter().any(|member| pods.is_surplus(&member.name)),
-            Ok(None) => false,
-            // `helm uninstall` also deletes the RBAC permission to read the StatefulSet.
-            Err(error) => !matches!(
-                error.downcast_ref(),
-                Some(kube::Error::Api(status)) if [401, 403].contains(&status.code)
-            ),
-        }
+        let pods = stateful_set.desired_pods().await?;
+        Ok(pods.is_some_and(|pods| members.iter().any(|member| pods.is_surplus(&member.name))))
     }
 }

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
 use k8s_openapi::api::apps::v1;
 use kube::{Api, Client};
-use tokio::time::timeout;
+use tokio::time::{error::Elapsed, timeout};
 
 use crate::flags::Flags;
 
@@ -25,6 +24,24 @@ pub(super) struct DesiredPods {
     count: u32,
 }
 
+/// The reason why the StatefulSet could not be read.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReadError {
+    #[error("failed to get the scheduler's StatefulSet")]
+    Request(#[from] kube::Error),
+    #[error("failed to get the scheduler's StatefulSet in time")]
+    Timeout(#[from] Elapsed),
+}
+
+// === impl ReadError ===
+
+impl ReadError {
+    /// Returns true if the API server responded with status 401 or 403.
+    pub(super) fn is_denied(&self) -> bool {
+        matches!(self, Self::Request(kube::Error::Api(status)) if [401, 403].contains(&status.code))
+    }
+}
+
 // === impl StatefulSet ===
 
 impl StatefulSet {
@@ -42,10 +59,8 @@ impl StatefulSet {
     ///
     /// # Errors
     /// Returns an error if the API server rejects the request or does not respond within 3 s.
-    pub(super) async fn desired_pods(&self) -> Result<Option<DesiredPods>> {
-        let found = async { anyhow::Ok(timeout(TIMEOUT, self.api.get_opt(&self.name)).await??) };
-        let found = found.await;
-        let found = found.with_context(|| format!("failed to get StatefulSet {}", self.name))?;
+    pub(super) async fn desired_pods(&self) -> Result<Option<DesiredPods>, ReadError> {
+        let found = timeout(TIMEOUT, self.api.get_opt(&self.name)).await??;
         Ok(found.and_then(DesiredPods::of))
     }
 }

@@ -8,6 +8,7 @@
     reason = "tests may panic on failure"
 )]
 
+mod api_server;
 mod backlog;
 mod capacity;
 mod cli;
@@ -16,6 +17,7 @@ mod dapr_1_19;
 mod deaths;
 mod deployment;
 mod kills;
+mod loading;
 mod migration;
 mod postgres;
 mod recovery;
@@ -29,7 +31,9 @@ use std::{collections::BTreeSet, time::Duration};
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
 use tonic::Code;
-use trilby_proto::scheduler::v1::{DeleteJobRequest, GetJobRequest, Job, ListJobsRequest};
+use trilby_proto::scheduler::v1::{
+    DeleteJobRequest, GetJobRequest, Job, ListJobsRequest, WatchHostsRequest,
+};
 
 use replica::{DEADLINE, Replica};
 use sidecar::{Jobs, job, later, metadata};
@@ -185,4 +189,21 @@ async fn a_replica_that_has_left_sends_sidecars_to_the_others() {
         Code::Cancelled,
         "daprd tries another replica only after CANCELLED"
     );
+}
+
+/// Checks that the only replica sends a changed list before it exits. daprd then replaces its
+/// streams, and keeps the results of the activities that finish during the restart.
+#[tokio::test]
+async fn the_only_replica_makes_sidecars_reconnect_before_it_exits() {
+    let [replica] = Replica::cluster(&[]);
+    replica.wait_for_hosts(1).await;
+    let mut client = replica.client().await;
+    let lists = client.watch_hosts(WatchHostsRequest {}).await;
+    let mut lists = lists.unwrap().into_inner();
+    let first = lists.message().await.unwrap().unwrap();
+    replica.terminate();
+    let last = timeout(DEADLINE, lists.message()).await.unwrap();
+    let mut hosts = last.unwrap().expect("a list should be sent").hosts;
+    hosts.dedup();
+    assert_eq!(hosts, first.hosts);
 }

@@ -27,6 +27,8 @@ use crate::{
 
 /// Delay after a failure before all jobs are reloaded.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The time that sidecars get to fetch the last list of replicas before the only replica exits.
+const DETACH_TIME: Duration = Duration::from_millis(250);
 /// Maximum number of keys read per transaction. An external etcd allows 128 operations by default.
 const BATCH_SIZE: usize = 100;
 /// Maximum number of keys per page when loading all jobs.
@@ -57,9 +59,9 @@ impl Feed {
     /// Runs until the sender of `quorums` is dropped, which means that this replica has left the
     /// cluster. Then advertises only the other replicas to sidecars.
     pub(super) async fn run(self, mut quorums: watch::Receiver<Option<Quorum>>) {
-        let mut others = Vec::new();
+        let mut last = None;
         while let Some(quorum) = wait_for_quorum(&mut quorums).await {
-            others = quorum.others();
+            last = Some(quorum.clone());
             tokio::select! {
                 // Check for a quorum change first, so that no job fires under an outdated quorum.
                 biased;
@@ -73,9 +75,26 @@ impl Feed {
             }
             self.hosts.send_replace(None);
         }
-        if !others.is_empty() {
+        let Some(last) = last else { return };
+        let others = last.others();
+        if others.is_empty() {
+            self.detach_activities(&last.hosts).await;
+        } else {
             self.hosts.send_replace(Some(others));
         }
+    }
+
+    /// Makes sidecars replace their streams before the only replica exits.
+    ///
+    /// daprd ties a running activity to the stream that delivered it, even after that stream has
+    /// closed. If the activity finishes while no scheduler runs, daprd discards the result as soon
+    /// as it replaces the stream, and runs the activity again. If it replaces the stream earlier, it
+    /// keeps the result (`pkg/actors/targets/workflow/activity/owner.go`).
+    async fn detach_activities(&self, own: &[String]) {
+        // Only a changed list is sent to sidecars, so this one names the replica twice.
+        self.hosts.send_replace(Some([own, own].concat()));
+        sleep(DETACH_TIME).await;
+        self.hosts.send_replace(None);
     }
 
     async fn follow(&self, quorum: Quorum) -> Result<Infallible, Status> {
@@ -87,9 +106,9 @@ impl Feed {
         };
         self.dispatcher.send(Event::Quorum(quorum)).await;
         let (restore, revision) = restore::read(&self.etcd).await?;
+        let mut watch = Watch::open(&self.etcd, JOBS, end(RESTORE), revision).await?;
         let restore = restore.map(|restore| restore.id);
         self.dispatcher.send(Event::Restore(restore)).await;
-        let mut watch = Watch::open(&self.etcd, JOBS, end(RESTORE), revision).await?;
         self.hosts.send_replace(Some(hosts));
 
         // The quotas apply to the previous usage until the new one is complete.
@@ -120,7 +139,7 @@ impl Reporter<'_> {
         let etcd = &self.feed.etcd;
         let mut load = Load::new(revision);
         let mut pages = pin!(read::all(etcd.clone(), PAGE_KEYS));
-        let mut prefetched = pin!(prefetch::active_jobs(etcd, revision).fuse());
+        let mut prefetched = pin!(prefetch::frequent_jobs(etcd, revision).fuse());
         loop {
             let jobs = tokio::select! {
                 changes = watch.next() => {
