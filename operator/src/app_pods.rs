@@ -11,12 +11,12 @@ use futures::future::{BoxFuture, Shared};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::Pod;
-use kube::Client;
-use kube::api::{ListParams, PartialObjectMeta};
+use kube::api::ListParams;
+use kube::{Client, Resource};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use trilby_identity_core::Workload;
-use trilby_k8s::{is_missing, list, scoped_api};
+use trilby_k8s::{Metadata, is_missing, list, scoped_api};
 use trilby_model::{APP_ID, NamespacedName};
 use trilby_operator_core::pods::{PodIndex, PodSummary};
 use trilby_runtime::BoxError;
@@ -47,7 +47,7 @@ pub(crate) struct AppPods {
 type Scope = (String, Option<String>);
 
 /// A stream of pod metadata.
-type PodList = BoxStream<'static, Result<PartialObjectMeta<Pod>, kube::Error>>;
+type PodList = BoxStream<'static, Result<Metadata<Pod>, kube::Error>>;
 
 /// A pod list request whose result is shared by all waiting callers. The request continues even if
 /// the first caller is canceled.
@@ -204,7 +204,7 @@ async fn read(pods: PodList, namespace: String) -> Result<Arc<PodIndex>, PodsErr
 async fn index(mut pods: PodList) -> Result<PodIndex, kube::Error> {
     let mut index = PodIndex::default();
     while let Some(pod) = pods.try_next().await? {
-        if let Some(pod) = PodSummary::read(&pod.metadata) {
+        if let Some(pod) = PodSummary::read(pod.meta()) {
             index.apply(pod);
         }
     }

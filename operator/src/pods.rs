@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Pod;
-use kube::Client;
-use kube::api::{ListParams, PartialObjectMeta};
+use kube::api::ListParams;
+use kube::{Client, Resource};
 use parking_lot::RwLock;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
-use trilby_k8s::{Event, is_missing, scoped_api, watch_optional};
+use trilby_k8s::{Event, Metadata, is_missing, scoped_api, watch_optional};
 use trilby_model::{APP_ID, NamespacedName};
 use trilby_operator_core::{
     pods::{PodIndex, PodSummary},
@@ -115,7 +115,7 @@ impl Pods {
         };
         let api = scoped_api(self.0.client.clone(), self.namespace());
         let params = ListParams::default().labels(&selector);
-        let read = |pod: PartialObjectMeta<Pod>| PodSummary::read(&pod.metadata);
+        let read = |pod: Metadata<Pod>| PodSummary::read(pod.meta());
         let mut events = pin!(watch_optional(api, "Pod", params, is_missing, read));
         while let Some(event) = events.next().await {
             self.handle_event(selection, event.unwrap_or(Event::Reset(Vec::new())));

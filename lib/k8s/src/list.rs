@@ -8,7 +8,7 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::{Api, Client, Error, Resource, api::ListParams};
 use serde::de::DeserializeOwned;
 
-/// Number of objects per page of a list. Only one page is in memory at a time.
+/// Default number of objects per page of a list. Only one page is in memory at a time.
 const PAGE_SIZE: u32 = 500;
 
 /// Returns an [`Api`] for objects of kind `K` in `namespace`. If `namespace` is `None`, the `Api`
@@ -24,7 +24,7 @@ where
 }
 
 /// Lists the objects in `api` that match `params`, and streams them one page at a time. Use an
-/// `Api<PartialObjectMeta<_>>` to request only the objects' metadata.
+/// `Api<Metadata<_>>` to request only the objects' metadata. `params.limit` sets the page size.
 ///
 /// # Errors
 /// If a request fails, the stream yields the error and ends.
@@ -33,7 +33,8 @@ where
     K: Clone + DeserializeOwned + Debug + Send + 'static,
 {
     try_stream! {
-        let mut next = Some(params.limit(PAGE_SIZE));
+        let limit = params.limit.unwrap_or(PAGE_SIZE);
+        let mut next = Some(params.limit(limit));
         while let Some(params) = next {
             let page = api.list(&params).await?;
             for object in page.items {

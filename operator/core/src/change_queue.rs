@@ -19,6 +19,8 @@ use crate::resource::Resource;
 pub struct ChangeQueue {
     /// Resource names, in the order in which their changes were queued.
     order: VecDeque<Box<str>>,
+    /// The same for [deferred](is_deferred) changes, which are not in `order`.
+    deferred: VecDeque<Box<str>>,
     changes: HashMap<Box<str>, Change>,
 }
 
@@ -33,12 +35,18 @@ impl ChangeQueue {
         else {
             return;
         };
-        if let Some(waiting) = self.changes.get_mut(&name) {
-            *waiting = waiting.clone().followed_by(change);
-        } else {
-            self.order.push_back(name.clone());
-            self.changes.insert(name, change);
+        let was_deferred = self.changes.get(&name).map(is_deferred);
+        let change = match self.changes.remove(&name) {
+            Some(waiting) => waiting.followed_by(change),
+            None => change,
+        };
+        if was_deferred != Some(is_deferred(&change)) {
+            if was_deferred.is_some() {
+                self.remove_name(&name);
+            }
+            self.order_of(&change).push_back(name.clone());
         }
+        self.changes.insert(name, change);
     }
 
     /// Adds a resource that the sidecar may already have, unless a change of it is pending.
@@ -62,10 +70,10 @@ impl ChangeQueue {
         };
         if let Some(waiting) = self.changes.remove(&name) {
             change = change.followed_by(waiting);
-            self.order.retain(|other| *other != name);
+            self.remove_name(&name);
         }
         if change.restarts_sidecars() {
-            self.order.push_front(name.clone());
+            self.order_of(&change).push_front(name.clone());
         } else {
             self.order.push_back(name.clone());
         }
@@ -75,11 +83,8 @@ impl ChangeQueue {
     /// Removes and returns the oldest change. Skips merged changes that have no net effect. A
     /// resource that was deleted and recreated is returned as two changes: a deletion, then a
     /// creation.
-    ///
-    /// Replayed changes that restart the sidecar come last. Each of them must wait until the sidecar
-    /// may restart, and a single restart makes all of them unnecessary.
     pub fn pop(&mut self) -> Option<Change> {
-        while let Some(name) = self.pop_name() {
+        while let Some(name) = self.order.pop_front().or_else(|| self.deferred.pop_front()) {
             let mut change = self.changes.remove(&name)?;
             if change.is_replacement() {
                 let new = change.new.take();
@@ -93,15 +98,24 @@ impl ChangeQueue {
         None
     }
 
-    fn pop_name(&mut self) -> Option<Box<str>> {
-        let is_urgent = |name| {
-            self.changes
-                .get(name)
-                .is_some_and(|change| !(change.may_be_known && change.restarts_sidecars()))
-        };
-        let position = self.order.iter().position(is_urgent);
-        self.order.remove(position.unwrap_or_default())
+    fn order_of(&mut self, change: &Change) -> &mut VecDeque<Box<str>> {
+        if is_deferred(change) {
+            &mut self.deferred
+        } else {
+            &mut self.order
+        }
     }
+
+    fn remove_name(&mut self, name: &str) {
+        self.order.retain(|other| **other != *name);
+        self.deferred.retain(|other| **other != *name);
+    }
+}
+
+/// Returns true for a replayed change that restarts the sidecar. Such changes are sent last. Each of
+/// them must wait until the sidecar may restart, and a single restart makes all of them unnecessary.
+fn is_deferred(change: &Change) -> bool {
+    change.may_be_known && change.restarts_sidecars()
 }
 
 #[cfg(test)]

@@ -62,7 +62,13 @@ async fn with_cache(server: &ApiServer, test: impl AsyncFnOnce(&Secrets)) {
 async fn reads_a_secret_only_when_it_changes() {
     let server = ApiServer::new();
     with_cache(&server, async |secrets| {
-        assert!(reads(&server).iter().all(|path| path.ends_with("/redis")));
+        for request in server.take_requests() {
+            let is_metadata = request.media_type.contains("as=PartialObjectMetadata");
+            assert!(
+                is_metadata || request.path.ends_with("/redis"),
+                "{request:?}"
+            );
+        }
         for _ in 0..60 {
             assert_eq!(
                 secrets.read("shop", "redis").await.unwrap(),

@@ -6,9 +6,8 @@ use std::pin::pin;
 
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Secret;
-use kube::ResourceExt;
-use kube::api::PartialObjectMeta;
 use kube::runtime::watcher::{Config, Error, Event};
+use kube::{Resource, ResourceExt};
 use tokio::time::Instant;
 use trilby_k8s::{events, is_forbidden, is_missing, scoped_api};
 use trilby_model::NamespacedName;
@@ -17,7 +16,7 @@ use trilby_runtime::chain;
 
 use super::Secrets;
 
-type Metadata = PartialObjectMeta<Secret>;
+type Metadata = trilby_k8s::Metadata<Secret>;
 
 /// A series of refused attempts to watch Secrets.
 #[derive(Clone, Copy)]
@@ -87,7 +86,7 @@ fn name(secret: &Metadata) -> NamespacedName {
 
 fn version(secret: &Metadata) -> &str {
     secret
-        .metadata
+        .meta()
         .resource_version
         .as_deref()
         .unwrap_or_default()

@@ -28,6 +28,9 @@ const INJECTED_LABEL: &str = "dapr.io/sidecar-injected";
 const SERVICES_SELECTOR: &str = "app in (dapr-operator,dapr-placement-server,dapr-scheduler-server,\
     dapr-sentry,dapr-sidecar-injector)";
 
+/// Number of pods per page of a list. A parsed pod takes about 100 KB.
+const PAGE_SIZE: u32 = 100;
+
 /// The namespaces that sentry works with.
 #[derive(Clone, Debug)]
 pub struct Namespaces {
@@ -95,7 +98,10 @@ async fn find(
     selector: &str,
     predicate: impl Fn(&PodObject) -> bool,
 ) -> Result<Option<String>, kube::Error> {
-    let mut pods = pin!(list(pods, ListParams::default().labels(selector)));
+    let mut pods = pin!(list(
+        pods,
+        ListParams::default().labels(selector).limit(PAGE_SIZE)
+    ));
     while let Some(pod) = pods.try_next().await? {
         if predicate(&pod) {
             return Ok(Some(key(&pod).to_string()));
