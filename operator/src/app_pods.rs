@@ -54,6 +54,8 @@ type PodList = BoxStream<'static, Result<Metadata<Pod>, kube::Error>>;
 #[derive(Clone)]
 struct Read {
     begun: Instant,
+    /// The result of the previous request, which applies until this request has succeeded.
+    previous: Option<Arc<PodIndex>>,
     pods: Shared<BoxFuture<'static, Result<Arc<PodIndex>, Arc<PodsError>>>>,
 }
 
@@ -126,7 +128,7 @@ impl AppPods {
         let mut reads = self.reads.lock();
         reads.retain(|_, read| read.pods.peek().is_none() || read.begun.elapsed() < CACHE_TIME);
         let scopes = scopes(app).into_iter();
-        let mut lists = scopes.filter_map(|scope| reads.get(&scope)?.pods.peek()?.as_ref().ok());
+        let mut lists = scopes.filter_map(|scope| reads.get(&scope)?.latest());
         lists.any(|pods| pods.refers_to(app, name))
     }
 
@@ -157,6 +159,7 @@ impl AppPods {
         let reading = read(self.pods(scope), scope.0.clone());
         let read = Read {
             begun: Instant::now(),
+            previous: reads.get(scope).and_then(Read::latest).cloned(),
             pods: reading
                 .map(|result| result.map_err(Arc::new))
                 .boxed()
@@ -179,6 +182,15 @@ impl AppPods {
         };
         let api = scoped_api(self.client.clone(), within);
         list(api, params).boxed()
+    }
+}
+
+// === impl Read ===
+
+impl Read {
+    fn latest(&self) -> Option<&Arc<PodIndex>> {
+        let finished = self.pods.peek().and_then(|result| result.as_ref().ok());
+        finished.or(self.previous.as_ref())
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use kube::Client;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -87,21 +88,21 @@ impl Secrets {
 
     /// Keeps the Secrets that the resources in `stores` reference up to date. Never returns.
     pub(crate) async fn follow(&self, stores: &Stores) {
-        tokio::join!(self.preload(stores), self.watch(), self.run_reads());
+        tokio::join!(self.preload(stores), self.watch(), self.run_reads(stores));
     }
 
-    /// Returns the last known content of a Secret, or `None` if the Secret does not exist.
+    /// Returns the last known content of a resource's Secret, or `None` if the Secret does not exist.
     ///
     /// # Errors
     ///
     /// Returns an error if the Secret is forbidden, or if no read has succeeded in time.
     pub(crate) async fn read(
         &self,
-        namespace: &str,
+        resource: &Resource,
         name: &str,
     ) -> Result<Option<Secret>, SecretError> {
-        let key = (NamespacedName::new(namespace, name), Detail::Values);
-        match self.state(&key).await? {
+        let key = key(resource, name);
+        match self.state(&key, resource.available_since()).await? {
             SecretState::Found(secret) => Ok(Some(secret)),
             SecretState::Missing => Ok(None),
             SecretState::Forbidden => Err(SecretError::Forbidden(key.0)),
@@ -121,22 +122,27 @@ impl Secrets {
         let mut found = BTreeMap::new();
         for name in names {
             let key = (NamespacedName::new(namespace, name), Detail::Keys);
-            found.insert(name.into(), presence(&self.state(&key).await?));
+            found.insert(name.into(), presence(&self.state(&key, None).await?));
         }
         Ok(found)
     }
 
-    /// Returns the presence of each Secret of a resource, or `None` if one has not been read yet.
+    /// Returns the presence of each Secret of a resource without waiting. If a Secret has not been
+    /// read yet, requests it and returns `None`.
     pub(crate) fn known_presence(
         &self,
         resource: &Resource,
     ) -> Option<BTreeMap<Box<str>, Presence>> {
-        let state = self.0.state.lock();
-        let known = keys(resource).map(|key| {
-            let found = presence(state.cache.state(&key)?);
-            Some((key.0.name.as_str().into(), found))
+        let now = self.now();
+        let cache = &mut self.0.state.lock().cache;
+        let known = resource.secrets().iter().map(|name| {
+            let key = key(resource, name);
+            cache.request(&key, Priority::Background, resource.available_since(), now);
+            Some((name.clone(), presence(cache.state(&key)?)))
         });
-        known.collect()
+        let known = known.collect();
+        self.0.scheduled.notify_one();
+        known
     }
 
     /// Returns a channel that receives the name of each cached Secret whose state changes. The
@@ -148,8 +154,12 @@ impl Secrets {
     }
 
     /// Returns the state of a Secret. Waits if the Secret is unknown or has just changed.
-    async fn state(&self, key: &SecretKey) -> Result<SecretState, SecretError> {
-        if let Some((limit, read)) = self.request(key) {
+    async fn state(
+        &self,
+        key: &SecretKey,
+        referenced: Option<Timestamp>,
+    ) -> Result<SecretState, SecretError> {
+        if let Some((limit, read)) = self.request(key, referenced) {
             self.0.scheduled.notify_one();
             // After the timeout, the previous state is the best answer.
             let _ = timeout(limit, read.cancelled()).await;
@@ -160,10 +170,14 @@ impl Secrets {
 
     /// Requests a Secret. If the caller should wait for a read, returns the timeout and a token that
     /// is canceled after the read.
-    fn request(&self, key: &SecretKey) -> Option<(Duration, CancellationToken)> {
+    fn request(
+        &self,
+        key: &SecretKey,
+        referenced: Option<Timestamp>,
+    ) -> Option<(Duration, CancellationToken)> {
         let now = self.now();
         let mut state = self.0.state.lock();
-        state.cache.request(key, Priority::Urgent, now);
+        state.cache.request(key, Priority::Urgent, referenced, now);
         let limit = match state.cache.state(key) {
             Some(_) => state.cache.change_timeout(key, now),
             None => FIRST_READ_TIMEOUT,
@@ -182,15 +196,12 @@ impl Secrets {
     }
 }
 
-/// Returns the cache keys of the Secrets that a resource references.
-fn keys(resource: &Resource) -> impl Iterator<Item = SecretKey> {
-    let names = resource.secrets().iter();
-    names.map(|name| {
-        (
-            NamespacedName::new(resource.namespace(), name),
-            Detail::Values,
-        )
-    })
+/// Returns the cache key of a Secret that a resource references.
+fn key(resource: &Resource, name: &str) -> SecretKey {
+    (
+        NamespacedName::new(resource.namespace(), name),
+        Detail::Values,
+    )
 }
 
 fn presence(state: &SecretState) -> Presence {

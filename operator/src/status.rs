@@ -136,9 +136,7 @@ impl Controller {
     }
 
     fn add_users_of_secret(&self, secret: &NamespacedName) {
-        let name = Box::from(secret.name.as_str());
-        let resources = self.stores.list(&secret.namespace);
-        for resource in resources.filter(|resource| resource.secrets().contains(&name)) {
+        for resource in self.stores.users_of(secret) {
             self.queue.add(resource.key(), CHECK_DELAY);
         }
     }

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
-use trilby_model::{Kind, ObjectKey};
+use trilby_model::{Kind, NamespacedName, ObjectKey};
 use trilby_operator_core::{
     change::Change, change_queue::ChangeQueue, index::Index, resource::Resource,
     rolling_restart::MAX_ROLLING_RESTART,
@@ -99,6 +99,23 @@ impl Stores {
         self.all()
             .iter()
             .flat_map(move |store| store.list(namespace))
+    }
+
+    /// Returns the resources of all kinds that reference a Secret.
+    pub(crate) fn users_of(&self, secret: &NamespacedName) -> impl Iterator<Item = Arc<Resource>> {
+        let resources = self.list(&secret.namespace);
+        resources.filter(|resource| resource.references_secret(&secret.name))
+    }
+
+    /// Queues the resources that reference a Secret for all subscriptions of their namespace. Skips
+    /// the kinds whose changes restart sidecars.
+    pub(crate) fn resend_users_of(&self, secret: &NamespacedName) {
+        for resource in self.users_of(secret) {
+            if !resource.kind().restarts_sidecars() {
+                self.of(resource.kind())
+                    .resend_to_all(resource.namespace(), resource.name());
+            }
+        }
     }
 
     /// Returns the store of a kind.
@@ -245,13 +262,24 @@ impl Store {
     /// Queues all resources of a namespace for the subscriptions of the connection from `address`.
     pub fn resend(&self, namespace: &str, address: SocketAddr) {
         let state = self.state.lock();
-        let streams = state.streams.iter().filter(|(own, _)| **own == *namespace);
-        let queues = streams.filter_map(|(_, queue)| queue.upgrade());
-        for queue in queues.filter(|queue| queue.address == address) {
-            for resource in state.index.list(namespace) {
-                queue.changes.lock().resend(Arc::clone(resource));
-            }
-            queue.filled.notify_one();
+        for queue in state
+            .queues(namespace)
+            .filter(|queue| queue.address == address)
+        {
+            state
+                .index
+                .list(namespace)
+                .for_each(|resource| queue.resend(resource));
+        }
+    }
+
+    /// Queues the current version of a resource for all subscriptions of its namespace.
+    fn resend_to_all(&self, namespace: &str, name: &str) {
+        let state = self.state.lock();
+        if let Some(resource) = state.index.get(namespace, name) {
+            state
+                .queues(namespace)
+                .for_each(|queue| queue.resend(resource));
         }
     }
 }
@@ -262,6 +290,14 @@ impl State {
     fn receive(&self, resource: Resource) -> Resource {
         let known = self.index.get(resource.namespace(), resource.name());
         resource.received_at(now(), known.map(Arc::as_ref))
+    }
+
+    fn queues(&self, namespace: &str) -> impl Iterator<Item = Arc<Queue>> {
+        let streams = self
+            .streams
+            .iter()
+            .filter(move |(own, _)| **own == *namespace);
+        streams.filter_map(|(_, queue)| queue.upgrade())
     }
 
     fn notify(&self, resource: &Resource) {
@@ -308,12 +344,8 @@ impl State {
             self.remember_deleted(old);
         }
         tracing::debug!("{resource:?} changed");
-        for (namespace, queue) in &self.streams {
-            if **namespace == *resource.namespace()
-                && let Some(queue) = queue.upgrade()
-            {
-                queue.push(change.clone());
-            }
+        for queue in self.queues(resource.namespace()) {
+            queue.push(change.clone());
         }
     }
 }
@@ -323,6 +355,11 @@ impl State {
 impl Queue {
     fn push(&self, change: Change) {
         self.changes.lock().push(change);
+        self.filled.notify_one();
+    }
+
+    fn resend(&self, resource: &Arc<Resource>) {
+        self.changes.lock().resend(Arc::clone(resource));
         self.filled.notify_one();
     }
 }

@@ -106,6 +106,13 @@ impl Resource {
         self.generation
     }
 
+    /// Returns true if the resource references the Kubernetes Secret with this name.
+    pub fn references_secret(&self, name: &str) -> bool {
+        self.secrets()
+            .binary_search_by(|own| (**own).cmp(name))
+            .is_ok()
+    }
+
     /// Returns the time of the last write, excluding status updates, with a precision of one
     /// second. Returns `None` if the object has no timestamps.
     pub fn written(&self) -> Option<Timestamp> {

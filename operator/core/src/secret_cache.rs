@@ -4,19 +4,26 @@
 //! version. While reads fail, the last known state stays in use. The cache holds only requested
 //! Secrets. Times are measured from an arbitrary fixed origin.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+mod fair_queue;
+
+use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
+use jiff::Timestamp;
 use trilby_model::NamespacedName;
 
 use crate::secrets::Secret;
+use fair_queue::FairQueue;
 
 /// How long the API server must keep refusing a request before the refusal counts as a missing
 /// permission. An API server that starts or has lost its authorizer also returns 403.
 pub const FORBIDDEN_TIME: Duration = Duration::from_secs(90);
 
-/// How long a Secret stays in the cache after it was last requested.
-pub const RETENTION: Duration = Duration::from_mins(15);
+/// How long the values of a Secret stay in the cache after they were last requested.
+pub const RETENTION: Duration = Duration::from_mins(3);
+
+/// How long the keys of a Secret stay in the cache. Pod templates request them every five minutes.
+const KEY_RETENTION: Duration = Duration::from_mins(15);
 
 /// How long readers wait for the new version of a changed Secret before they use the previous one.
 /// Users often change a Secret and its Component together.
@@ -74,8 +81,10 @@ pub enum ReadOutcome {
 #[derive(Debug, Default)]
 pub struct SecretCache {
     entries: HashMap<SecretKey, Entry>,
-    urgent: VecDeque<SecretKey>,
-    scheduled: BTreeSet<(Duration, SecretKey)>,
+    /// The queues may hold outdated keys. A key counts only if its entry names the queue.
+    urgent: FairQueue,
+    background: FairQueue,
+    retries: BTreeSet<(Duration, SecretKey)>,
 }
 
 #[derive(Debug, Default)]
@@ -85,7 +94,9 @@ struct Entry {
     version: Option<Box<str>>,
     read: Read,
     requested: Duration,
-    /// When a watch first reported a change that has not been read yet.
+    /// When the newest resource that refers to the Secret became available.
+    referenced: Option<Timestamp>,
+    /// Since when the Secret may have a version that has not been read yet.
     changed: Option<Duration>,
     /// When the current series of failed reads began.
     failing: Option<Duration>,
@@ -98,8 +109,8 @@ struct Entry {
 enum Read {
     #[default]
     Idle,
-    Scheduled(Duration),
-    Urgent,
+    Retrying,
+    Queued(Priority),
     Running,
     /// The Secret changed while the read was running, so the response may be outdated.
     Overtaken,
@@ -109,11 +120,25 @@ enum Read {
 
 impl SecretCache {
     /// Adds a Secret to the cache, or extends its retention.
-    pub fn request(&mut self, key: &SecretKey, priority: Priority, now: Duration) {
+    ///
+    /// `referenced` is the time since which the resource that needs the Secret has been available.
+    /// A newer resource causes one more read. Its Secret may have changed with it, and the watch of
+    /// Secrets can lag behind the watch of the resource.
+    pub fn request(
+        &mut self,
+        key: &SecretKey,
+        priority: Priority,
+        referenced: Option<Timestamp>,
+        now: Duration,
+    ) {
         let entry = self.entries.entry(key.clone()).or_default();
         entry.requested = now;
-        if entry.state.is_none() && entry.failing.is_none() {
-            self.schedule(key, priority, now);
+        let is_newer = referenced > entry.referenced;
+        entry.referenced = entry.referenced.max(referenced);
+        if is_newer && (entry.state.is_some() || entry.read == Read::Running) {
+            self.invalidate(key, now);
+        } else if entry.state.is_none() && entry.failing.is_none() {
+            self.enqueue(key, priority);
         }
     }
 
@@ -149,27 +174,32 @@ impl SecretCache {
         }
     }
 
-    /// Schedules a read of every Secret. This replaces the watch if the operator may not watch.
-    pub fn refresh_all(&mut self, now: Duration) {
+    /// Queues a read of every Secret. This replaces the watch if the operator may not watch.
+    pub fn refresh_all(&mut self) {
         for key in self.keys() {
-            self.schedule(&key, Priority::Background, now);
+            self.enqueue(&key, Priority::Background);
         }
     }
 
     /// Returns the next Secret to read. The caller must pass the outcome to [`Self::finish_read`].
     pub fn start_read(&mut self, now: Duration) -> Option<SecretKey> {
-        let key = match self.urgent.pop_front() {
-            Some(key) => key,
-            None if self.next_read()? <= now => self.scheduled.pop_first()?.1,
-            None => return None,
-        };
-        self.entries.get_mut(&key)?.read = Read::Running;
-        Some(key)
+        self.enqueue_retries(now);
+        loop {
+            let (key, priority) = match self.urgent.pop() {
+                Some(key) => (key, Priority::Urgent),
+                None => (self.background.pop()?, Priority::Background),
+            };
+            let entry = self.entries.get_mut(&key);
+            if let Some(entry) = entry.filter(|entry| entry.read == Read::Queued(priority)) {
+                entry.read = Read::Running;
+                return Some(key);
+            }
+        }
     }
 
-    /// Returns the time of the earliest scheduled read.
-    pub fn next_read(&self) -> Option<Duration> {
-        self.scheduled.first().map(|(at, _)| *at)
+    /// Returns the time at which the next failed read is repeated.
+    pub fn next_retry(&self) -> Option<Duration> {
+        self.retries.first().map(|(at, _)| *at)
     }
 
     /// Records the outcome of a read. Returns true if the state of the Secret changed.
@@ -185,62 +215,85 @@ impl SecretCache {
             // Waiting as long as the failures have lasted doubles the delay with each attempt.
             let [min, max] = RETRY_INTERVALS;
             let delay = now.saturating_sub(since).clamp(min, max);
-            self.schedule(key, Priority::Background, now + delay);
+            entry.read = Read::Retrying;
+            self.retries.insert((now + delay, key.clone()));
         } else if is_overtaken {
-            self.schedule(key, Priority::Urgent, now);
+            self.enqueue(key, Priority::Urgent);
         } else {
             entry.changed = None;
         }
         has_changed
     }
 
-    /// Removes the Secrets that have not been requested for [`RETENTION`].
+    /// Removes the Secrets that have not been requested recently, and cancels their queued reads.
     pub fn evict(&mut self, now: Duration) {
-        self.entries.retain(|key, entry| match entry.read {
-            _ if now.saturating_sub(entry.requested) < RETENTION => true,
-            Read::Idle => false,
-            Read::Scheduled(at) => !self.scheduled.remove(&(at, key.clone())),
-            Read::Urgent | Read::Running | Read::Overtaken => true,
+        self.entries.retain(|(_, detail), entry| {
+            let retention = match detail {
+                Detail::Keys => KEY_RETENTION,
+                Detail::Values => RETENTION,
+            };
+            let is_running = matches!(entry.read, Read::Running | Read::Overtaken);
+            is_running || now.saturating_sub(entry.requested) < retention
         });
+        let is_cached = |key: &SecretKey| self.entries.contains_key(key);
+        self.urgent.retain(is_cached);
+        self.background.retain(is_cached);
+        self.retries.retain(|(_, key)| is_cached(key));
     }
 
     fn keys(&self) -> Vec<SecretKey> {
         self.entries.keys().cloned().collect()
     }
 
-    /// Schedules a read if the cached Secret does not have the observed resource version.
+    /// Invalidates a cached Secret that may not have the observed resource version.
     fn compare(&mut self, key: &SecretKey, version: Option<&str>, now: Duration) {
-        let Some(entry) = self.entries.get_mut(key) else {
+        let Some(entry) = self.entries.get(key) else {
             return;
         };
         // An empty version says nothing about the content.
         let is_same = entry.version.as_deref() == version && version != Some("");
-        match entry.read {
-            Read::Running => entry.read = Read::Overtaken,
-            _ if is_same || entry.state.is_none() => return,
-            _ => {}
+        if entry.read == Read::Running || (entry.state.is_some() && !is_same) {
+            self.invalidate(key, now);
         }
-        entry.changed.get_or_insert(now);
-        self.schedule(key, Priority::Urgent, now);
+    }
+
+    /// Makes readers wait for a read that starts after `now`.
+    fn invalidate(&mut self, key: &SecretKey, now: Duration) {
+        if let Some(entry) = self.entries.get_mut(key) {
+            entry.changed.get_or_insert(now);
+            if entry.read == Read::Running {
+                entry.read = Read::Overtaken;
+            }
+        }
+        self.enqueue(key, Priority::Urgent);
     }
 
     /// Queues a read, unless one is running or already queued with the same or a higher priority.
-    fn schedule(&mut self, key: &SecretKey, priority: Priority, at: Duration) {
+    fn enqueue(&mut self, key: &SecretKey, priority: Priority) {
         let Some(entry) = self.entries.get_mut(key) else {
             return;
         };
-        match (entry.read, priority) {
-            (Read::Idle, Priority::Background) => {
-                entry.read = Read::Scheduled(at);
-                self.scheduled.insert((at, key.clone()));
+        let queue = match (entry.read, priority) {
+            (Read::Idle, Priority::Background) => &mut self.background,
+            (
+                Read::Idle | Read::Retrying | Read::Queued(Priority::Background),
+                Priority::Urgent,
+            ) => &mut self.urgent,
+            _ => return,
+        };
+        entry.read = Read::Queued(priority);
+        queue.push(key.clone());
+    }
+
+    fn enqueue_retries(&mut self, now: Duration) {
+        while self.next_retry().is_some_and(|at| at <= now)
+            && let Some((_, key)) = self.retries.pop_first()
+        {
+            let entry = self.entries.get_mut(&key);
+            if let Some(entry) = entry.filter(|entry| entry.read == Read::Retrying) {
+                entry.read = Read::Queued(Priority::Background);
+                self.background.push(key);
             }
-            (Read::Idle | Read::Scheduled(_), Priority::Urgent) => {
-                if let Read::Scheduled(at) = std::mem::replace(&mut entry.read, Read::Urgent) {
-                    self.scheduled.remove(&(at, key.clone()));
-                }
-                self.urgent.push_back(key.clone());
-            }
-            _ => {}
         }
     }
 }

@@ -51,7 +51,8 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Returns the names of the Kubernetes Secrets that an object references, without duplicates.
+/// Returns the names of the Kubernetes Secrets that an object references, sorted and without
+/// duplicates.
 pub fn referenced(kind: Kind, object: &Value) -> Box<[Box<str>]> {
     let slots = slots(kind, object);
     let names: BTreeSet<&str> = slots

@@ -67,7 +67,7 @@ async fn complete(resource: &Resource, secrets: &Secrets) -> Result<Option<Value
     }
     let mut known = BTreeMap::new();
     for name in resource.secrets() {
-        if let Some(secret) = secrets.read(resource.namespace(), name).await? {
+        if let Some(secret) = secrets.read(resource, name).await? {
             known.insert(name.clone(), secret);
         }
     }

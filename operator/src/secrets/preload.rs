@@ -8,12 +8,16 @@ use trilby_operator_core::{
 };
 use trilby_runtime::now;
 
-use super::{Secrets, keys};
+use super::{Secrets, key};
 use crate::store::Stores;
 
 /// Time after a write during which a resource's Secrets are read first. The author of the resource
 /// is probably waiting for its status.
 const RECENT: SignedDuration = SignedDuration::from_secs(30);
+
+/// Maximum number of Secrets of one resource that are read in advance. Further ones are read one at
+/// a time when they are needed, so that one write cannot cause thousands of requests.
+const MAX_PRELOADED: usize = 64;
 
 impl Secrets {
     /// Requests the Secrets of each new resource, and keeps those of all resources. Never returns.
@@ -48,6 +52,15 @@ impl Secrets {
         } else {
             Priority::Background
         };
-        self.update(|cache, now| keys(resource).for_each(|key| cache.request(&key, priority, now)));
+        self.update(|cache, now| {
+            for name in resource.secrets().iter().take(MAX_PRELOADED) {
+                cache.request(
+                    &key(resource, name),
+                    priority,
+                    resource.available_since(),
+                    now,
+                );
+            }
+        });
     }
 }

@@ -11,12 +11,13 @@ use trilby_config::name::is_subdomain;
 use trilby_k8s::is_forbidden;
 use trilby_model::NamespacedName;
 use trilby_operator_core::{
-    secret_cache::{ReadOutcome, SecretKey},
+    secret_cache::{ReadOutcome, SecretKey, SecretState},
     secrets::Secret,
 };
 use trilby_runtime::chain;
 
 use super::Secrets;
+use crate::store::Stores;
 
 /// Maximum number of concurrent reads. The limit protects the API server, and leaves room on the
 /// connection for renewing the Lease.
@@ -27,15 +28,15 @@ const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Secrets {
     /// Reads each Secret when it is due. Never returns.
-    pub(super) async fn run_reads(&self) {
+    pub(super) async fn run_reads(&self, stores: &Stores) {
         let mut running = FuturesUnordered::new();
         loop {
             while running.len() < MAX_CONCURRENT
                 && let Some(key) = self.start_read()
             {
-                running.push(async move { self.finish_read(&key, self.fetch(&key.0).await) });
+                running.push(self.run_read(key, stores));
             }
-            let next = self.0.state.lock().cache.next_read();
+            let next = self.0.state.lock().cache.next_retry();
             let due = OptionFuture::from(next.map(|at| sleep_until(self.0.start + at)));
             tokio::select! {
                 Some(()) = running.next() => {}
@@ -47,6 +48,18 @@ impl Secrets {
 
     fn start_read(&self) -> Option<SecretKey> {
         self.0.state.lock().cache.start_read(self.now())
+    }
+
+    /// Reads a Secret. If it was missing, the resources that were withheld for lack of it are sent to
+    /// the sidecars, which would otherwise wait for their next list.
+    async fn run_read(&self, key: SecretKey, stores: &Stores) {
+        let outcome = self.fetch(&key.0).await;
+        let has_appeared = matches!(outcome, ReadOutcome::Found(..))
+            && self.0.state.lock().cache.state(&key) == Some(&SecretState::Missing);
+        self.finish_read(&key, outcome);
+        if has_appeared {
+            stores.resend_users_of(&key.0);
+        }
     }
 
     /// Records the outcome of a read, and notifies the observer and the callers that wait.

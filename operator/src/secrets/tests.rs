@@ -37,16 +37,19 @@ fn reject(code: u16) -> Reaction {
     }
 }
 
+fn component() -> Resource {
+    let entry = json!({"name": "password", "secretKeyRef": {"name": "redis", "key": "key"}});
+    let metadata = json!({"name": "c", "namespace": "shop"});
+    let component = json!({"metadata": metadata, "spec": {"metadata": [entry]}});
+    Resource::new(Kind::Component, component).unwrap()
+}
+
 /// Runs `test` against a cache for one Component that references the Secret `redis`.
 async fn with_cache(server: &ApiServer, test: impl AsyncFnOnce(&Secrets)) {
     put(server, "redis", "b2xk");
     put(server, "unrelated", "b2xk");
-    let entry = json!({"name": "password", "secretKeyRef": {"name": "redis", "key": "key"}});
-    let metadata = json!({"name": "c", "namespace": "shop"});
-    let component = json!({"metadata": metadata, "spec": {"metadata": [entry]}});
     let stores = Stores::default();
-    let component = Resource::new(Kind::Component, component).unwrap();
-    stores.of(Kind::Component).apply(component);
+    stores.of(Kind::Component).apply(component());
     let secrets = Secrets::new(server.client(), None);
     let testing = async {
         sleep(MINUTE / 6).await;
@@ -71,7 +74,7 @@ async fn reads_a_secret_only_when_it_changes() {
         }
         for _ in 0..60 {
             assert_eq!(
-                secrets.read("shop", "redis").await.unwrap(),
+                secrets.read(&component(), "redis").await.unwrap(),
                 Some(secret("old"))
             );
             put(&server, "unrelated", "bmV3");
@@ -82,13 +85,13 @@ async fn reads_a_secret_only_when_it_changes() {
         put(&server, "redis", "bmV3");
         sleep(MINUTE).await;
         assert_eq!(
-            secrets.read("shop", "redis").await.unwrap(),
+            secrets.read(&component(), "redis").await.unwrap(),
             Some(secret("new"))
         );
         assert_eq!(reads(&server).len(), 1);
         server.delete(&format!("{SECRETS}/redis"));
         sleep(MINUTE).await;
-        assert_eq!(secrets.read("shop", "redis").await.unwrap(), None);
+        assert_eq!(secrets.read(&component(), "redis").await.unwrap(), None);
     })
     .await;
 }
@@ -101,7 +104,7 @@ async fn waits_for_the_new_version_of_a_changed_secret() {
         put(&server, "redis", "bmV3");
         sleep(Duration::from_millis(100)).await;
         assert_eq!(
-            secrets.read("shop", "redis").await.unwrap(),
+            secrets.read(&component(), "redis").await.unwrap(),
             Some(secret("new"))
         );
     })
@@ -122,14 +125,14 @@ async fn serves_the_last_value_while_the_api_server(#[case] reaction: fn() -> Re
         put(&server, "redis", "bmV3");
         sleep(MINUTE / 10).await;
         for _ in 0..9 {
-            let read = timeout(Duration::ZERO, secrets.read("shop", "redis")).await;
+            let read = timeout(Duration::ZERO, secrets.read(&component(), "redis")).await;
             assert_eq!(read.unwrap().unwrap(), Some(secret("old")));
             sleep(MINUTE / 10).await;
         }
         server.react(|_| None);
         sleep(MINUTE).await;
         assert_eq!(
-            secrets.read("shop", "redis").await.unwrap(),
+            secrets.read(&component(), "redis").await.unwrap(),
             Some(secret("new"))
         );
     })
@@ -145,7 +148,7 @@ async fn finds_a_rotated_secret_without_permission_to_watch() {
         put(&server, "redis", "bmV3");
         sleep(2 * MINUTE).await;
         assert_eq!(
-            secrets.read("shop", "redis").await.unwrap(),
+            secrets.read(&component(), "redis").await.unwrap(),
             Some(secret("new"))
         );
     })
@@ -157,7 +160,7 @@ async fn name_cannot_reach_another_path() {
     let server = ApiServer::new();
     with_cache(&server, async |secrets| {
         reads(&server);
-        let read = secrets.read("shop", "../../bank/secrets/x").await;
+        let read = secrets.read(&component(), "../../bank/secrets/x").await;
         assert_eq!(read.unwrap(), None);
         assert_eq!(reads(&server), [""; 0]);
     })

@@ -11,7 +11,7 @@ use kube::{Resource, ResourceExt};
 use tokio::time::Instant;
 use trilby_k8s::{events, is_forbidden, is_missing, scoped_api};
 use trilby_model::NamespacedName;
-use trilby_operator_core::secret_cache::{FORBIDDEN_TIME, SecretCache};
+use trilby_operator_core::secret_cache::FORBIDDEN_TIME;
 use trilby_runtime::chain;
 
 use super::Secrets;
@@ -73,7 +73,7 @@ impl Secrets {
         let ongoing = refusals.filter(|refusals| refusals.last.elapsed() < FORBIDDEN_TIME / 2);
         let mut first = ongoing.map_or(last, |refusals| refusals.first);
         if first.elapsed() >= FORBIDDEN_TIME {
-            self.update(SecretCache::refresh_all);
+            self.update(|cache, _| cache.refresh_all());
             first = last;
         }
         Some(Refusals { first, last })

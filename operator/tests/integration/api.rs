@@ -24,10 +24,10 @@ use trilby_operator::{
 use trilby_operator_core::{resource::Resource, secret_cache::FORBIDDEN_TIME};
 use trilby_proto::operator::v1::{self as v1, ResourceEventType, operator_server::Operator};
 
-type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+pub(crate) type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// An event type and the resource that it applies to.
-type Update = (ResourceEventType, Value);
+pub(crate) type Update = (ResourceEventType, Value);
 
 pub(crate) const APP: &str = "spiffe://public/ns/shop/app";
 

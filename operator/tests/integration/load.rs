@@ -1,7 +1,9 @@
 //! Tests of the requests that sidecars cause, and of sidecars during an outage of the API server.
 
+use std::iter::once;
 use std::time::Duration;
 
+use futures::StreamExt;
 use rstest::rstest;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -9,9 +11,12 @@ use tokio_util::sync::CancellationToken;
 use trilby_faults::{ApiServer, Condition, Reaction};
 use trilby_model::Kind;
 use trilby_operator::{Caches, api::Api, store::Stores};
+use trilby_operator_core::resource::Resource;
 use trilby_proto::operator::v1::{self, operator_server::Operator};
 
-use crate::api::{APP, next, pod, request, resource, resources, secret_reference, updates};
+use crate::api::{
+    APP, Events, Update, next, pod, request, resource, resources, secret_reference, updates,
+};
 
 /// Starts the API for a cluster with one pod, its Configuration and a Component with a Secret.
 /// Returns when the caches are filled.
@@ -107,4 +112,70 @@ async fn lists_and_configuration_changes_cause_no_requests() {
             "{request:?}"
         );
     }
+}
+
+/// Returns a Component that has just been written and references these Secrets.
+fn component(secrets: impl Iterator<Item = String>) -> Resource {
+    let entries: Vec<_> = secrets
+        .map(|name| secret_reference(&name)[0].take())
+        .collect();
+    let metadata = json!({"creationTimestamp": trilby_runtime::now().to_string()});
+    let fields = json!({"metadata": metadata, "spec": {"metadata": entries}});
+    resource(Kind::Component, "new", fields)
+}
+
+async fn component_updates(api: &Api) -> Events<Update> {
+    let namespace = "shop".into();
+    let watch = request(Some(APP), 1, v1::ComponentUpdateRequest { namespace });
+    updates(api.component_update(watch).await.unwrap())
+}
+
+#[tokio::test(start_paused = true)]
+async fn component_is_sent_as_soon_as_its_secret_exists() {
+    let server = ApiServer::new();
+    let (api, stores) = start(&server, json!({})).await;
+    let mut events = component_updates(&api).await;
+    stores
+        .of(Kind::Component)
+        .apply(component(once("late".into())));
+    assert!(
+        timeout(Duration::from_secs(1), events.next())
+            .await
+            .is_err()
+    );
+    let secret = json!({"metadata": {"name": "late"}, "data": {"key": "bmV3"}});
+    server.put("/api/v1/namespaces/shop/secrets", secret);
+    assert_eq!(
+        next(&mut events).await.1["spec"]["metadata"][0]["value"],
+        "bmV3"
+    );
+}
+
+/// The watches reconnect at different times after an outage of the API server.
+#[tokio::test(start_paused = true)]
+async fn new_component_gets_the_current_secret_while_its_watch_is_down() {
+    let server = ApiServer::new();
+    let (api, stores) = start(&server, json!({})).await;
+    server.react(|request| request.is_watch().then_some(Reaction::Silence));
+    sleep(Duration::from_mins(6)).await;
+    let mut events = component_updates(&api).await;
+    let secret = json!({"metadata": {"name": "redis"}, "data": {"key": "bmV3"}});
+    server.put("/api/v1/namespaces/shop/secrets", secret);
+    stores
+        .of(Kind::Component)
+        .apply(component(once("redis".into())));
+    assert_eq!(
+        next(&mut events).await.1["spec"]["metadata"][0]["value"],
+        "bmV3"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_write_causes_few_reads() {
+    let server = ApiServer::new();
+    let (_api, stores) = start(&server, json!({})).await;
+    let names = (0..2000).map(|number| format!("absent-{number}"));
+    stores.of(Kind::Component).apply(component(names));
+    sleep(Duration::from_mins(2)).await;
+    assert!(server.take_requests().len() < 100);
 }
