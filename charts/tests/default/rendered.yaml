@@ -1805,6 +1805,9 @@ spec:
         || key in maps[0] && key in maps[1] && maps[0][key] == maps[1][key])))
         && object.status.?conditions.orValue([]).filter(each, each.type != 'trilby.dev/TrustAnchorsExpiring')
         == oldObject.status.?conditions.orValue([]).filter(each, each.type != 'trilby.dev/TrustAnchorsExpiring')
+        && object.status.?conditions.orValue([]).filter(each, each.type == 'trilby.dev/TrustAnchorsExpiring').size() <= 1
+        && object.status.?conditions.orValue([]).all(each, each.type != 'trilby.dev/TrustAnchorsExpiring'
+        || size(each.?message.orValue('') + each.?reason.orValue('') + each.?status.orValue('')) <= 512)
       message: sentry may change only the condition trilby.dev/TrustAnchorsExpiring of a pod
       reason: Forbidden
 ---
@@ -1849,6 +1852,7 @@ spec:
         maps.all(each, each.all(key, key in ['trilby.dev/pod-creation-retried-at']
         || key in maps[0] && key in maps[1] && maps[0][key] == maps[1][key])))
         && object.?status == oldObject.?status
+        && size(object.metadata.?annotations[?'trilby.dev/pod-creation-retried-at'].orValue('')) <= 64
       message: the injector may change only the annotation trilby.dev/pod-creation-retried-at of a workload
       reason: Forbidden
 ---

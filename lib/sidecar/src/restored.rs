@@ -153,7 +153,7 @@ fn certificates(pem: &str) -> Vec<String> {
 impl Outdated<'_> {
     fn warning(&self) -> Warning {
         Warning::new(format!(
-            "the pod already has a sidecar, whose variable {} belongs to another namespace or \
+            "the pod's sidecar is out of date: its variable {} belongs to another namespace or \
              control plane, so daprd may fail to start; create the pod without the daprd \
              container, or delete the pod if a controller replaces it",
             self.name

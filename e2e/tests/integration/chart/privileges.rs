@@ -12,7 +12,7 @@ use trilby_cluster::{DaprModule, output};
 
 use crate::chart::{ALL_WORKLOADS, named, objects, of_kind, parsed, workspace};
 
-const HEAD: &str = include_str!("privileges.md");
+const HEAD: &str = include_str!("privileges.txt");
 /// The order in which verbs are listed. Other verbs come first.
 const VERBS: [&str; 7] = [
     "get", "list", "watch", "create", "update", "patch", "delete",

@@ -100,6 +100,7 @@ fn sentry_can_change_only_its_pod_condition() {
             addresses("10.0.0.2"),
             condition("Ready", "True"),
             condition("example.com/Gate", "True"),
+            condition("trilby.dev/TrustAnchorsExpiring", &"x".repeat(600)),
             json!({"status": {"conditions": null}}),
             json!({"status": {"phase": "Failed"}}),
             json!({"status": {"podIP": null, "podIPs": null}}),
@@ -114,8 +115,7 @@ fn sentry_can_change_only_its_pod_condition() {
 #[test]
 fn the_injector_can_change_only_its_annotation_of_a_workload() {
     let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "gone", "uid": "1"});
-    let retry =
-        |time| json!({"metadata": {"annotations": {"trilby.dev/pod-creation-retried-at": time}}});
+    let retry = |time: &str| json!({"metadata": {"annotations": {"trilby.dev/pod-creation-retried-at": time}}});
     with_policies(WORKLOADS, |api| {
         for (kind, counter) in [
             ("replicaset", "replicas"),
@@ -132,6 +132,7 @@ fn the_injector_can_change_only_its_annotation_of_a_workload() {
             workload.assert_denied(&[
                 json!({"status": {counter: 1}}),
                 condition("Suspended", "False"),
+                retry(&"x".repeat(65)),
                 json!({"metadata": {"ownerReferences": [owner]}}),
             ]);
             workload.write(workload.account, &retry("first"));

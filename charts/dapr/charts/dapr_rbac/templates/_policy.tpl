@@ -91,6 +91,9 @@ validations:
       {{- include "rbac.unchangedExcept" (list "status" "conditions") | nindent 6 }}
       && object.status.?conditions.orValue([]).filter(each, each.type != '{{ $condition }}')
       == oldObject.status.?conditions.orValue([]).filter(each, each.type != '{{ $condition }}')
+      && object.status.?conditions.orValue([]).filter(each, each.type == '{{ $condition }}').size() <= 1
+      && object.status.?conditions.orValue([]).all(each, each.type != '{{ $condition }}'
+      || size(each.?message.orValue('') + each.?reason.orValue('') + each.?status.orValue('')) <= 512)
     message: sentry may change only the condition {{ $condition }} of a pod
     reason: Forbidden
 {{- end }}
@@ -114,6 +117,7 @@ validations:
       &&
       {{- include "rbac.unchangedExcept" (list "metadata.?annotations" $annotation) | nindent 6 }}
       && object.?status == oldObject.?status
+      && size(object.metadata.?annotations[?'{{ $annotation }}'].orValue('')) <= 64
     message: the injector may change only the annotation {{ $annotation }} of a workload
     reason: Forbidden
 {{- end }}
