@@ -1,10 +1,16 @@
 //! Everything that an operator replica knows about the cluster.
 
+use std::time::Duration;
+
 use kube::Client;
 
 use crate::pods::Pods;
 use crate::secrets::Secrets;
 use crate::store::Stores;
+
+/// Delay before the pods without the injector's label are listed. That is the longest list in most
+/// clusters, and it would compete with the sidecars that reconnect to a new operator.
+const UNLABELED_PODS_DELAY: Duration = Duration::from_secs(15);
 
 /// The caches from which the operator serves sidecars. They keep their content while the API server
 /// is unavailable. Clones share the caches.
@@ -28,7 +34,12 @@ impl Caches {
 
     /// Keeps the pods, and the Secrets that the stores reference, up to date. Never returns.
     pub async fn follow_secrets_and_pods(self) {
-        Box::pin(async { tokio::join!(self.secrets.follow(&self.stores), self.pods.follow()) })
-            .await;
+        Box::pin(async {
+            tokio::join!(
+                self.secrets.follow(&self.stores),
+                self.pods.follow(UNLABELED_PODS_DELAY)
+            )
+        })
+        .await;
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Pod;
@@ -14,6 +15,7 @@ use kube::{Client, Resource};
 use parking_lot::RwLock;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
+use tokio::time::sleep;
 use trilby_k8s::{Event, Metadata, is_missing, scoped_api, watch_optional};
 use trilby_model::{APP_ID, NamespacedName};
 use trilby_operator_core::{
@@ -60,12 +62,14 @@ impl Pods {
         }))
     }
 
-    /// Keeps the cache up to date. Never returns.
-    pub(crate) async fn follow(&self) {
-        tokio::join!(
-            self.watch(Selection::Labeled),
-            self.watch(Selection::Unlabeled)
-        );
+    /// Keeps the cache up to date. Pods without the app ID label are listed only after
+    /// `unlabeled_delay`. Never returns.
+    pub(crate) async fn follow(&self, unlabeled_delay: Duration) {
+        let unlabeled = async {
+            sleep(unlabeled_delay).await;
+            self.watch(Selection::Unlabeled).await;
+        };
+        tokio::join!(self.watch(Selection::Labeled), unlabeled);
     }
 
     /// Returns the only namespace that is watched, or `None` if all namespaces are.

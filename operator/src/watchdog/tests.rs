@@ -51,7 +51,7 @@ fn watchdog(server: &ApiServer, evictions_per_minute: i64, labels_pods: bool) ->
     };
     let pods = Pods::new(server.client(), None);
     let followed = pods.clone();
-    tokio::spawn(async move { followed.follow().await });
+    tokio::spawn(async move { followed.follow(Duration::ZERO).await });
     let events = Events::new(server.client(), "test");
     Watchdog::new(
         server.client(),
