@@ -19,8 +19,10 @@ use trilby_k8s::{Event, is_forbidden, is_missing, scoped_api, watch_optional};
 use trilby_runtime::{Backoff, chain};
 use trilby_sidecar::Component;
 
-use crate::{namespaces::Metadata, webhook::PROBE_PATH};
+use crate::namespaces::Metadata;
 
+/// Path that the injector calls through the API server, to find out whether it is reachable.
+pub(crate) const PROBE_PATH: &str = "/reachable";
 /// Timeout of one API call. The timeout is short because an admission review must finish within ten
 /// seconds.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -26,12 +26,15 @@ use trilby_sidecar::{
     shared::{Binding, take_over},
 };
 
-use crate::{Components, Metrics, kubernetes::CallError, metrics::Reason, namespaces::Namespaces};
+use crate::{
+    Components, Metrics,
+    kubernetes::{CallError, PROBE_PATH},
+    metrics::Reason,
+    namespaces::Namespaces,
+};
 
 /// Kind of the `OpenFunction` resource. The webhook mutates only Pods and objects of this kind.
 const FUNCTION: &str = "Function";
-/// Path that the injector calls through the API server, to find out whether it is reachable.
-pub(crate) const PROBE_PATH: &str = "/reachable";
 /// Maximum size of a request body, in bytes. The API server accepts objects of up to 3 MiB, and a
 /// review is only slightly larger than its object.
 pub(crate) const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
