@@ -15,7 +15,7 @@ use serde_json::json;
 use tokio::time::Instant;
 use trilby_config::name::is_label;
 use trilby_injector_core::{Account, RETRIED_AT};
-use trilby_k8s::{Event, is_forbidden, is_missing, scoped_api, watch_optional};
+use trilby_k8s::{Event, is_inaccessible, scoped_api, watch_optional};
 use trilby_runtime::{Backoff, chain};
 use trilby_sidecar::Component;
 
@@ -183,7 +183,7 @@ impl Kubernetes {
             api,
             "Namespace",
             ListParams::default(),
-            is_unavailable,
+            is_inaccessible,
             Some,
         )
     }
@@ -237,7 +237,7 @@ impl Kubernetes {
         let api = Api::namespaced_with(self.0.clone(), namespace, &kind);
         let name = format!("metadata.name={CONFIGURATION}");
         let params = ListParams::default().fields(&name);
-        watch_optional(api, "Configuration", params, is_unavailable, Some)
+        watch_optional(api, "Configuration", params, is_inaccessible, Some)
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(
@@ -293,10 +293,6 @@ where
         tracing::warn!(error, "failed to call the API server; retrying");
         backoff.wait().await;
     }
-}
-
-fn is_unavailable(error: &kube::Error) -> bool {
-    is_forbidden(error) || is_missing(error)
 }
 
 /// Validates a namespace name before it is used in a URL path. The name comes from an untrusted

@@ -114,8 +114,8 @@ impl Controller {
         }
         // Resources that were checked before the first pod list have no `ScopesMatched` condition
         // yet.
-        for name in self.stores.all().iter().flat_map(|store| store.names()) {
-            self.queue.add(name, CHECK_DELAY);
+        for resource in self.stores.resources() {
+            self.queue.add(resource.key(), CHECK_DELAY);
         }
     }
 

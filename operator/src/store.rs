@@ -94,6 +94,11 @@ impl Stores {
         names
     }
 
+    /// Returns the resources of all kinds and namespaces.
+    pub(crate) fn resources(&self) -> impl Iterator<Item = Arc<Resource>> {
+        self.all().iter().flat_map(|store| store.resources())
+    }
+
     /// Returns the resources of all kinds in a namespace.
     pub(crate) fn list(&self, namespace: &str) -> impl Iterator<Item = Arc<Resource>> {
         self.all()
@@ -221,12 +226,6 @@ impl Store {
     /// Returns the resources of all namespaces.
     pub fn resources(&self) -> Vec<Arc<Resource>> {
         self.state.lock().index.all().cloned().collect()
-    }
-
-    /// Returns the names of all resources.
-    pub fn names(&self) -> Vec<ObjectKey<Kind>> {
-        let state = self.state.lock();
-        state.index.all().map(|resource| resource.key()).collect()
     }
 
     /// Returns the resource with the given namespace and name.

@@ -57,6 +57,6 @@ mod tests {
             () = following => {}
             _ = store.available() => {}
         }
-        assert_eq!(store.names().len(), 1);
+        assert_eq!(store.resources().len(), 1);
     }
 }

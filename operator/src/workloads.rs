@@ -10,7 +10,7 @@ use kube::api::ListParams;
 use kube::{Api, Client};
 use serde_json::Value;
 use trilby_crds::ResourceType;
-use trilby_k8s::{Event, Object, is_forbidden, is_missing, watch_optional};
+use trilby_k8s::{Event, Object, is_inaccessible, is_missing, watch_optional};
 use trilby_operator_core::service::{Workload, WorkloadKind};
 
 use crate::object::api;
@@ -101,9 +101,7 @@ impl Subscribers {
         };
         // Dapr's operator watches fewer kinds, so RBAC rules that were written for it omit the others.
         let is_unavailable = match service_kind {
-            None | Some(WorkloadKind::DaemonSet) => {
-                |error: &_| is_missing(error) || is_forbidden(error)
-            }
+            None | Some(WorkloadKind::DaemonSet) => is_inaccessible,
             Some(_) => is_missing,
         };
         let params = ListParams::default();

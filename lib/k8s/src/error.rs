@@ -50,6 +50,11 @@ pub fn is_forbidden(error: &Error) -> bool {
     has_code(error, 403)
 }
 
+/// Returns true if the error is 403 or 404: the resource is either forbidden or not served.
+pub fn is_inaccessible(error: &Error) -> bool {
+    is_forbidden(error) || is_missing(error)
+}
+
 /// Returns true if the error is 409 Conflict: another client wrote the object first.
 pub fn is_conflict(error: &Error) -> bool {
     has_code(error, 409)

@@ -23,7 +23,7 @@ pub use ca_bundle::{keep_ca_bundle, webhook_patch};
 pub use client::{client, context_client, open_connection};
 pub use config_map::{ConfigMapData, follow_config_map};
 pub use connection::connect;
-pub use error::{ClientError, is_conflict, is_forbidden, is_missing};
+pub use error::{ClientError, is_conflict, is_forbidden, is_inaccessible, is_missing};
 pub use events::Events;
 pub use list::{list, scoped_api};
 pub use metadata::Metadata;

@@ -37,7 +37,7 @@ impl Secrets {
     }
 
     fn renew(&self, stores: &Stores) {
-        for resource in stores.all().iter().flat_map(|store| store.resources()) {
+        for resource in stores.resources() {
             self.request_all(&resource);
         }
         self.update(SecretCache::evict);

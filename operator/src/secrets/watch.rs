@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::runtime::watcher::{Config, Error, Event};
 use kube::{Resource, ResourceExt};
 use tokio::time::Instant;
-use trilby_k8s::{events, is_forbidden, is_missing, scoped_api};
+use trilby_k8s::{events, is_inaccessible, scoped_api};
 use trilby_model::NamespacedName;
 use trilby_operator_core::secret_cache::FORBIDDEN_TIME;
 use trilby_runtime::chain;
@@ -65,7 +65,7 @@ impl Secrets {
         let (Error::InitialListFailed(cause) | Error::WatchStartFailed(cause)) = error else {
             return None;
         };
-        if !is_forbidden(cause) && !is_missing(cause) {
+        if !is_inaccessible(cause) {
             return None;
         }
         let last = Instant::now();

@@ -148,7 +148,8 @@ impl Request {
     }
 
     fn verb_and_resource(&self) -> String {
-        let (verb, object) = (&self.verb, &self.object_ref);
+        let verb = &self.verb;
+        let object = &self.object_ref;
         match (&*object.resource, &*object.subresource) {
             ("", _) => format!("{verb} (no resource)"),
             (resource, "") => format!("{verb} {resource}"),
@@ -200,7 +201,7 @@ impl fmt::Display for Requests {
     }
 }
 
-/// Returns the most frequent of `items` with their counts, separated by commas.
+/// Returns a comma-separated list of the most frequent items and their counts.
 pub(super) fn most_frequent(items: impl Iterator<Item = String>) -> String {
     let mut counts = BTreeMap::<_, usize>::new();
     for item in items {

@@ -49,7 +49,8 @@ impl Issuer {
             let file = file.with_context(|| format!("the trust bundle has no {name}"))?;
             anyhow::Ok(String::from_utf8(file.0)?)
         };
-        let (chain, key) = (take("issuer.crt")?, take("issuer.key")?);
+        let chain = take("issuer.crt")?;
+        let key = take("issuer.key")?;
         let signer = rcgen::Issuer::from_ca_cert_pem(&chain, KeyPair::from_pem(&key)?)?;
         Ok(Self { signer, chain })
     }

@@ -84,7 +84,8 @@ impl fmt::Display for Calls {
         writeln!(f, "|---|--:|--:|--:|---|")?;
         for kind in [Kind::Certificate, Kind::Start, Kind::List] {
             if let Some(slowest) = self.of(kind).map(|call| call.duration).max() {
-                let (calls, failed) = (self.of(kind).count(), self.failures(kind));
+                let calls = self.of(kind).count();
+                let failed = self.failures(kind);
                 let errors = most_frequent(self.of(kind).filter_map(|call| call.error.clone()));
                 writeln!(
                     f,

@@ -131,7 +131,8 @@ impl Cluster {
 
     /// Prints and returns the requests and calls since the end of the previous phase.
     fn end_phase(&mut self, phase: &str, installation: &Installation) -> Result<(Requests, Calls)> {
-        let (requests, calls) = (self.audit.take()?, installation.fleet.journal.take());
+        let requests = self.audit.take()?;
+        let calls = installation.fleet.journal.take();
         println!("\n### {phase}\n\n{requests}\n{calls}");
         Ok((requests, calls))
     }

@@ -148,8 +148,10 @@ impl fmt::Display for Table {
                 Some(Verdict::Worse) => "WORSE",
             };
             let cell = |column| find(column, row).map_or("n/a".into(), ToString::to_string);
-            let (dapr, trilby) = (cell(&self.dapr), cell(&self.trilby));
-            let (measure, goal) = (&row.figure.measure, row.goal.at(self.size));
+            let dapr = cell(&self.dapr);
+            let trilby = cell(&self.trilby);
+            let measure = &row.figure.measure;
+            let goal = row.goal.at(self.size);
             writeln!(f, "| {measure} | {dapr} | {trilby} | {goal} | {result} |")?;
         }
         Ok(())

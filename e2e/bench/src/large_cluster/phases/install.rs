@@ -75,8 +75,10 @@ impl Cluster {
 
     /// Returns the seconds until every app has its Service, and until every Component has a status.
     async fn await_reconciled(&self, start: Instant) -> (f64, Option<f64>) {
-        let (admin, apps) = (&self.admin, self.size.apps().count());
-        let (services, components) = (ApiResource::erase::<v1::Service>(&()), components());
+        let admin = &self.admin;
+        let apps = self.size.apps().count();
+        let services = ApiResource::erase::<v1::Service>(&());
+        let components = components();
         let all = watcher::Config::default;
         let services = admin.await_objects(&services, all(), apps, |service| {
             service.name_any().ends_with("-dapr")
@@ -137,7 +139,8 @@ impl Cluster {
         let audience = sentry_audience();
         let first_replicas = installation.sidecars.iter().step_by(REPLICAS);
         for sidecar in first_replicas.take(RESTARTING_SIDECARS) {
-            let (namespace, pod) = (&sidecar.app.namespace, sidecar.app.pod_name(0));
+            let namespace = &sidecar.app.namespace;
+            let pod = sidecar.app.pod_name(0);
             let token = self
                 .admin
                 .token(namespace, "default", &pod, Some(&audience));

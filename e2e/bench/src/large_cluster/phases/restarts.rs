@@ -67,7 +67,8 @@ impl Cluster {
         }
         self.settle().await?;
         let (requests, _) = self.end_phase("Operator restart", installation)?;
-        let (results, total) = (&mut self.results, requests.count(&Class::ALL));
+        let results = &mut self.results;
+        let total = requests.count(&Class::ALL);
         results.count("Operator restart: requests", total, Goal::NONE);
         let writes = requests.without(NEW_COMPONENT).count(&Class::WRITES);
         results.count("Operator restart: writes", writes, Goal::ZERO);

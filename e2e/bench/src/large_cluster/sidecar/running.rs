@@ -24,7 +24,8 @@ const ESTABLISHED_AFTER: Duration = Duration::from_secs(1);
 impl Sidecar {
     /// Runs until the app's Configuration changes.
     pub(super) async fn follow_updates(&self, started: Started) {
-        let (operator, current) = (&started.operator, &started.configuration);
+        let operator = &started.operator;
+        let current = &started.configuration;
         tokio::select! {
             () = self.list_periodically(operator) => {}
             () = self.reopen(async || self.follow_components(operator).await) => {}
