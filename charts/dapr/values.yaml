@@ -729,6 +729,9 @@ dapr_scheduler:
     caSecretName: ""
     # Key of the CA certificate (PEM) in the Secret `caSecretName`.
     caKey: ca.crt
+    # Use a database that is empty or lacks acknowledged jobs. Set this to the number in the
+    # scheduler's `DatabaseUnavailable` Event. The number does not cover later losses.
+    acceptDataLoss: 0
   # Reject all calls of sidecars and fire no jobs, so that the jobs can be moved between etcd and
   # PostgreSQL. Changing this value restarts the scheduler. See docs/guides/scheduler-postgresql.md.
   paused: false

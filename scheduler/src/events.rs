@@ -35,6 +35,29 @@ pub(crate) fn database_recovered(events: &PodEvents) {
     events.publish("Connect", Reason::DatabaseRecovered, note);
 }
 
+pub(crate) fn statement_rejected(events: &PodEvents, fault: &str) {
+    tracing::warn!(
+        fault,
+        "PostgreSQL rejected a statement; other jobs continue"
+    );
+    let note = format!("PostgreSQL rejected a statement, so some jobs or calls wait: {fault}");
+    events.publish("Store", Reason::DatabaseStatementRejected, note);
+}
+
+/// Reports that the scheduler continues with a database that lacks acknowledged writes.
+pub(crate) fn database_lost_writes(events: &PodEvents, explanation: &str) {
+    let note = format!("PostgreSQL has lost acknowledged jobs: {explanation}");
+    tracing::error!("{note}");
+    events.publish("Connect", Reason::DatabaseNotDurable, note);
+}
+
+pub(crate) fn leader_unreachable(events: &PodEvents) {
+    let note = "released the lease, because no sidecar is connected and another replica cannot \
+                reach this one";
+    tracing::warn!("{note}");
+    events.publish("Join", Reason::SchedulerLeaderUnreachable, note);
+}
+
 pub(crate) fn database_not_durable(events: &PodEvents, warning: &str) {
     let note = format!("PostgreSQL can lose acknowledged jobs: {warning}");
     tracing::warn!("{note}");

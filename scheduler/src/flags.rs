@@ -1,6 +1,7 @@
 //! Command-line flags of the scheduler, compatible with those of Dapr's scheduler.
 
 mod etcd;
+mod postgres;
 
 use std::{env, path::PathBuf, time::Duration};
 
@@ -10,7 +11,8 @@ use jiff::SignedDuration;
 use trilby_config::{GoDuration, args::boolean};
 
 pub use self::etcd::EtcdFlags;
-use crate::{LimitFlags, store::postgres::Connector};
+use self::postgres::PostgresFlags;
+use crate::LimitFlags;
 
 /// Time that placement may need to detect an unreachable host and to disseminate a table without it.
 const HOST_DETECTION_TIME: Duration = Duration::from_secs(30);
@@ -97,14 +99,9 @@ pub struct Flags {
     /// another store
     #[arg(long)]
     pub paused: bool,
-    /// Store jobs in PostgreSQL instead of etcd; the file contains the connection URL and is read
-    /// for each connection. All --etcd flags are then ignored
-    #[arg(long, value_name = "FILE")]
-    postgres_url_file: Option<PathBuf>,
-    /// Path to the CA certificates (PEM) that verify the PostgreSQL server [default: the URL's
-    /// sslrootcert, or the system's certificates]
-    #[arg(long, value_name = "FILE", requires = "postgres_url_file")]
-    postgres_ca_file: Option<PathBuf>,
+    /// PostgreSQL settings
+    #[command(flatten)]
+    pub(crate) postgres: PostgresFlags,
     /// Per-namespace limits
     #[command(flatten)]
     pub limits: LimitFlags,
@@ -151,23 +148,15 @@ impl Flags {
             !self.serve_backups || self.has_mtls(),
             "--serve-backups requires --tls-enabled"
         );
-        if self.postgres_url_file.is_some() {
-            return Ok(());
+        if self.postgres.is_selected() {
+            return self.postgres.check(self.is_in_kubernetes());
         }
         self.etcd.check()
     }
 
-    /// Returns how to connect to PostgreSQL, or `None` if the jobs are stored elsewhere.
-    pub(crate) fn postgres(&self) -> Option<Connector> {
-        Some(Connector {
-            url_file: self.postgres_url_file.clone()?,
-            ca_file: self.postgres_ca_file.clone(),
-        })
-    }
-
     /// Returns true if this replica runs an etcd member or the in-process store.
     pub(crate) fn runs_store(&self) -> bool {
-        self.etcd.etcd_embed && self.postgres_url_file.is_none()
+        self.etcd.etcd_embed && !self.postgres.is_selected()
     }
 
     /// Returns true if the gRPC server uses mTLS.

@@ -13,7 +13,10 @@ use trilby_identity::{
 use trilby_net::CallLimit;
 use trilby_proto::{
     backup::v1::exports_server::ExportsServer,
-    replicas::v1::{backlogs_server::BacklogsServer, replicas_server::ReplicasServer},
+    replicas::v1::{
+        backlogs_server::BacklogsServer, election_server::ElectionServer,
+        replicas_server::ReplicasServer,
+    },
     scheduler::v1::scheduler_server::SchedulerServer,
 };
 
@@ -25,6 +28,7 @@ use crate::{
     limits::MemoryBounds,
     replicas::ReplicasApi,
     security::Security,
+    store::postgres::Peers,
 };
 
 /// Maximum number of in-flight calls per app and method. Further calls wait. Each sidecar keeps up
@@ -49,6 +53,8 @@ pub(crate) struct Services {
     pub(crate) backlogs: BacklogApi,
     /// Set if this replica runs an etcd member with mTLS.
     pub(crate) replicas: Option<ReplicasServer<ReplicasApi>>,
+    /// Set if the replicas elect one leader.
+    pub(crate) peers: Option<Peers>,
     /// Set if scheduled backups are enabled.
     pub(crate) exporter: Option<Exporter>,
 }
@@ -89,6 +95,7 @@ pub(crate) async fn serve(
         .add_optional_service(is_paused.then(|| InterceptedService::new(api, reject_while_paused)))
         .add_service(BacklogsServer::new(services.backlogs))
         .add_optional_service(services.replicas)
+        .add_optional_service(services.peers.map(ElectionServer::new))
         .add_optional_service(services.exporter.map(ExportsServer::new))
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
     let drain_timeout = async {

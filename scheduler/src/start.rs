@@ -68,9 +68,10 @@ struct ShutdownTokens {
 /// or the store cannot be set up.
 pub async fn start(process: Process, flags: Flags) -> Result<()> {
     flags.check()?;
-    let store_target = match flags.postgres() {
-        Some(_) => postgres::HEALTH_TARGET,
-        None => etcd::health_target(&flags),
+    let store_target = if flags.postgres.is_selected() {
+        postgres::HEALTH_TARGET
+    } else {
+        etcd::health_target(&flags)
     };
     let targets = ["security-provider", "scheduler-server", store_target];
     let [identified, serving, _] = targets.map(|name| process.health().target(name));
@@ -165,6 +166,7 @@ impl Scheduler {
             api: self.api(store, dispatcher, hosts),
             is_paused: self.flags.paused,
             replicas: opened.replicas,
+            peers: opened.peers,
             exporter: security.map(|security| exporter.only_for_backups(security)),
         };
         let memory = self.flags.limits.limits().memory;
@@ -182,10 +184,11 @@ impl Scheduler {
             health: self.process.health().clone(),
             pod_events: self.pod_events.clone(),
         };
-        if let Some(connector) = self.flags.postgres() {
+        let client = self.client.as_ref();
+        if let Some(settings) = self.flags.postgres.settings(client, &Flags::namespace()) {
             let usage = self.usage.clone();
             let store = PostgresStore::new(
-                connector,
+                settings,
                 member,
                 self.security.clone(),
                 usage,
@@ -194,13 +197,14 @@ impl Scheduler {
             self.process.metrics(|registry| store.register(registry));
             return Ok(Opened {
                 reports: Some(store.reports()),
+                peers: Some(store.peers()),
                 ..Opened::new(Arc::new(store))
             });
         }
         etcd::open(Environment {
             process: &self.process,
             flags: &self.flags,
-            client: self.client.as_ref(),
+            client,
             security: self.security.as_ref(),
             member,
             usage: self.usage.clone(),

@@ -19,7 +19,7 @@ use trilby_proto::{backup::v1::Job as ExportedJob, replicas::v1::replicas_server
 use trilby_runtime::Health;
 use trilby_scheduler_core::{Priority, Restore, StoredJob, Write, WriteResult};
 
-use self::postgres::Reports;
+use self::postgres::{Peers, Reports};
 use crate::{
     dispatcher::DispatcherHandle,
     replicas::{Recovery, ReplicasApi},
@@ -66,6 +66,8 @@ pub(crate) struct Opened {
     pub(crate) recovery: Option<Recovery>,
     /// Set if the dispatcher holds only the jobs that are due soon.
     pub(crate) reports: Option<Reports>,
+    /// Set if the replicas elect one leader.
+    pub(crate) peers: Option<Peers>,
 }
 
 /// The receivers of what [`JobStore::run`] reports.
@@ -128,11 +130,12 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// Jobs written after `up_to` are kept. Its default is the start of this call.
     async fn delete_prefix(&self, prefix: &str, up_to: Option<Mark>) -> Result<usize, Status>;
 
-    /// Stores the progress of jobs or finishes them, and returns one result for each write.
+    /// Stores the progress of jobs or finishes them, and returns one result for each write. A
+    /// result is `None` if the store has refused only that write, which must then be repeated later.
     ///
     /// `writes` must be for different jobs, and there must be at most
     /// [`MAX_WRITES`](trilby_scheduler_core::commit_queue::MAX_WRITES).
-    async fn advance(&self, writes: &[Write]) -> Result<Vec<WriteResult>, Status>;
+    async fn advance(&self, writes: &[Write]) -> Result<Vec<Option<WriteResult>>, Status>;
 
     /// Fails with `RESOURCE_EXHAUSTED` if the store is known to have no room for `bytes` of jobs.
     async fn check_space(&self, bytes: u64) -> Result<(), Status>;
@@ -151,11 +154,9 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// while that restore is unfinished.
     async fn import(&self, restore: &Restore, job: ExportedJob) -> Result<Import, Status>;
 
-    /// Waits until the [`Hosts`] reflect what has happened before this call.
-    async fn confirm_hosts(&self) {}
-
-    /// Waits until this replica has been cut off for so long that the [`Hosts`] may be outdated. A
-    /// store that withdraws the hosts in that case never returns.
+    /// Waits until this replica is cut off, so that the [`Hosts`] may be outdated. A store that
+    /// withdraws the hosts in that case never returns. Call this once for each sidecar that follows
+    /// the hosts.
     async fn isolated(&self) {
         std::future::pending::<()>().await;
     }
@@ -180,6 +181,17 @@ impl Member {
     }
 }
 
+// === impl Subscribers ===
+
+impl Subscribers {
+    /// Directs all sidecars to one replica.
+    fn advertise(&self, address: &str) {
+        let leader = Some(vec![address.to_owned()]);
+        let replace = |hosts: &mut _| std::mem::replace(hosts, leader.clone()) != leader;
+        self.hosts.send_if_modified(replace);
+    }
+}
+
 // === impl Opened ===
 
 impl Opened {
@@ -189,6 +201,7 @@ impl Opened {
             replicas: None,
             recovery: None,
             reports: None,
+            peers: None,
         }
     }
 }

@@ -10,7 +10,7 @@ use tokio::{
 use trilby_runtime::Backoff;
 use trilby_scheduler_core::{
     Event, Write, WriteResult,
-    commit_queue::{CommitQueue, MAX_WRITES},
+    commit_queue::{CommitQueue, MAX_WRITES, RetryQueue},
 };
 
 use crate::{dispatcher::DispatcherHandle, store::Store};
@@ -45,8 +45,10 @@ impl Writer {
     pub(crate) async fn run(self, mut progress: mpsc::UnboundedReceiver<Write>) {
         let start = Instant::now();
         let mut queue = CommitQueue::new(self.max_transactions);
+        let mut retries = RetryQueue::default();
         let mut received = Vec::new();
         let mut running = FuturesUnordered::new();
+        let mut retrying = FuturesUnordered::new();
         let mut is_open = true;
         loop {
             let now = start.elapsed();
@@ -56,26 +58,37 @@ impl Writer {
             while let Some(writes) = queue.pop(now) {
                 running.push(self.commit(writes));
             }
-            let deadline = queue.deadline();
+            retrying.extend(retries.pop(now).map(|writes| self.commit(writes)));
+            let deadline = queue.deadline().into_iter().chain(retries.deadline()).min();
             tokio::select! {
                 count = progress.recv_many(&mut received, MAX_WRITES), if is_open => is_open = count > 0,
-                Some(()) = running.next() => queue.complete(),
+                Some(refused) = running.next() => {
+                    queue.complete();
+                    retries.push(refused);
+                }
+                Some(refused) = retrying.next() => retries.complete(start.elapsed(), refused),
                 () = sleep_until(start + deadline.unwrap_or_default()), if deadline.is_some() => {}
                 else => return,
             }
         }
     }
 
-    async fn commit(&self, writes: Vec<Write>) {
+    /// Stores writes in one transaction, and returns those that the store has refused.
+    async fn commit(&self, writes: Vec<Write>) -> Vec<Write> {
         let results = self.advance(&writes).await;
+        let mut refused = Vec::new();
         for (write, result) in writes.into_iter().zip(results) {
-            self.dispatcher.send(Event::Written { write, result }).await;
+            match result {
+                Some(result) => self.dispatcher.send(Event::Written { write, result }).await,
+                None => refused.push(write),
+            }
         }
+        refused
     }
 
     /// Retries indefinitely, because a job cannot fire again until its progress is stored. Each
     /// write is conditional, so a delayed attempt has no effect.
-    async fn advance(&self, writes: &[Write]) -> Vec<WriteResult> {
+    async fn advance(&self, writes: &[Write]) -> Vec<Option<WriteResult>> {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         loop {
             match self.store.advance(writes).await {

@@ -3,6 +3,6 @@ global:
   networkPolicy: {enabled: true}
 dapr_scheduler:
   replicaCount: 2
-  postgres: {secretName: jobs-app, urlKey: uri, caSecretName: jobs-ca}
+  postgres: {secretName: jobs-app, urlKey: uri, caSecretName: jobs-ca, acceptDataLoss: 12345678}
   backups: {enabled: true}
   alerts: {enabled: true}

@@ -11,7 +11,7 @@ use trilby_scheduler::LimitFlags;
 use trilby_scheduler_backup::admin;
 
 use crate::{
-    job_store::{JobStore, etcd_data, jobs},
+    job_store::{JobStore, etcd_data, jobs, postgres_marker},
     peers::{Peers, address},
 };
 
@@ -161,6 +161,12 @@ impl Settings<'_> {
         )];
         let ca_file = store.postgres_ca_file.as_ref();
         line.extend(ca_file.map(|file| flag("--postgres-ca-file", file)));
+        line.push(flag(
+            "--postgres-watermark-file",
+            postgres_marker(self.data),
+        ));
+        let accepted = store.postgres_accept_data_loss;
+        line.extend(accepted.map(|number| flag("--postgres-accept-data-loss", number.to_string())));
         Some(line)
     }
 

@@ -16,6 +16,10 @@ pub(crate) struct JobStore {
     /// Verify the PostgreSQL server with the CA certificate in this file [default: the system's CAs]
     #[arg(long)]
     pub(crate) postgres_ca_file: Option<PathBuf>,
+    /// Use a database that lacks acknowledged jobs; the error that refuses the database names the
+    /// number
+    #[arg(long, value_name = "NUMBER")]
+    pub(crate) postgres_accept_data_loss: Option<u64>,
     /// Accept and fire no jobs, so that they can be moved to another job store
     #[arg(long)]
     pub(crate) scheduler_paused: bool,
@@ -66,7 +70,9 @@ impl JobStore {
     /// Fails if the data directory cannot be written.
     pub(crate) fn record(&self, data: &Path, has_peers: bool) -> Result<()> {
         if self.is_postgres() {
-            private::write(&postgres_marker(data), b"")?;
+            if !postgres_marker(data).exists() {
+                private::write(&postgres_marker(data), b"")?;
+            }
             if has_peers {
                 private::write(&peers_marker(data), b"")?;
             }
@@ -85,7 +91,8 @@ pub(crate) fn etcd_data(data: &Path) -> PathBuf {
     data.join("etcd")
 }
 
-fn postgres_marker(data: &Path) -> PathBuf {
+/// Returns the file in which the scheduler records its newest write to PostgreSQL.
+pub(crate) fn postgres_marker(data: &Path) -> PathBuf {
     data.join("uses-postgres")
 }
 
@@ -127,6 +134,17 @@ mod tests {
             ..store
         };
         paused.check(data.path(), true).unwrap();
+    }
+
+    #[test]
+    fn a_restart_keeps_the_watermark() {
+        let data = tempfile::tempdir().unwrap();
+        fs::write(postgres_marker(data.path()), "watermark").unwrap();
+        postgres().record(data.path(), false).unwrap();
+        assert_eq!(
+            fs::read(postgres_marker(data.path())).unwrap(),
+            b"watermark"
+        );
     }
 
     #[test]

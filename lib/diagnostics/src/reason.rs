@@ -1084,6 +1084,14 @@ reasons! { findings {
         "the scheduler's store has space again, and the scheduler accepts new jobs";
     DatabaseRecovered Info
         "a scheduler replica can use its PostgreSQL database again";
+    DatabaseStatementRejected Warning
+        "PostgreSQL rejected a statement of the scheduler, for example because a job's row is \
+         locked. The scheduler retries it, and the other jobs continue",
+        "follow the message; see docs/guides/scheduler-postgresql.md";
+    SchedulerLeaderUnreachable Warning
+        "the scheduler's leader released its lease, because neither a sidecar nor another replica \
+         could reach it",
+        "check the network of the pod and its node, and the network policies for port 50006";
     SchedulerLeaderElected Info
         "a scheduler replica took the lease in the PostgreSQL database, and now fires all jobs";
     NamespaceLimitReached Warning

@@ -6,7 +6,7 @@
 //!
 //! All times are durations since an arbitrary start of a monotonic clock.
 
-use std::time::Duration;
+use std::{collections::VecDeque, time::Duration};
 
 use crate::{Write, engine::Change, progress_queue::ProgressQueue};
 
@@ -18,6 +18,11 @@ pub const FINISH_DELAY: Duration = Duration::from_millis(10);
 /// Maximum time that a write waits for the transactions in flight. The limit prevents a slow disk
 /// or a lost Raft proposal from serializing all writes.
 const MAX_WAIT: Duration = Duration::from_millis(5);
+/// After a retry that has stored nothing, the next one waits for this multiple of its duration. Jobs
+/// that stay locked then take at most a tenth of the store's time.
+const RETRY_PAUSE_FACTOR: u32 = 10;
+/// Minimum and maximum of that wait.
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
 
 /// The progress writes that wait for a transaction.
 #[derive(Debug)]
@@ -27,6 +32,17 @@ pub struct CommitQueue {
     due: Option<Duration>,
     in_flight: usize,
     max_in_flight: usize,
+}
+
+/// The writes that the store has refused one by one, for example because their jobs are locked. They
+/// are retried in their own transactions, one at a time, so that they delay no other job.
+#[derive(Debug, Default)]
+pub struct RetryQueue {
+    writes: VecDeque<Write>,
+    /// The earliest time of the next retry.
+    due: Duration,
+    /// The start and the size of the retry that is in flight.
+    in_flight: Option<(Duration, usize)>,
 }
 
 // === impl CommitQueue ===
@@ -83,6 +99,51 @@ impl CommitQueue {
     }
 }
 
+// === impl RetryQueue ===
+
+impl RetryQueue {
+    /// Queues writes that were refused for the first time. They are retried first, because most
+    /// causes are brief.
+    pub fn push(&mut self, writes: Vec<Write>) {
+        for write in writes {
+            self.writes.push_front(write);
+        }
+    }
+
+    /// Returns when the next retry is due, or `None` if there is none or one is in flight.
+    pub fn deadline(&self) -> Option<Duration> {
+        (self.in_flight.is_none() && !self.writes.is_empty()).then_some(self.due)
+    }
+
+    /// Returns the writes of the next retry if it is due, with at most one write per job. The caller
+    /// must call [`Self::complete`] when the retry has completed.
+    pub fn pop(&mut self, now: Duration) -> Option<Vec<Write>> {
+        self.deadline().filter(|deadline| *deadline <= now)?;
+        let mut batch = Vec::<Write>::new();
+        while batch.len() < MAX_WRITES
+            && let Some(next) = self.writes.front()
+            && !batch
+                .iter()
+                .any(|write| write.version.name == next.version.name)
+        {
+            batch.extend(self.writes.pop_front());
+        }
+        self.in_flight = Some((now, batch.len()));
+        Some(batch)
+    }
+
+    /// Records that a retry has completed, and queues the writes that were refused again.
+    pub fn complete(&mut self, now: Duration, refused: Vec<Write>) {
+        if let Some((started, size)) = self.in_flight.take()
+            && refused.len() == size
+        {
+            let pause = now.saturating_sub(started) * RETRY_PAUSE_FACTOR;
+            self.due = now + pause.clamp(RETRY_PAUSES[0], RETRY_PAUSES[1]);
+        }
+        self.writes.extend(refused);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,6 +197,23 @@ mod tests {
         (1..1000).for_each(|job| queue.push(START, count(job)));
         assert_eq!(queue.pop(START).unwrap().len(), MAX_WRITES);
         assert_eq!(queue.deadline(), None);
+    }
+
+    #[test]
+    fn refused_writes_take_turns_and_pause_only_while_none_is_stored() {
+        let mut queue = RetryQueue::default();
+        queue.push((0..150).map(count).collect());
+        let first = queue.pop(START).unwrap();
+        assert_eq!(first.len(), MAX_WRITES);
+        assert_eq!(queue.pop(START), None);
+        queue.complete(2 * START, first);
+        assert_eq!(queue.deadline(), Some(12 * START));
+
+        let mut second = queue.pop(12 * START).unwrap();
+        assert!(second.contains(&count(0)));
+        second.pop();
+        queue.complete(13 * START, second);
+        assert!(queue.pop(13 * START).is_some());
     }
 
     #[test]

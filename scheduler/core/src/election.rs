@@ -3,7 +3,15 @@
 //! No clock is compared with another clock. The leader counts its term from the moment at which it
 //! sent a renewal. A standby counts from the moment at which it first read that renewal.
 
+mod peers;
+mod watermark;
+
 use std::time::Duration;
+
+pub use self::{
+    peers::{Peers, Standing},
+    watermark::{Loss, Watermark},
+};
 
 /// Interval at which the leader renews the lease.
 pub const RENEW_INTERVAL: Duration = Duration::from_secs(2);
@@ -15,10 +23,16 @@ pub const EXPIRY: Duration = Duration::from_secs(10);
 /// The lease as it is stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lease {
+    /// A random number that the first scheduler has stored. Copies of the database share it.
+    pub installation: i64,
+    /// Text that differs between copies of the database, but not between a server and its standbys.
+    pub location: String,
     /// Increases each time that a replica takes the lease.
     pub epoch: i64,
-    /// Increases with each renewal.
+    /// Increases each time that the lease is taken, renewed or released.
     pub renewals: i64,
+    /// The value of `renewals` at the first renewal after the last write to a job, or 0.
+    pub last_write: i64,
     /// A random number that identifies the holder's process.
     pub token: i64,
     /// The address that the holder advertises, or `None` if the lease is released.
@@ -32,8 +46,8 @@ pub enum Decision<'l> {
     Acquire,
     /// Direct sidecars to the leader at this address.
     Follow(&'l str),
-    /// Wait, and direct sidecars to this replica, because the leader seems to have died.
-    StandIn,
+    /// Wait for another replica to take the released lease.
+    Wait,
     /// Wait, because another process with this replica's address has taken the lease from it.
     Conflict,
 }
@@ -46,8 +60,8 @@ pub struct Candidate {
     has_led: bool,
     /// The last lease that was read, and the time at which it was first read.
     seen: Option<(Lease, Duration)>,
-    /// The lease of a leader that seems to have died. Its next renewal proves otherwise.
-    suspected: Option<Lease>,
+    /// The time until which this replica leaves a released lease to the others.
+    yields_until: Duration,
 }
 
 // === impl Candidate ===
@@ -60,7 +74,7 @@ impl Candidate {
             address,
             has_led: false,
             seen: None,
-            suspected: None,
+            yields_until: Duration::ZERO,
         }
     }
 
@@ -73,7 +87,7 @@ impl Candidate {
         };
         let is_free = lease.token == self.token || now.saturating_sub(since) >= EXPIRY;
         match lease.address.as_deref().filter(|_| !is_free) {
-            Some(_) if self.suspected.as_ref() == Some(lease) => Decision::StandIn,
+            None if now < self.yields_until => Decision::Wait,
             Some(address) if address != self.address => Decision::Follow(address),
             Some(_) if self.has_led => Decision::Conflict,
             // Two processes cannot listen at one address, so a holder with this replica's address
@@ -82,9 +96,9 @@ impl Candidate {
         }
     }
 
-    /// Records that the holder of `lease` seems to have died. The lease must still expire.
-    pub fn suspect(&mut self, lease: &Lease) {
-        self.suspected = Some(lease.clone());
+    /// Records that this replica has released the lease because sidecars cannot reach it.
+    pub fn yielded(&mut self, now: Duration) {
+        self.yields_until = now + EXPIRY;
     }
 
     /// Records that this replica has taken the lease.
@@ -144,16 +158,12 @@ mod tests {
     }
 
     #[test]
-    fn stands_in_for_a_suspected_leader_until_it_renews_or_its_lease_expires() {
+    fn an_unreachable_leader_takes_its_lease_back_only_if_no_other_replica_does() {
         let mut candidate = candidate();
-        let mut lease = lease(2, Some("other"));
-        candidate.suspect(&lease);
-        assert_eq!(candidate.decide(Duration::ZERO, &lease), Decision::StandIn);
-        lease.renewals += 1;
-        assert_eq!(candidate.decide(TERM, &lease), Decision::Follow("other"));
-        candidate.suspect(&lease);
-        assert_eq!(candidate.decide(2 * TERM, &lease), Decision::StandIn);
-        assert_eq!(candidate.decide(TERM + EXPIRY, &lease), Decision::Acquire);
+        candidate.yielded(Duration::ZERO);
+        let released = lease(OWN_TOKEN, None);
+        assert_eq!(candidate.decide(TERM, &released), Decision::Wait);
+        assert_eq!(candidate.decide(EXPIRY, &released), Decision::Acquire);
     }
 
     #[test]

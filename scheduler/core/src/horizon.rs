@@ -14,6 +14,11 @@
 //! report a read before it completes any later [`Write`](crate::Write). A page therefore never
 //! contains a version that is older than the one in memory. A write must never move a job to an
 //! earlier position.
+//!
+//! A read that takes long must not hold up the writes, so the store may *defer* it. The store then
+//! searches the index at any time, and reads only the jobs that it has found in order with the
+//! writes. Such a page can lack the jobs that were written during the search. Those jobs have passed
+//! through memory, so the frontier stays before any of them that was evicted.
 
 mod index;
 mod limits;
@@ -38,7 +43,7 @@ const KEEP_AHEAD: SignedDuration = SignedDuration::from_secs(30);
 /// A page is read when the frontier is due within this time. The difference from [`KEEP_AHEAD`]
 /// lets one page cover many jobs.
 const READ_AHEAD: SignedDuration = SignedDuration::from_secs(15);
-/// Maximum number of unanswered reads.
+/// Maximum number of reads that the store has neither executed nor deferred.
 const MAX_READS: usize = 8;
 /// Maximum number of consumers in one [`Read::Queues`].
 const MAX_CONSUMERS: usize = 32;
@@ -63,7 +68,7 @@ pub(crate) struct Horizon {
     unsent: Size,
     /// The queues that have room for a page, and the time at which to read it.
     pages: BTreeSet<(Timestamp, QueueId)>,
-    unanswered_reads: usize,
+    waiting_reads: usize,
 }
 
 // === impl Horizon ===
@@ -123,18 +128,14 @@ impl Horizon {
     /// Moves the frontier to the end of a page. Insert the page's jobs afterward.
     pub(crate) fn advance(&mut self, now: Timestamp, page: &Page) -> Evicted {
         if let Some(queue) = self.queues.get_mut(&page.queue) {
-            queue.is_reading = false;
-            // A job that was evicted in the meantime may be before the page.
-            if queue.frontier == Some(page.from) {
-                queue.frontier = page.next;
-            }
+            queue.finish_read(page);
         }
         self.settle(now, &page.queue)
     }
 
-    /// Records that the store has answered a [`Read`].
-    pub(crate) fn answered(&mut self) {
-        self.unanswered_reads = self.unanswered_reads.saturating_sub(1);
+    /// Records that the store has executed or deferred a [`Read`].
+    pub(crate) fn read_taken(&mut self) {
+        self.waiting_reads = self.waiting_reads.saturating_sub(1);
     }
 
     /// Records that a job is in memory. [`Self::remove`] its previous version first.
@@ -192,14 +193,14 @@ impl Horizon {
 
     /// Returns the next read that the store must execute, if there is one.
     pub(crate) fn next_read(&mut self, now: Timestamp) -> Option<Read> {
-        let limits = self.limits.filter(|_| self.unanswered_reads < MAX_READS)?;
+        let limits = self.limits.filter(|_| self.waiting_reads < MAX_READS)?;
         let read = if self.unknown.is_empty() {
             Read::Page(self.next_page(now, &limits)?)
         } else {
             let consumers = std::iter::from_fn(|| self.unknown.pop_first());
             Read::Queues(consumers.take(MAX_CONSUMERS).collect())
         };
-        self.unanswered_reads += 1;
+        self.waiting_reads += 1;
         Some(read)
     }
 
@@ -208,8 +209,7 @@ impl Horizon {
         let (_, id) = self.pages.pop_first()?;
         let queue = self.queues.get_mut(&id)?;
         let from = queue.frontier?;
-        queue.read_at = None;
-        queue.is_reading = true;
+        queue.start_read();
         Some(PageRequest {
             queue: id,
             from,

@@ -12,7 +12,7 @@ use trilby_model::NamespacedName;
 pub use self::messages::{Command, Event};
 use crate::{
     backlog::Share,
-    engine::{Engine, StoredJob, Summary, Trigger, Write, WriteResult},
+    engine::{Change, Engine, StoredJob, Summary, Trigger, Write, WriteResult},
     horizon::{Horizon, Stage},
     job::Outcome,
     streams::{Output, StreamId, Streams, Subscription, TargetType},
@@ -65,6 +65,7 @@ impl Scheduler {
             Event::Loaded => self.engine.finish_load(),
             Event::Elected(limits) => self.lead(now, limits),
             Event::Indexed(job) => self.put_indexed(now, job),
+            Event::ReadTaken => self.horizon.read_taken(),
             Event::Queues(queues) => self.add_queues(now, &queues),
             Event::Page(page) => self.add_page(now, page),
             Event::Restore(restore) => {
@@ -185,13 +186,26 @@ impl Scheduler {
     fn written(&mut self, now: Timestamp, write: Write, result: WriteResult) {
         let name = write.version.name.clone();
         let has_conflicted = matches!(result, WriteResult::CounterModified(_));
+        let stored_due = match (write.change, &result) {
+            (Change::Count { due, .. }, WriteResult::Applied { .. }) => Some(due),
+            _ => None,
+        };
         let next = self.engine.written(write, result);
         match next {
-            Some(next) => self.commands.push(Command::Write(next)),
+            Some(next) => self.write(now, next),
             // The other writer has stored a position that this replica does not know.
             None if has_conflicted => self.reload(now, &name),
-            None => self.track(now, &name),
+            None => self.track(now, &name, stored_due),
         }
+    }
+
+    /// Requests a write. A tick that is already late is indexed at the present time, so that a job
+    /// with many missed ticks takes turns with the other due jobs of its queue.
+    fn write(&mut self, now: Timestamp, mut write: Write) {
+        if let Change::Count { due, .. } = &mut write.change {
+            *due = now.max(*due);
+        }
+        self.commands.push(Command::Write(write));
     }
 
     fn open(&mut self, now: Timestamp, stream: StreamId, subscription: Subscription) {
@@ -260,9 +274,10 @@ impl Scheduler {
         outcome: Outcome,
         latency: SignedDuration,
     ) {
-        let write = self.engine.resolve(now, trigger, outcome);
-        self.commands.extend(write.map(Command::Write));
-        self.track(now, &trigger.version.name);
+        if let Some(write) = self.engine.resolve(now, trigger, outcome) {
+            self.write(now, write);
+        }
+        self.track(now, &trigger.version.name, None);
         if outcome == Outcome::Undeliverable && self.streams.is_served(trigger.consumer()) {
             self.engine.release(trigger.consumer());
         }

@@ -40,7 +40,7 @@ async fn advance(store: &dyn JobStore, job: &StoredJob, change: Change) -> Write
         name: job.name.as_str().into(),
     };
     let results = store.advance(&[Write { version, change }]).await;
-    results.unwrap().remove(0)
+    results.unwrap().remove(0).unwrap()
 }
 
 fn counter(count: u32) -> Counter {

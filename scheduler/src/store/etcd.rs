@@ -122,8 +122,9 @@ impl JobStore for EtcdStore {
         Ok(deleted)
     }
 
-    async fn advance(&self, writes: &[Write]) -> Result<Vec<WriteResult>, Status> {
-        progress::store(&self.etcd, writes).await
+    async fn advance(&self, writes: &[Write]) -> Result<Vec<Option<WriteResult>>, Status> {
+        let results = progress::store(&self.etcd, writes).await?;
+        Ok(results.into_iter().map(Some).collect())
     }
 
     async fn check_space(&self, bytes: u64) -> Result<(), Status> {

@@ -1,41 +1,43 @@
 //! The job store on PostgreSQL (docs/adr/0024).
 //!
 //! ```text
-//!  writes, progress ──► [batch] ──► [session] ── one connection ──► trilby.write, .page, .renew
-//!  the horizon's reads ───────────►     └──► changes and pages, in order ──► dispatcher
-//!  get, list, export ──► [pool]
+//!  calls, progress ──► [writes] ──► [batch] ──► [session] ── one connection ──► trilby.write
+//!  the horizon ──► [reads] ───────────────────►     └──► changes and pages, in order ──► dispatcher
+//!  get, list, export, slow reads ──► [pool]
 //!  metrics, backlog, job list ──► [reports] ──► [pool]
 //! ```
 //!
 //! One replica holds the lease ([`leadership`]). Sidecars call only that leader, so it learns about
-//! every job from its own writes, and nothing polls for new jobs.
+//! every job from its own writes, and nothing polls for new jobs. [`database`] and [`peers`] keep the
+//! replicas from using an outdated database, or two databases at once.
 
 mod batch;
 mod connection;
+mod database;
 mod fault;
 mod leadership;
-mod lookout;
+mod lease;
 mod operation;
+mod peers;
 mod pool;
+mod reads;
 mod reports;
 mod role;
 mod rows;
 mod schema;
 mod session;
+mod storage;
 mod url;
+mod writes;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use prost::Message;
-use tokio::{
-    sync::{
-        Mutex,
-        mpsc::{self, UnboundedReceiver, UnboundedSender},
-        oneshot,
-    },
-    time::sleep,
+use tokio::sync::{
+    Mutex,
+    mpsc::{self, UnboundedReceiver},
 };
 use tokio_postgres::{
     Row,
@@ -44,21 +46,25 @@ use tokio_postgres::{
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use trilby_proto::backup::v1::Job as ExportedJob;
-use trilby_scheduler_core::{Priority, Restore, Usage, Write, WriteResult, usage::size};
+use trilby_scheduler_core::{Priority, Restore, Usage, Version, Write, WriteResult, usage::size};
 
 use self::{
     batch::Request,
     connection::only,
-    fault::{Cause, Fault},
+    database::Database,
+    fault::Fault,
     leadership::Leadership,
-    lookout::Lookout,
-    operation::{Operation, Outcome, Reply},
+    operation::{Operation, Reply},
     pool::Pool,
     role::{Role, Roles},
     session::Session,
+    writes::Writes,
 };
-pub(crate) use self::{connection::Connector, reports::Reports};
-use super::{Batches, Import, JobStore, Mark, Member, REDIRECT_DELAY, Subscribers};
+pub(crate) use self::{
+    connection::Connector, database::Settings, peers::Peers, reports::Reports,
+    storage::WatermarkStorage,
+};
+use super::{Batches, Import, JobStore, Mark, Member, Subscribers};
 use crate::{metrics::Metrics, security::Security};
 
 /// The name of the readiness condition for the database.
@@ -66,18 +72,20 @@ pub(crate) const HEALTH_TARGET: &str = "scheduler-database";
 /// Maximum length of an imported name, in bytes. PostgreSQL cannot index much longer names. Neither
 /// Dapr's scheduler nor this one stores such a name.
 const MAX_NAME_BYTES: usize = 2_000;
+/// Maximum number of connections for the reads of sidecars, and again for reports.
+const POOL_CONNECTIONS: usize = 4;
 
 /// A [`JobStore`] that uses a PostgreSQL database. Its methods work while [`JobStore::run`] runs.
 #[derive(Debug)]
 pub(crate) struct PostgresStore {
-    connector: Connector,
+    database: Database,
     member: Member,
     roles: Roles,
-    lookout: Lookout,
+    peers: Peers,
     pool: Pool,
     reports: Reports,
-    requests: UnboundedSender<Request>,
-    /// Locked by [`JobStore::run`]. The API's budgets limit the number of queued requests.
+    writes: Writes,
+    /// Locked by [`JobStore::run`].
     queued: Mutex<UnboundedReceiver<Request>>,
 }
 
@@ -87,7 +95,7 @@ impl PostgresStore {
     /// Creates the store without connecting to the database. The leader writes the totals of all
     /// jobs to `usage` and `metrics`.
     pub(crate) fn new(
-        connector: Connector,
+        settings: Settings,
         member: Member,
         security: Option<Security>,
         usage: Arc<parking_lot::Mutex<Usage>>,
@@ -95,10 +103,16 @@ impl PostgresStore {
     ) -> Self {
         let ready = member.health.target(HEALTH_TARGET);
         let roles = Roles::new(ready, member.pod_events.clone());
-        let pool = || Pool::new(connector.clone(), roles.clone());
+        let database = Database::new(settings);
+        let pool = || Pool::new(&database, &roles, POOL_CONNECTIONS);
         let (requests, queued) = mpsc::unbounded_channel();
         Self {
-            lookout: Lookout::new(security),
+            peers: Peers::new(
+                member.address.clone(),
+                security,
+                database.clone(),
+                roles.clone(),
+            ),
             pool: pool(),
             // Slow reports have their own connections, so that they delay no sidecar.
             reports: Reports {
@@ -107,10 +121,13 @@ impl PostgresStore {
                 usage,
                 metrics,
             },
-            connector,
+            writes: Writes {
+                requests,
+                roles: roles.clone(),
+            },
+            database,
             member,
             roles,
-            requests,
             queued: Mutex::new(queued),
         }
     }
@@ -124,45 +141,29 @@ impl PostgresStore {
         self.reports.clone()
     }
 
-    /// Executes operations in the session's next transaction.
-    async fn submit(&self, operations: Vec<Operation>) -> Result<Vec<Reply>, Status> {
-        let (replies, response) = oneshot::channel();
-        // The receiver is a field of `self`, so sending cannot fail.
-        let _ = self.requests.send(Request {
-            operations,
-            replies,
-        });
-        response.await.map_err(|_| Cause::Unreachable.status())?
+    /// Returns the service that answers the probes of other replicas.
+    pub(crate) fn peers(&self) -> Peers {
+        self.peers.clone()
     }
 
-    async fn submit_one(&self, operation: Operation) -> Result<Reply, Status> {
-        let reply = self.submit(vec![operation]).await?.pop();
-        reply.ok_or_else(|| Cause::Other.status())
-    }
-
-    /// Executes an operation that only the leader may execute. A standby fails with `CANCELLED`,
-    /// because only that status code makes sidecars repeat the call.
-    async fn write(&self, operation: Operation) -> Result<Reply, Status> {
-        let write = async |role| {
-            if role == Role::Leader {
-                let reply = self.submit_one(operation).await?;
-                if reply.outcome != Outcome::NotLeader {
-                    return Ok(reply);
-                }
-            }
-            sleep(REDIRECT_DELAY).await;
-            Err(Status::cancelled("this replica is not the leader"))
-        };
-        self.roles.while_available(write).await
+    /// Deletes those of the jobs that are still stored in these versions, and returns their number.
+    async fn delete_versions(&self, jobs: &[Version]) -> Result<usize, Status> {
+        let delete = |job: &Version| Operation::delete(&job.name, Some(job.revision));
+        let replies = self.writes.call(jobs.iter().map(delete).collect()).await?;
+        Ok(replies.iter().filter(|reply| reply.is_change()).count())
     }
 }
 
 #[tonic::async_trait]
 impl JobStore for PostgresStore {
     async fn create(&self, name: &str, record: Bytes, priority: Priority) -> Result<bool, Status> {
+        self.writes.require_leader().await?;
         let bytes = size(name, &record);
-        let is_stored =
-            self.write(Operation::create(name, record)).await?.outcome == Outcome::Applied;
+        let is_stored = self
+            .writes
+            .call_one(Operation::create(name, record))
+            .await?
+            .is_change();
         if is_stored {
             self.reports.count_new_job(name, bytes, priority);
         }
@@ -170,8 +171,11 @@ impl JobStore for PostgresStore {
     }
 
     async fn replace(&self, name: &str, record: Bytes, priority: Priority) -> Result<(), Status> {
+        self.writes.require_leader().await?;
         let bytes = size(name, &record);
-        self.write(Operation::replace(name, record)).await?;
+        self.writes
+            .call_one(Operation::replace(name, record))
+            .await?;
         self.reports.count_new_job(name, bytes, priority);
         Ok(())
     }
@@ -187,7 +191,11 @@ impl JobStore for PostgresStore {
     }
 
     async fn delete(&self, name: &str) -> Result<(), Status> {
-        self.write(Operation::delete(name)).await.map(drop)
+        self.writes.require_leader().await?;
+        self.writes
+            .call_one(Operation::delete(name, None))
+            .await
+            .map(drop)
     }
 
     fn list(&self, prefix: &str) -> Batches {
@@ -203,31 +211,37 @@ impl JobStore for PostgresStore {
         self.roles.wait_for(|role| role == Role::Leader).await;
         let rows = self
             .pool
-            .query("SELECT nextval('trilby.revisions')", &[])
+            .query("SELECT last_value FROM trilby.revisions", &[])
             .await?;
         Ok(Mark(value(rows)?))
     }
 
-    /// Each page is a separate operation, so that other writes go between the pages.
+    /// The names are read on another connection, because that can take long and most ranges are empty.
     async fn delete_prefix(&self, prefix: &str, up_to: Option<Mark>) -> Result<usize, Status> {
-        let mut mark = up_to.map(|Mark(revision)| revision);
-        let mut next = Some(prefix.to_owned());
+        self.writes.require_leader().await?;
+        let end = rows::end_of(prefix);
+        let mut mark = up_to;
+        let mut next = Some(prefix.as_bytes().to_vec());
         let mut deleted = 0;
         while let Some(first) = next {
-            let page = Operation::delete_range(&first, rows::end_of(prefix), mark);
-            let reply = self.write(page).await?;
-            mark = Some(reply.revision);
-            next = reply.data.as_deref().map(rows::text);
-            deleted += reply.deleted.len();
+            let (mut jobs, current) = rows::names(&self.pool, &first, &end).await?;
+            next = jobs
+                .get(rows::MAX_NAMES - 1)
+                .map(|last| rows::successor(&last.name));
+            mark = mark.or(current);
+            jobs.retain(|job| mark.is_some_and(|Mark(revision)| job.revision <= revision));
+            deleted += self.delete_versions(&jobs).await?;
         }
         Ok(deleted)
     }
 
-    async fn advance(&self, writes: &[Write]) -> Result<Vec<WriteResult>, Status> {
-        self.roles.wait_for(Role::is_available).await;
-        let replies = self
-            .submit(writes.iter().map(Operation::advance).collect())
-            .await?;
+    async fn advance(&self, writes: &[Write]) -> Result<Vec<Option<WriteResult>>, Status> {
+        let operations: Vec<_> = writes
+            .iter()
+            .map(Operation::advance)
+            .map(Arc::new)
+            .collect();
+        let replies = self.writes.submit(&operations).await?;
         Ok(replies.into_iter().map(Reply::into_write_result).collect())
     }
 
@@ -271,48 +285,50 @@ impl JobStore for PostgresStore {
                 "the backup contains a job whose name is longer than {MAX_NAME_BYTES} bytes"
             )));
         }
-        let import = |_| self.submit_one(Operation::import(restore, job));
-        Ok(match self.roles.while_available(import).await?.outcome {
-            Outcome::Applied => Import::Stored,
-            Outcome::Exists => Import::NameTaken,
-            _ => Import::RestoreEnded,
-        })
-    }
-
-    async fn confirm_hosts(&self) {
-        if self.roles.current() == Role::Standby {
-            sleep(lookout::REACTION_TIME).await;
-        }
+        Ok(
+            match self
+                .writes
+                .call_one(Operation::import(restore, job))
+                .await?
+            {
+                Reply::Imported => Import::Stored,
+                Reply::Exists => Import::NameTaken,
+                _ => Import::RestoreEnded,
+            },
+        )
     }
 
     async fn isolated(&self) {
-        self.roles.lasting_outage().await;
+        self.peers.isolation().await;
     }
 
     async fn run(&self, subscribers: Subscribers, stopping: CancellationToken) {
-        self.roles.set(Role::Starting);
+        let Self {
+            database,
+            member,
+            roles,
+            peers,
+            ..
+        } = self;
+        roles.set(Role::Starting);
         let mut requests = self.queued.lock().await;
-        let censuses = self.reports.take_censuses(subscribers.dispatcher.clone());
-        let lookout = self
-            .lookout
-            .run(subscribers.hosts.clone(), &self.member.address);
         let session = Session {
-            connector: &self.connector,
+            database,
             requests: &mut requests,
             dispatcher: subscribers.dispatcher.source(),
-            leadership: Leadership::new(
-                self.member.clone(),
-                subscribers,
-                self.roles.clone(),
-                &self.lookout,
-            ),
-            pod_events: &self.member.pod_events,
+            leadership: Leadership::new(member, &subscribers, roles, database, peers),
+            roles,
+            pod_events: &member.pod_events,
             is_full: false,
         };
         tokio::select! {
             () = session.run(&stopping) => {}
-            never = censuses => match never {},
-            never = lookout => match never {},
+            never = self.reports.take_censuses(subscribers.dispatcher.clone()) => match never {},
+            never = peers.run(|leader| subscribers.advertise(leader)) => match never {},
+            never = peers.save_watermarks() => match never {},
+        }
+        if database.is_unsaved().await {
+            database.synchronize(None).await;
         }
     }
 }

@@ -3,6 +3,8 @@
 mod backlog;
 mod backups;
 mod connections;
+mod copies;
 mod failover;
 mod installation;
+mod maintenance;
 mod outages;

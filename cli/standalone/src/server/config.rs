@@ -213,6 +213,7 @@ mod tests {
         for flag in [
             "--postgres-url-file=/url",
             "--postgres-ca-file=/ca",
+            "--postgres-watermark-file=/var/lib/trilby/uses-postgres",
             "--override-broadcast-host-port=y:50006",
         ] {
             assert!(line.contains(&flag.into()), "{line:?}");

@@ -176,6 +176,27 @@ tests:
           - exp_labels: {severity: critical, namespace: dapr-system}
             exp_annotations: {summary: "The Dapr scheduler has no leader and cannot deliver jobs"}
 
+  - name: one failover and a brief lock, and then the leader flaps while a lock lasts
+    interval: 1m
+    input_series:
+      - series: 'trilby_scheduler_terms_total{namespace="dapr-system", app="dapr-scheduler-server", pod="a"}'
+        values: 1x5 2x15 3+1x20
+      - series: 'trilby_scheduler_database_rejections_total{namespace="dapr-system", app="dapr-scheduler-server", pod="a"}'
+        values: 0x5 9x15 20+60x20
+    alert_rule_test:
+      - {alertname: DaprSchedulerLeaderFlapping, eval_time: 12m, exp_alerts: []}
+      - {alertname: DaprSchedulerStatementsRejected, eval_time: 18m, exp_alerts: []}
+      - alertname: DaprSchedulerLeaderFlapping
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: dapr-system}
+            exp_annotations: {summary: "The Dapr scheduler keeps electing a leader"}
+      - alertname: DaprSchedulerStatementsRejected
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: dapr-system}
+            exp_annotations: {summary: "PostgreSQL keeps rejecting statements of the Dapr scheduler"}
+
   - name: jobs become undeliverable
     interval: 1m
     input_series:

@@ -239,7 +239,17 @@ impl Entry {
     }
 
     pub(super) fn is_waiting_for(&self, write: &Write) -> bool {
-        self.revision == write.version.revision && self.pending_change() == Some(write.change)
+        let is_same_change = match (self.state, write.change) {
+            (
+                State::Writing,
+                Change::Count {
+                    counter, replaces, ..
+                },
+            ) => counter == self.counter && replaces == self.counter_revision,
+            (State::Finishing, Change::Finish) => true,
+            _ => false,
+        };
+        self.revision == write.version.revision && is_same_change
     }
 
     /// Returns true if `trigger` is the delivery that is currently in flight.

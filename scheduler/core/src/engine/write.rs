@@ -37,7 +37,8 @@ pub enum Change {
         counter: Counter,
         /// The modification revision that the counter's key must have; 0 if it must not exist.
         replaces: i64,
-        /// The time of the job's next delivery, for a store that orders its jobs by that time.
+        /// The job's next place in a store that orders its jobs by due time. It is not before the
+        /// time of the next delivery.
         due: Timestamp,
     },
     /// Deletes the job and its counter, if the job has not been modified.

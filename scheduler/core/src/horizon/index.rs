@@ -60,7 +60,7 @@ pub struct IndexedJob {
     pub due: i64,
 }
 
-/// A read that the store must execute.
+/// A read that the store must execute, and confirm with [`Event::ReadTaken`](crate::Event::ReadTaken).
 #[derive(Clone, Debug)]
 pub enum Read {
     /// Find the queues of these consumers, except for those of an unfinished restore. Report the
@@ -94,6 +94,8 @@ pub struct Page {
     pub jobs: Vec<IndexedJob>,
     /// The position of the first job after the page, if there is one.
     pub next: Option<Position>,
+    /// True if the page may lack jobs that were written after it was requested.
+    pub was_deferred: bool,
 }
 
 // === impl QueueId ===

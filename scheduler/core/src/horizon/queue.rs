@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::Timestamp;
 
-use super::{Limits, Position, QueueId, READ_AHEAD, Size};
+use super::{Limits, Page, Position, QueueId, READ_AHEAD, Size};
 
 /// A job that is in memory.
 #[derive(Debug)]
@@ -35,7 +35,9 @@ pub(super) struct Queue {
     /// No stored job that is missing from memory is before this position. `None` if no job is
     /// missing.
     pub(super) frontier: Option<Position>,
-    pub(super) is_reading: bool,
+    is_reading: bool,
+    /// The earliest position to which the frontier was asked to retreat during the current read.
+    evicted_from: Option<Position>,
     /// The time at which the next page is to be read.
     pub(super) read_at: Option<Timestamp>,
     /// The name and size of each job in [`Stage::Queued`].
@@ -63,7 +65,28 @@ impl Queue {
 
     /// Moves the frontier back to `position`, unless the frontier is already earlier.
     pub(super) fn retreat(&mut self, position: Position) {
-        self.frontier = Some(self.frontier.map_or(position, |at| at.min(position)));
+        for earliest in [&mut self.frontier, &mut self.evicted_from] {
+            *earliest = Some(earliest.map_or(position, |at| at.min(position)));
+        }
+    }
+
+    pub(super) fn start_read(&mut self) {
+        self.is_reading = true;
+        self.read_at = None;
+        self.evicted_from = None;
+    }
+
+    /// Moves the frontier to the end of a page.
+    pub(super) fn finish_read(&mut self, page: &Page) {
+        self.is_reading = false;
+        // A job that was evicted in the meantime may be before the page.
+        if self.frontier != Some(page.from) {
+            return;
+        }
+        self.frontier = page.next;
+        if let Some(position) = self.evicted_from.filter(|_| page.was_deferred) {
+            self.retreat(position);
+        }
     }
 
     /// Returns the name of the queued job that is due last, if that job must be evicted.

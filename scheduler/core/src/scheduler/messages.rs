@@ -35,7 +35,10 @@ pub enum Event {
     Elected(Limits),
     /// The leader has created or replaced a job.
     Indexed(IndexedJob),
-    /// The response to [`Read::Queues`]: each queue, with the position of its first job.
+    /// The store has executed a [`Read`] or has deferred it, and can take another one.
+    ReadTaken,
+    /// The response to [`Read::Queues`], or a part of it: each queue, with the position of its first
+    /// job.
     Queues(Vec<(QueueId, Position)>),
     /// The response to [`Read::Page`].
     Page(Page),
@@ -85,7 +88,7 @@ pub enum Command {
     /// Write to the store, and report the result as [`Event::Written`]. Writes for different jobs
     /// may share a transaction and may be executed in any order.
     Write(Write),
-    /// Read from the store. Reads must be executed in order. Only a leader issues this command.
+    /// Read from the store. Only a leader issues this command.
     Read(Read),
     /// Send a job to a stream.
     Send {

@@ -32,7 +32,6 @@ impl Scheduler {
     }
 
     pub(super) fn add_queues(&mut self, now: Timestamp, queues: &[(QueueId, Position)]) {
-        self.horizon.answered();
         for (queue, first) in queues {
             let evicted = self.horizon.found(now, queue, *first);
             self.evict(evicted);
@@ -40,7 +39,6 @@ impl Scheduler {
     }
 
     pub(super) fn add_page(&mut self, now: Timestamp, page: Page) {
-        self.horizon.answered();
         let evicted = self.horizon.advance(now, &page);
         self.evict(evicted);
         for job in page.jobs {
@@ -75,10 +73,13 @@ impl Scheduler {
     }
 
     /// Tells the horizon about the state of a job after a delivery or a write has completed.
-    pub(super) fn track(&mut self, now: Timestamp, name: &str) {
+    /// `stored_due` is the due time that the write has stored, if it has stored one.
+    pub(super) fn track(&mut self, now: Timestamp, name: &str, stored_due: Option<Timestamp>) {
         let evicted = match self.engine.state(name) {
             None => self.horizon.remove(now, name),
-            Some((State::Queued, due)) => self.horizon.requeue(now, name, due),
+            Some((State::Queued, due)) => {
+                self.horizon.requeue(now, name, stored_due.unwrap_or(due))
+            }
             Some((State::Staged, _)) => self.horizon.reload(now, name),
             Some(_) => return,
         };

@@ -150,6 +150,36 @@ fn the_steps_of_old_workflows_do_not_overtake_a_backlog() {
 }
 
 #[test]
+fn jobs_with_many_missed_ticks_take_turns_with_a_new_job() {
+    const LATE_JOBS: usize = 20;
+    let mut leader = Leader::new();
+    for number in 0..LATE_JOBS {
+        let (metadata, mut spec) = job("app");
+        spec.schedule = Some("@every 1m".into());
+        leader.put(&number.to_string(), (metadata, spec));
+    }
+    leader.wait(24 * 3_600);
+    leader.open(subscription("app", &[]));
+    leader.put("new", job("app"));
+    let mut deliveries = (0..2 * LATE_JOBS).map(|_| {
+        leader.wait(1);
+        leader.acknowledge(Outcome::Success)
+    });
+    assert!(deliveries.any(|name| name.as_deref() == Some("new")));
+}
+
+#[test]
+fn a_job_that_is_stored_during_a_deferred_read_is_not_skipped() {
+    let mut leader = Leader::new();
+    leader.put("old", job("app"));
+    leader.open(subscription("app", &[]));
+    leader.read();
+    leader.defer();
+    leader.put("new", job("app"));
+    assert_eq!(drain(&mut leader), ["old", "new"]);
+}
+
+#[test]
 fn a_stream_that_never_responds_does_not_stop_the_others() {
     let mut leader = Leader::new();
     let hung = leader.open(subscription("app", &[]));
@@ -183,6 +213,8 @@ enum Step {
     Close(usize),
     Acknowledge(Outcome),
     Read,
+    Defer,
+    FinishDeferred,
     Write,
     Report,
     Fire,
@@ -235,7 +267,9 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (0..2_usize).prop_map(Step::Close),
         8 => Just(Step::Acknowledge(Outcome::Success)),
         2 => Just(Step::Acknowledge(Outcome::Failed)),
-        8 => Just(Step::Read),
+        6 => Just(Step::Read),
+        4 => Just(Step::Defer),
+        2 => Just(Step::FinishDeferred),
         8 => Just(Step::Write),
         8 => Just(Step::Report),
         8 => Just(Step::Fire),
@@ -258,6 +292,8 @@ fn take(step: Step, leader: &mut Leader, streams: &mut Vec<StreamId>) {
         Step::Close(_) => {}
         Step::Acknowledge(outcome) => drop(leader.acknowledge(outcome)),
         Step::Read => _ = leader.read(),
+        Step::Defer => leader.defer(),
+        Step::FinishDeferred => _ = leader.finish_deferred(),
         Step::Write => _ = leader.write(),
         Step::Report => _ = leader.report(),
         Step::Fire => leader.fire(),

@@ -22,7 +22,7 @@ use crate::{
     store::{
         Member, Store, Subscribers,
         etcd::EtcdStore,
-        postgres::{Connector, PostgresStore},
+        postgres::{Connector, PostgresStore, Settings, WatermarkStorage},
     },
 };
 
@@ -98,8 +98,13 @@ async fn with_postgres(test: impl AsyncFnOnce(Store)) {
         url_file: url_file.path().to_owned(),
         ca_file: Some(postgres.ca_file()),
     };
-    let store = PostgresStore::new(
+    let settings = Settings {
         connector,
+        storage: WatermarkStorage::Memory,
+        accepted_loss: 0,
+    };
+    let store = PostgresStore::new(
+        settings,
         Member::for_tests(),
         None,
         Arc::default(),

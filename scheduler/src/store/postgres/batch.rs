@@ -1,5 +1,7 @@
 //! Combines the writes that arrive during one commit into the next transaction.
 
+use std::sync::Arc;
+
 use tokio::sync::{mpsc::UnboundedReceiver, oneshot};
 use tonic::Status;
 
@@ -9,28 +11,21 @@ use super::operation::{Operation, Reply};
 const MAX_WEIGHT: usize = 500;
 /// A job weighs 1 more for each this many bytes, so that a batch has about 1 MiB.
 const BYTES_PER_WEIGHT: usize = 2 * 1024;
-/// The weight of an operation that deletes a range of jobs. Most ranges are empty.
-const RANGE_WEIGHT: usize = 25;
 
-/// Operations of one caller, and the sender of their results.
+/// Operations of one caller, and the sender of their replies.
 #[derive(Debug)]
 pub(super) struct Request {
-    pub(super) operations: Vec<Operation>,
+    pub(super) operations: Vec<Arc<Operation>>,
+    /// Receives the replies to the first operations. The others were not executed.
     pub(super) replies: oneshot::Sender<Result<Vec<Reply>, Status>>,
 }
 
 impl Request {
-    /// Returns true if the request makes the database larger.
-    pub(super) fn adds_jobs(&self) -> bool {
-        self.operations.iter().any(|one| one.bytes() > 0)
-    }
-
     fn weight(&self) -> usize {
-        let weight = |one: &Operation| {
-            let base = if one.is_range() { RANGE_WEIGHT } else { 1 };
-            base + one.bytes() / BYTES_PER_WEIGHT
-        };
-        self.operations.iter().map(weight).sum()
+        let weights = self.operations.iter();
+        weights
+            .map(|operation| 1 + operation.bytes() / BYTES_PER_WEIGHT)
+            .sum()
     }
 }
 
@@ -49,5 +44,7 @@ pub(super) async fn next(requests: &mut UnboundedReceiver<Request>) -> Option<Ve
             .then(|| requests.try_recv().ok())
             .flatten();
     }
+    // A slow transaction leaves out its last operations, so the calls of sidecars come first.
+    batch.sort_by_key(|request| request.operations.len());
     Some(batch)
 }

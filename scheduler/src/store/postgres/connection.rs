@@ -1,4 +1,4 @@
-//! Connections to the database, on which every statement has a deadline.
+//! Connections to the database, on which the server and the client limit every statement.
 //!
 //! The store uses no named statements, session settings, session locks or notifications, so it
 //! works behind a connection pooler in transaction mode.
@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::join3;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 use tokio::{fs, task::JoinSet, time::timeout};
@@ -21,15 +22,33 @@ use trilby_scheduler_core::election::TERM;
 
 use super::{
     fault::{Cause, Fault},
-    url,
+    url::{self, Url},
 };
 
-/// The default deadline of a statement or a connection attempt. The leader could not use a later
-/// response to a renewal.
-pub(super) const TIMEOUT: Duration = TERM;
+/// Timeout for a connection attempt.
+const CONNECT_TIMEOUT: Duration = TERM;
+/// The client waits at least this long, because no timeout of the server applies to a commit. The
+/// leader could not use a later response to a renewal.
+const MIN_DEADLINE: Duration = TERM;
+/// How much longer than the server's timeout the client waits for a response.
+const RESPONSE_TIME: Duration = Duration::from_secs(3);
+/// Makes the server abort a statement if the client has gone. The setting needs PostgreSQL 14.
+const CHECK_CONNECTION: &str = "DO $$ BEGIN
+    PERFORM set_config('client_connection_check_interval', '2s', true);
+    EXCEPTION WHEN OTHERS THEN NULL;
+    END $$";
 
-/// The parameters of a statement.
-pub(super) type Parameters<'p> = &'p [(&'p (dyn ToSql + Sync), Type)];
+/// The times after which the server aborts a statement.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timeouts {
+    pub(super) statement: Duration,
+    /// The longest wait for one lock.
+    pub(super) lock: Duration,
+}
+
+/// A parameter of a statement.
+pub(super) type Parameter<'p> = (&'p (dyn ToSql + Sync), Type);
+pub(super) type Parameters<'p> = &'p [Parameter<'p>];
 
 /// The files that describe how to connect. They are read for each connection, so that a changed
 /// password or CA needs no restart.
@@ -41,32 +60,66 @@ pub(crate) struct Connector {
 
 /// An open connection. Dropping it closes the socket.
 ///
-/// A statement is never canceled. PostgreSQL reports success if a commit is canceled while it waits
+/// The client never cancels a statement. PostgreSQL reports success if a commit is canceled while it waits
 /// for a synchronous standby.
 #[derive(Debug)]
 pub(super) struct Connection {
+    /// The [`Url::target`] that this connection was opened with.
+    pub(super) target: String,
     client: Client,
     /// Contains the task that reads and writes the socket.
     driver: JoinSet<Result<(), Error>>,
 }
 
+// === impl Timeouts ===
+
+impl Timeouts {
+    pub(super) const DEFAULT: Self = Self::of(Duration::from_secs(5));
+
+    /// Returns the timeouts of a statement that may run for this time.
+    pub(super) const fn of(statement: Duration) -> Self {
+        let lock = Duration::from_secs(4);
+        Self { statement, lock }
+    }
+
+    /// Returns the script that begins a transaction with these timeouts.
+    pub(super) fn begin(self) -> String {
+        let is_long = self.statement > Self::DEFAULT.statement;
+        format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = {}; \
+             SET LOCAL lock_timeout = {}; SET LOCAL idle_in_transaction_session_timeout = {}; {}",
+            self.statement.as_millis(),
+            self.lock.as_millis(),
+            MIN_DEADLINE.as_millis(),
+            if is_long { CHECK_CONNECTION } else { "" },
+        )
+    }
+}
+
 // === impl Connector ===
 
 impl Connector {
-    pub(super) async fn connect(&self) -> Result<Connection, Fault> {
+    pub(super) async fn url(&self) -> Result<Url, Fault> {
         let text = fs::read_to_string(&self.url_file).await;
-        let text = text.map_err(|error| unreadable(Cause::Url, &self.url_file, &error))?;
-        let url = url::parse(&text)?;
+        url::parse(&text.map_err(|error| unreadable(Cause::Url, &self.url_file, &error))?)
+    }
+
+    pub(super) async fn connect(&self) -> Result<Connection, Fault> {
+        let url = self.url().await?;
         let roots = match self.ca_file.as_ref().or(url.ca_file.as_ref()) {
             _ if url.config.get_ssl_mode() == SslMode::Disable => Vec::new(),
             Some(file) => read_certificates(file).await?,
             None => rustls_native_certs::load_native_certs().certs,
         };
         let connecting = Box::pin(url.config.connect(tls(roots)));
-        let (client, socket) = within(TIMEOUT, connecting).await?;
+        let (client, socket) = within(CONNECT_TIMEOUT, connecting).await??;
         let mut driver = JoinSet::new();
         driver.spawn(socket);
-        Ok(Connection { client, driver })
+        Ok(Connection {
+            target: url.target(),
+            client,
+            driver,
+        })
     }
 }
 
@@ -92,36 +145,53 @@ fn tls(certificates: Vec<CertificateDer<'static>>) -> MakeRustlsConnect {
 
 impl Connection {
     /// Executes one statement in its own transaction, and returns after the commit.
+    ///
+    /// # Errors
+    /// If the fault [`Fault::is_rejection`], the statement had no effect and the connection is still
+    /// usable. After any other fault, the statement may or may not have been applied.
     pub(super) async fn query(
         &self,
         statement: &str,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, Fault> {
-        self.query_within(TIMEOUT, statement, parameters).await
+        self.query_within(Timeouts::DEFAULT, statement, parameters)
+            .await
     }
 
-    /// Like [`Self::query`], with another deadline.
+    /// Like [`Self::query`], with other timeouts.
     pub(super) async fn query_within(
         &self,
-        limit: Duration,
+        timeouts: Timeouts,
         statement: &str,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, Fault> {
-        within(limit, self.client.query_typed(statement, parameters)).await
+        let begin = timeouts.begin();
+        // The driver sends each request when it is first polled, so the three take one round trip.
+        // After a failed statement, `COMMIT` rolls the transaction back.
+        let transaction = join3(
+            self.client.batch_execute(&begin),
+            self.client.query_typed(statement, parameters),
+            self.client.batch_execute("COMMIT"),
+        );
+        let deadline = MIN_DEADLINE.max(timeouts.statement + RESPONSE_TIME);
+        let (begun, rows, committed) = within(deadline, transaction).await?;
+        match (begun, rows, committed) {
+            (Ok(()), rows, Ok(())) => Ok(rows?),
+            (Err(error), ..) | (_, Err(error), _) | (.., Err(error)) => {
+                Err(Fault::from(error).of_connection())
+            }
+        }
     }
 
-    /// Like [`Self::query`], for a statement that returns exactly one row.
-    pub(super) async fn query_one(
-        &self,
-        statement: &str,
-        parameters: Parameters<'_>,
-    ) -> Result<Row, Fault> {
-        only(self.query(statement, parameters).await?)
-    }
-
-    /// Executes a script that has no parameters.
+    /// Executes a script that has no parameters. Use it only in a transaction that has begun with
+    /// [`Timeouts::begin`], or to begin one.
     pub(super) async fn execute(&self, script: &str) -> Result<(), Fault> {
-        within(TIMEOUT, self.client.batch_execute(script)).await
+        Ok(within(MIN_DEADLINE, self.client.batch_execute(script)).await??)
+    }
+
+    /// Like [`Self::execute`], for a statement that returns rows.
+    pub(super) async fn query_in_transaction(&self, statement: &str) -> Result<Vec<Row>, Fault> {
+        Ok(within(MIN_DEADLINE, self.client.query_typed(statement, &[])).await??)
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -148,12 +218,7 @@ pub(super) fn only(rows: Vec<Row>) -> Result<Row, Fault> {
     Ok(row)
 }
 
-async fn within<T>(
-    limit: Duration,
-    request: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Fault> {
-    match timeout(limit, request).await {
-        Ok(result) => Ok(result?),
-        Err(_) => Err(Fault::new(Cause::Timeout, format!("waited for {limit:?}"))),
-    }
+async fn within<T>(limit: Duration, request: impl Future<Output = T>) -> Result<T, Fault> {
+    let response = timeout(limit, request).await;
+    response.map_err(|_| Fault::new(Cause::Timeout, format!("waited for {limit:?}")))
 }

@@ -2,7 +2,7 @@
 
 use std::{error::Error as _, fmt, io};
 
-use tokio_postgres::{Error, error::SqlState};
+use tokio_postgres::Error;
 use tonic::Status;
 use trilby_runtime::chain;
 
@@ -12,6 +12,7 @@ pub(super) struct Fault {
     pub(super) cause: Cause,
     /// What the driver or the server reported. It contains no password and no job data.
     detail: String,
+    is_rejection: bool,
 }
 
 /// The kinds of [`Fault`], each with its own remedy.
@@ -26,7 +27,14 @@ pub(super) enum Cause {
     Full,
     Unreachable,
     Timeout,
+    Locked,
+    Slow,
     SharedDatabase,
+    Moved,
+    OtherCopy,
+    /// The database lacks writes. The number is the value of the flag that accepts their loss.
+    Outdated(i64),
+    Watermark,
     Other,
 }
 
@@ -86,17 +94,44 @@ impl Cause {
                 "another scheduler with the same address uses the database",
                 "give each installation its own database, and each replica its own address",
             ),
+            Self::Locked => (
+                "another session holds a lock",
+                "find it in pg_stat_activity and pg_locks, and finish or terminate its transaction",
+            ),
+            Self::Slow => (
+                "a statement takes too long",
+                "look for a long transaction or an abandoned replication slot that prevents \
+                 vacuum, and check the server's load",
+            ),
+            Self::Moved => (
+                "the URL now leads to another database",
+                "the scheduler reconnects, and checks that this database has all jobs",
+            ),
+            Self::OtherCopy => (
+                "the leader uses another database than this replica",
+                "give all replicas the same URL, and make it lead to only one writable server",
+            ),
+            Self::Outdated(_) => (
+                "the database lacks acknowledged jobs",
+                "point the URL to the previous database, or to a copy that has all of its writes",
+            ),
+            Self::Watermark => (
+                "the record of the previous database is unreadable",
+                "restore access to it, or run helm upgrade if it is a missing ConfigMap",
+            ),
             Self::Other => ("a statement failed", "read the server's log"),
         }
     }
 
-    fn of_state(state: &SqlState) -> Self {
-        match state.code() {
+    fn of_state(code: &str) -> Self {
+        match code {
             "42501" => Self::Privileges,
             "25006" => Self::ReadOnly,
             "53100" => Self::Full,
-            // A lock timeout or a statement timeout.
-            "55P03" | "57014" => Self::Timeout,
+            // A lock timeout or a deadlock.
+            "55P03" | "40P01" => Self::Locked,
+            // A statement timeout, or a cancellation by an administrator.
+            "57014" => Self::Slow,
             // The database does not exist.
             "3D000" => Self::Login,
             code if code.starts_with("28") => Self::Login,
@@ -130,7 +165,30 @@ impl Fault {
         Self {
             cause,
             detail: detail.into(),
+            is_rejection: false,
         }
+    }
+
+    /// Creates the fault for an error that the server has reported, given its SQLSTATE.
+    pub(super) fn of_server(code: &str, message: &str) -> Self {
+        let cause = Cause::of_state(code);
+        // These classes mean that the schema or one of its objects is missing.
+        let is_schema_broken = code.starts_with("42") || code.starts_with("3F");
+        let is_local = [Cause::Locked, Cause::Slow, Cause::Full, Cause::Other].contains(&cause);
+        Self {
+            is_rejection: is_local && !is_schema_broken,
+            ..Self::new(cause, message)
+        }
+    }
+
+    /// Returns true if the server has rolled back one statement, and other statements can succeed.
+    pub(super) fn is_rejection(&self) -> bool {
+        self.is_rejection
+    }
+
+    /// Makes this a fault that ends the connection.
+    pub(super) fn of_connection(self) -> Self {
+        Self::new(self.cause, self.detail)
     }
 }
 
@@ -142,7 +200,7 @@ impl From<Error> for Fault {
                 Self::new(Cause::Login, error.message())
             }
             // The server's detail and hint can quote a job, so only its message is used.
-            Some(error) => Self::new(Cause::of_state(error.code()), error.message()),
+            Some(error) => Self::of_server(error.code().code(), error.message()),
             None => Self::new(Cause::of_driver(&error), chain(&error)),
         }
     }
@@ -157,6 +215,16 @@ impl From<Fault> for Status {
 impl fmt::Display for Fault {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (problem, remedy) = self.cause.texts();
-        write!(formatter, "{problem} ({}); {remedy}", self.detail)
+        write!(formatter, "{problem} ({}); {remedy}", self.detail)?;
+        if let Cause::Outdated(last_write) = self.cause {
+            write!(
+                formatter,
+                ". If neither exists, set --postgres-accept-data-loss (Helm value \
+                 dapr_scheduler.postgres.acceptDataLoss) to {last_write}. The missing jobs are then \
+                 lost, and the jobs that have run or were deleted since the copy run again; see \
+                 docs/guides/scheduler-postgresql.md"
+            )?;
+        }
+        Ok(())
     }
 }

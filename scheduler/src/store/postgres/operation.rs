@@ -1,5 +1,7 @@
 //! The changes that the SQL function `trilby.write` executes, and their results.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message;
@@ -13,88 +15,117 @@ use trilby_scheduler_core::{
 };
 
 use super::{
-    connection::Connection,
+    connection::{Connection, Parameters, Timeouts},
     fault::{Cause, Fault},
-    leadership::Fence,
-    rows::text,
+    lease::Fence,
 };
 
-/// One change. The constructors describe which fields each kind uses.
+/// All other writes wait for a transaction, so it gives up early. Two attempts fit into a term.
+const TIMEOUTS: Timeouts = Timeouts {
+    statement: Duration::from_secs(2),
+    lock: Duration::from_millis(20),
+};
+
+/// One change to one job. The constructors describe which fields each kind uses.
 #[derive(Debug, Default)]
 pub(super) struct Operation {
     kind: &'static str,
     name: String,
+    /// The version of the job that must be stored.
+    revision: Option<i64>,
+    /// The version of its counter that must be stored.
+    counter_revision: Option<i64>,
+    /// The encoded restore that must be unfinished.
+    restore_state: Option<Vec<u8>>,
     queue: Option<QueueId>,
     due: i64,
     attempts: u32,
-    revision: Option<i64>,
-    counter_revision: i64,
     record: Option<Bytes>,
     counter: Option<Vec<u8>>,
-    argument: Option<Vec<u8>>,
 }
 
 /// The result of an [`Operation`].
-#[derive(Debug)]
-pub(super) struct Reply {
-    pub(super) outcome: Outcome,
-    /// The revision of the stored job or counter, or the mark of a range.
-    pub(super) revision: i64,
-    /// The counter that conflicts, or the name at which a range continues.
-    pub(super) data: Option<Vec<u8>>,
-    pub(super) deleted: Vec<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
-    Applied,
+#[derive(Clone, Debug)]
+pub(super) enum Reply {
+    Stored {
+        revision: i64,
+    },
+    Deleted,
+    Counted {
+        counter_revision: i64,
+    },
+    Imported,
+    /// Another job has the name.
     Exists,
     JobModified,
-    CounterModified,
+    /// Contains the stored counter, if there is one.
+    CounterModified(Option<StoredCounter>),
     RestoreEnded,
     NotLeader,
+    /// The operation had no effect, and the other operations of its transaction are unaffected.
+    Failed(Fault),
 }
 
-/// Executes operations in one transaction, and returns one reply for each.
+/// Executes operations in one transaction, and returns the replies to the first of them. The others
+/// were left out, because the transaction took too long.
+///
+/// If the server rejects the transaction, the operations are executed again, each with its own error
+/// handling. This function therefore never fails with a fault that [`Fault::is_rejection`].
 pub(super) async fn execute(
     connection: &Connection,
     fence: Fence,
     operations: &[&Operation],
+) -> Result<Vec<Reply>, Fault> {
+    let mut result = write(connection, fence, operations, false).await;
+    if result.as_ref().is_err_and(Fault::is_rejection) {
+        result = write(connection, fence, operations, true).await;
+    }
+    match result {
+        Err(fault) if fault.is_rejection() => Ok(vec![Reply::Failed(fault); operations.len()]),
+        result => result,
+    }
+}
+
+async fn write(
+    connection: &Connection,
+    fence: Fence,
+    operations: &[&Operation],
+    isolates_errors: bool,
 ) -> Result<Vec<Reply>, Fault> {
     fn column<'o, T>(all: &[&'o Operation], field: impl Fn(&'o Operation) -> T) -> Vec<T> {
         all.iter().copied().map(field).collect()
     }
     let kinds = column(operations, |one| one.kind);
     let names = column(operations, |one| one.name.as_bytes());
+    let revisions = column(operations, |one| one.revision);
+    let counter_revisions = column(operations, |one| one.counter_revision);
+    let restore_states = column(operations, |one| one.restore_state.as_deref());
     let queues = column(operations, |one| {
         Some(one.queue.as_ref()?.as_str().as_bytes())
     });
     let dues = column(operations, |one| one.due);
     let attempts = column(operations, |one| i64::from(one.attempts));
-    let revisions = column(operations, |one| one.revision);
-    let counter_revisions = column(operations, |one| one.counter_revision);
     let records = column(operations, |one| one.record.as_deref());
     let counters = column(operations, |one| one.counter.as_deref());
-    let arguments = column(operations, |one| one.argument.as_deref());
-    let statement = "SELECT * FROM trilby.write($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)";
+    let statement =
+        "SELECT * FROM trilby.write($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)";
+    let parameters: Parameters = &[
+        (&fence.renewals, Type::INT8),
+        (&fence.token, Type::INT8),
+        (&isolates_errors, Type::BOOL),
+        (&kinds, Type::TEXT_ARRAY),
+        (&names, Type::BYTEA_ARRAY),
+        (&revisions, Type::INT8_ARRAY),
+        (&counter_revisions, Type::INT8_ARRAY),
+        (&restore_states, Type::BYTEA_ARRAY),
+        (&queues, Type::BYTEA_ARRAY),
+        (&dues, Type::INT8_ARRAY),
+        (&attempts, Type::INT8_ARRAY),
+        (&records, Type::BYTEA_ARRAY),
+        (&counters, Type::BYTEA_ARRAY),
+    ];
     let rows = connection
-        .query(
-            statement,
-            &[
-                (&fence.epoch, Type::INT8),
-                (&fence.token, Type::INT8),
-                (&kinds, Type::TEXT_ARRAY),
-                (&names, Type::BYTEA_ARRAY),
-                (&queues, Type::BYTEA_ARRAY),
-                (&dues, Type::INT8_ARRAY),
-                (&attempts, Type::INT8_ARRAY),
-                (&revisions, Type::INT8_ARRAY),
-                (&counter_revisions, Type::INT8_ARRAY),
-                (&records, Type::BYTEA_ARRAY),
-                (&counters, Type::BYTEA_ARRAY),
-                (&arguments, Type::BYTEA_ARRAY),
-            ],
-        )
+        .query_within(TIMEOUTS, statement, parameters)
         .await?;
     rows.iter().map(Reply::parse).collect()
 }
@@ -112,18 +143,11 @@ impl Operation {
         Self::new_job("replace", name, record)
     }
 
-    /// Deletes a job. Only the leader can do this.
-    pub(super) fn delete(name: &str) -> Self {
-        Self::on("delete", name)
-    }
-
-    /// Deletes the first jobs with names from `first` up to `end`, except those whose revision is
-    /// above `mark`. The default mark is the current revision. Only the leader can do this.
-    pub(super) fn delete_range(first: &str, end: Vec<u8>, mark: Option<i64>) -> Self {
+    /// Deletes one version of a job, or any version. Only the leader can do this.
+    pub(super) fn delete(name: &str, revision: Option<i64>) -> Self {
         Self {
-            revision: mark,
-            argument: Some(end),
-            ..Self::on("delete-range", first)
+            revision,
+            ..Self::on("delete", name)
         }
     }
 
@@ -143,7 +167,7 @@ impl Operation {
                 kind: "count",
                 due: due.as_microsecond(),
                 attempts: counter.attempts,
-                counter_revision: replaces,
+                counter_revision: Some(replaces),
                 counter: Some(counter.encode_to_vec()),
                 ..finish
             },
@@ -156,14 +180,10 @@ impl Operation {
         restore.mark(&mut job.record);
         // A restored job has been waiting since its due time, so it keeps that place in its queue.
         let entry = IndexEntry::new(&job.name, &job.record, &job.progress, Timestamp::UNIX_EPOCH);
-        let import = Self::storing("import", &job.name, job.record.into(), entry);
-        let counter = Some(job.progress).filter(|progress| !progress.is_empty());
         Self {
-            revision: Some(restore.id.cast_signed()),
-            argument: Some(restore.encode_to_vec()),
-            counter_revision: counter.is_some().into(),
-            counter,
-            ..import
+            restore_state: Some(restore.encode_to_vec()),
+            counter: Some(job.progress).filter(|progress| !progress.is_empty()),
+            ..Self::storing("import", &job.name, job.record.into(), entry)
         }
     }
 
@@ -172,27 +192,25 @@ impl Operation {
         self.record.as_ref().map_or(0, Bytes::len)
     }
 
-    pub(super) fn is_range(&self) -> bool {
-        self.kind == "delete-range"
-    }
-
-    /// Returns the events that tell the dispatcher about the result of this operation.
-    pub(super) fn events(&self, reply: &Reply) -> Vec<Event> {
-        let is_put = matches!(self.kind, "create" | "replace") && reply.outcome == Outcome::Applied;
-        if let (true, Some(queue), Some(record)) = (is_put, &self.queue, &self.record) {
-            return vec![Event::Indexed(IndexedJob {
+    /// Returns the event that tells the dispatcher about the result of this operation. The writer
+    /// reports the results of [`Self::advance`] itself.
+    pub(super) fn event(&self, reply: &Reply) -> Option<Event> {
+        match *reply {
+            Reply::Stored { revision } => Some(Event::Indexed(IndexedJob {
                 job: StoredJob {
                     name: self.name.clone(),
-                    revision: reply.revision,
-                    value: record.to_vec(),
+                    revision,
+                    value: self.record.as_ref()?.to_vec(),
                     counter: None,
                 },
-                queue: queue.clone(),
+                queue: self.queue.clone()?,
                 due: self.due,
-            })];
+            })),
+            Reply::Deleted if self.kind == "delete" => Some(Event::Deleted {
+                name: self.name.clone(),
+            }),
+            _ => None,
         }
-        let deleted = reply.deleted.iter().cloned();
-        deleted.map(|name| Event::Deleted { name }).collect()
     }
 
     fn on(kind: &'static str, name: &str) -> Self {
@@ -222,41 +240,54 @@ impl Operation {
 // === impl Reply ===
 
 impl Reply {
-    /// Returns the result of an [`Operation::advance`].
-    pub(super) fn into_write_result(self) -> WriteResult {
-        let revision = self.revision;
-        match self.outcome {
-            Outcome::Applied => WriteResult::Applied { revision },
-            Outcome::CounterModified => {
-                let stored = self.data.map(|value| StoredCounter { revision, value });
-                WriteResult::CounterModified(stored)
-            }
+    /// Returns true if the operation has changed the database, or may have.
+    pub(super) fn is_change(&self) -> bool {
+        matches!(
+            self,
+            Self::Stored { .. } | Self::Deleted | Self::Counted { .. } | Self::Imported
+        )
+    }
+
+    /// Returns the result of an [`Operation::advance`], or `None` if it must be repeated.
+    pub(super) fn into_write_result(self) -> Option<WriteResult> {
+        Some(match self {
+            Self::Failed(_) => return None,
+            Self::Deleted => WriteResult::Applied { revision: 0 },
+            Self::Counted { counter_revision } => WriteResult::Applied {
+                revision: counter_revision,
+            },
+            Self::CounterModified(stored) => WriteResult::CounterModified(stored),
             _ => WriteResult::JobModified,
-        }
+        })
     }
 
     fn parse(row: &Row) -> Result<Self, Fault> {
-        let outcome = match row.try_get("outcome")? {
-            "applied" => Outcome::Applied,
-            "exists" => Outcome::Exists,
-            "job-modified" => Outcome::JobModified,
-            "counter-modified" => Outcome::CounterModified,
-            "restore-ended" => Outcome::RestoreEnded,
-            "not-leader" => Outcome::NotLeader,
-            other => {
-                return Err(Fault::new(
-                    Cause::NewerSchema,
-                    format!("it returned {other}"),
-                ));
+        Ok(match row.try_get("outcome")? {
+            "stored" => Self::Stored {
+                revision: row.try_get("revision")?,
+            },
+            "deleted" => Self::Deleted,
+            "counted" => Self::Counted {
+                counter_revision: row.try_get("counter_revision")?,
+            },
+            "imported" => Self::Imported,
+            "exists" => Self::Exists,
+            "job-modified" => Self::JobModified,
+            "counter-modified" => {
+                let revision = row.try_get("counter_revision")?;
+                let value: Option<Vec<u8>> = row.try_get("counter")?;
+                Self::CounterModified(value.map(|value| StoredCounter { revision, value }))
             }
-        };
-        let revision: Option<i64> = row.try_get("new_revision")?;
-        let deleted: Option<Vec<&[u8]>> = row.try_get("deleted")?;
-        Ok(Self {
-            outcome,
-            revision: revision.unwrap_or(0),
-            data: row.try_get("data")?,
-            deleted: deleted.into_iter().flatten().map(text).collect(),
+            "restore-ended" => Self::RestoreEnded,
+            "not-leader" => Self::NotLeader,
+            "failed" => Self::Failed(Fault::of_server(
+                row.try_get("error_code")?,
+                row.try_get("error_message")?,
+            )),
+            other => {
+                let detail = format!("it returned {other}");
+                return Err(Fault::new(Cause::NewerSchema, detail));
+            }
         })
     }
 }

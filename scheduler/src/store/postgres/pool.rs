@@ -3,18 +3,20 @@
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::{sync::Semaphore, time::Instant};
 use tokio_postgres::Row;
 use tonic::Status;
 
 use super::{
-    connection::{Connection, Connector, Parameters, TIMEOUT},
+    connection::{Connection, Parameters, Timeouts},
+    database::Database,
     fault::Fault,
     role::{Role, Roles},
 };
 
-/// Maximum number of connections of one pool.
-const MAX_CONNECTIONS: usize = 4;
+/// Age after which a connection is not used again. The network may have dropped it while it was
+/// idle, and only a new connection shows that the URL leads to another database.
+const MAX_AGE: Duration = Duration::from_mins(1);
 
 /// Connections that are opened on demand. Clones share them.
 #[derive(Clone, Debug)]
@@ -22,72 +24,113 @@ pub(super) struct Pool(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    connector: Connector,
+    database: Database,
     roles: Roles,
     permits: Semaphore,
-    /// Each idle connection, with the number of outages before it was opened. After an outage, a
-    /// connection may lead to a server that is no longer the primary.
-    idle: Mutex<Vec<(Connection, u64)>>,
+    idle: Mutex<Vec<Pooled>>,
+}
+
+#[derive(Debug)]
+struct Pooled {
+    connection: Connection,
+    opened: Instant,
+    /// The number of outages before the connection was opened. After an outage, a connection may
+    /// lead to a server that is no longer the primary.
+    outages: u64,
 }
 
 // === impl Pool ===
 
 impl Pool {
-    pub(super) fn new(connector: Connector, roles: Roles) -> Self {
+    pub(super) fn new(database: &Database, roles: &Roles, max_connections: usize) -> Self {
         Self(Arc::new(Shared {
-            connector,
-            roles,
-            permits: Semaphore::new(MAX_CONNECTIONS),
+            database: database.clone(),
+            roles: roles.clone(),
+            permits: Semaphore::new(max_connections),
             idle: Mutex::default(),
         }))
     }
 
-    /// Executes one statement. Fails with `UNAVAILABLE` if the database is unusable.
+    /// Executes one statement, which must be safe to repeat. Fails with `UNAVAILABLE` if the
+    /// database is unusable or rejects the statement.
     pub(super) async fn query(
         &self,
         statement: &str,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, Status> {
-        self.query_within(TIMEOUT, statement, parameters).await
+        self.query_within(Timeouts::DEFAULT, statement, parameters)
+            .await
     }
 
-    /// Like [`Self::query`], with another deadline.
+    /// Like [`Self::query`], with other timeouts.
     pub(super) async fn query_within(
         &self,
-        limit: Duration,
+        timeouts: Timeouts,
         statement: &str,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, Status> {
         let Shared { roles, permits, .. } = &*self.0;
         let query = async {
             let _permit = permits.acquire().await;
-            let result = self.execute(limit, statement, parameters).await;
-            Ok(result.inspect_err(|fault| tracing::warn!(%fault, "failed to query PostgreSQL"))?)
+            let result = self.execute(timeouts, statement, parameters).await;
+            Ok(result.inspect_err(|fault| self.report(fault))?)
         };
         roles.while_available(|_: Role| query).await
     }
 
+    /// Tries an idle connection first. If that connection is broken, a new one is used.
     async fn execute(
         &self,
-        limit: Duration,
+        timeouts: Timeouts,
         statement: &str,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, Fault> {
-        let outages = self.0.roles.outages();
-        let connection = match self.take_idle(outages) {
-            Some(connection) => connection,
-            None => self.0.connector.connect().await?,
+        let query = async |pooled: Pooled| {
+            let result = pooled
+                .connection
+                .query_within(timeouts, statement, parameters)
+                .await;
+            if result.as_ref().err().is_none_or(Fault::is_rejection) {
+                self.0.idle.lock().push(pooled);
+            }
+            result
         };
-        let rows = connection
-            .query_within(limit, statement, parameters)
-            .await?;
-        self.0.idle.lock().push((connection, outages));
-        Ok(rows)
+        if let Some(pooled) = self.take_idle() {
+            match query(pooled).await {
+                Err(fault) if !fault.is_rejection() => {
+                    tracing::debug!(%fault, "failed to use an idle connection; opening another");
+                    self.0.idle.lock().clear();
+                }
+                result => return result,
+            }
+        }
+        query(self.connect().await?).await
     }
 
-    fn take_idle(&self, outages: u64) -> Option<Connection> {
+    async fn connect(&self) -> Result<Pooled, Fault> {
+        Ok(Pooled {
+            outages: self.0.roles.outages(),
+            opened: Instant::now(),
+            connection: self.0.database.connect_again().await?,
+        })
+    }
+
+    fn take_idle(&self) -> Option<Pooled> {
+        let outages = self.0.roles.outages();
         let mut idle = self.0.idle.lock();
-        idle.retain(|(connection, before)| *before == outages && !connection.is_closed());
-        idle.pop().map(|(connection, _)| connection)
+        idle.retain(|pooled| {
+            pooled.outages == outages
+                && pooled.opened.elapsed() < MAX_AGE
+                && !pooled.connection.is_closed()
+        });
+        idle.pop()
+    }
+
+    fn report(&self, fault: &Fault) {
+        if fault.is_rejection() {
+            self.0.roles.reject(fault);
+        } else {
+            tracing::warn!(%fault, "failed to query PostgreSQL");
+        }
     }
 }

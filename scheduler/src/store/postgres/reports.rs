@@ -27,7 +27,7 @@ use trilby_scheduler_core::{
 };
 
 use super::{
-    connection::only,
+    connection::{Timeouts, only},
     fault::Fault,
     pool::Pool,
     role::{Role, Roles},
@@ -48,7 +48,7 @@ const MAX_GROUPS: i64 = 50_000;
 const CENSUS_INTERVAL: Duration = Duration::from_secs(2);
 /// A census reads a whole index. The next one waits for this multiple of its duration.
 const CENSUS_PAUSE_FACTOR: u32 = 20;
-const CENSUS_TIMEOUT: Duration = Duration::from_mins(2);
+const CENSUS_TIMEOUTS: Timeouts = Timeouts::of(Duration::from_mins(2));
 /// Maximum interval between two censuses.
 const MAX_CENSUS_INTERVAL: Duration = Duration::from_mins(10);
 
@@ -152,7 +152,7 @@ impl Reports {
         let rows = self
             .pool
             .query_within(
-                CENSUS_TIMEOUT,
+                CENSUS_TIMEOUTS,
                 "SELECT * FROM trilby.census($1, $2, $3)",
                 &[
                     (&now.as_microsecond(), Type::INT8),

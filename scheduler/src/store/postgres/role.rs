@@ -1,6 +1,7 @@
 //! What this replica can currently do with the database. Every change is reported to operators.
 
 use std::{
+    mem::discriminant,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -8,18 +9,26 @@ use std::{
     time::Duration,
 };
 
-use prometheus_client::{metrics::gauge::Gauge, registry::Registry};
-use tokio::{sync::watch, time::timeout};
+use parking_lot::Mutex;
+use prometheus_client::{
+    metrics::{counter::Counter, gauge::Gauge},
+    registry::Registry,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 use tonic::Status;
 use trilby_k8s::PodEvents;
 use trilby_runtime::Target;
-use trilby_scheduler_core::election::EXPIRY;
 
 use super::fault::{Cause, Fault};
 use crate::events;
 
 /// How long a request waits for the end of an outage. A reconnection takes less time.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Minimum interval between two reports of rejected statements.
+const REJECTION_REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The role of this replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +48,10 @@ pub(super) struct Roles {
     ready: Target,
     is_available: Gauge,
     is_leader: Gauge,
+    terms: Counter,
+    rejections: Counter,
+    /// The time of the last report of a rejected statement.
+    rejection_reported: Arc<Mutex<Option<Instant>>>,
     pod_events: PodEvents,
 }
 
@@ -49,7 +62,7 @@ impl Role {
         matches!(self, Self::Leader | Self::Standby)
     }
 
-    fn cause(self) -> Option<Cause> {
+    pub(super) fn cause(self) -> Option<Cause> {
         match self {
             Self::Unavailable(cause) => Some(cause),
             _ => None,
@@ -67,6 +80,9 @@ impl Roles {
             ready,
             is_available: Gauge::default(),
             is_leader: Gauge::default(),
+            terms: Counter::default(),
+            rejections: Counter::default(),
+            rejection_reported: Arc::default(),
             pod_events,
         }
     }
@@ -77,6 +93,12 @@ impl Roles {
         registry.register(name, help, self.is_available.clone());
         let help = "1 if this replica holds the lease in the PostgreSQL database, and 0 otherwise";
         registry.register("trilby_scheduler_leader", help, self.is_leader.clone());
+        let help =
+            "Number of times that this replica has taken the lease in the PostgreSQL database";
+        registry.register("trilby_scheduler_terms", help, self.terms.clone());
+        let help = "Number of statements that PostgreSQL has rejected, for example after a timeout";
+        let name = "trilby_scheduler_database_rejections";
+        registry.register(name, help, self.rejections.clone());
     }
 
     pub(super) fn current(&self) -> Role {
@@ -103,10 +125,28 @@ impl Roles {
         }
     }
 
+    /// Reports that this replica has taken the lease.
+    pub(super) fn elected(&self, epoch: i64) {
+        self.set(Role::Leader);
+        self.terms.inc();
+        events::leader_elected(&self.pod_events, epoch);
+    }
+
+    /// Reports a fault that [`Fault::is_rejection`]. It does not change the role.
+    pub(super) fn reject(&self, fault: &Fault) {
+        self.rejections.inc();
+        let mut reported = self.rejection_reported.lock();
+        if reported.is_none_or(|time| time.elapsed() >= REJECTION_REPORT_INTERVAL) {
+            *reported = Some(Instant::now());
+            events::statement_rejected(&self.pod_events, &fault.to_string());
+        }
+    }
+
     /// Reports a fault. A lasting fault is logged once, and its Event is repeated.
     pub(super) fn fail(&self, fault: &Fault) {
         let role = Role::Unavailable(fault.cause);
-        let is_new = self.current() != role;
+        let previous = self.current().cause();
+        let is_new = previous.as_ref().map(discriminant) != Some(discriminant(&fault.cause));
         events::database_unavailable(&self.pod_events, &fault.to_string(), is_new);
         self.outages.fetch_add(1, Ordering::Relaxed);
         self.set(role);
@@ -118,26 +158,6 @@ impl Roles {
         let role = roles.wait_for(|role| condition(*role)).await;
         // The channel cannot close, because `self` has a sender.
         role.map_or(Role::Starting, |role| *role)
-    }
-
-    /// Waits until an outage has lasted so long that another replica may have become the leader.
-    pub(super) async fn lasting_outage(&self) {
-        // An outage that has already begun may be arbitrarily old.
-        let mut limit = if self.current().cause().is_some() {
-            OUTAGE_TIMEOUT
-        } else {
-            EXPIRY
-        };
-        loop {
-            self.wait_for(|role| role.cause().is_some()).await;
-            if timeout(limit, self.wait_for(Role::is_available))
-                .await
-                .is_err()
-            {
-                return;
-            }
-            limit = EXPIRY;
-        }
     }
 
     /// Runs a request once the database is available. Fails with `UNAVAILABLE` if an outage lasts,

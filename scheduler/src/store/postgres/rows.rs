@@ -1,17 +1,16 @@
-//! Reads jobs, by name and by due time.
+//! Reads jobs, by name.
 
 use async_stream::try_stream;
 use futures::StreamExt;
 use tokio_postgres::{Row, types::Type};
-use trilby_scheduler_core::{
-    Event, StoredCounter, StoredJob,
-    horizon::{IndexedJob, Page, PageRequest, Position, QueueId, Read},
-    usage::size,
-};
+use tonic::Status;
+use trilby_scheduler_core::{StoredCounter, StoredJob, Version, horizon::QueueId, usage::size};
 
-use super::{connection::Connection, fault::Fault, pool::Pool};
-use crate::store::Batches;
+use super::{connection::Parameters, fault::Fault, pool::Pool};
+use crate::store::{Batches, Mark};
 
+/// Maximum number of jobs that [`names`] returns.
+pub(super) const MAX_NAMES: usize = 500;
 /// A page of a list ends with the job that reaches one of these limits.
 const LIST_JOBS: usize = 2_000;
 const LIST_BYTES: usize = 2 * 1024 * 1024;
@@ -32,7 +31,7 @@ pub(super) fn list(pool: Pool, prefix: &str) -> Batches {
             let jobs = rows.into_iter().map(|row| job(&row)).collect::<Result<Vec<_>, _>>()?;
             let bytes: usize = jobs.iter().map(|job| size(&job.name, &job.value)).sum();
             let last = jobs.last().filter(|_| jobs.len() >= LIST_JOBS || bytes >= LIST_BYTES);
-            let next = last.map(|job| [job.name.as_bytes(), &[0]].concat());
+            let next = last.map(|job| successor(&job.name));
             yield jobs;
             match next {
                 Some(next) => first = next,
@@ -43,66 +42,39 @@ pub(super) fn list(pool: Pool, prefix: &str) -> Batches {
     pages.boxed()
 }
 
-/// Executes a read of the horizon, and returns the event that answers it.
-pub(super) async fn read(connection: &Connection, read: Read) -> Result<Event, Fault> {
-    Ok(match read {
-        Read::Queues(consumers) => Event::Queues(queues(connection, &consumers).await?),
-        Read::Page(request) => Event::Page(page(connection, request).await?),
+/// Returns the name and revision of the first jobs with names from `first` up to `end`, and a
+/// revision that no job has exceeded yet. The revision is `None` if there are no such jobs.
+pub(super) async fn names(
+    pool: &Pool,
+    first: &[u8],
+    end: &[u8],
+) -> Result<(Vec<Version>, Option<Mark>), Status> {
+    let statement = "SELECT *, (SELECT last_value FROM trilby.revisions) AS mark
+        FROM trilby.names($1, $2, $3)";
+    let parameters: Parameters = &[
+        (&first, Type::BYTEA),
+        (&end, Type::BYTEA),
+        (&bigint(MAX_NAMES), Type::INT8),
+    ];
+    let rows = pool.query(statement, parameters).await?;
+    let versions = rows.iter().map(version).collect::<Result<_, _>>()?;
+    let mark = rows.first().map(|row| row.try_get("mark").map(Mark));
+    Ok((versions, mark.transpose().map_err(Fault::from)?))
+}
+
+/// Returns the first name after `name`.
+pub(super) fn successor(name: &str) -> Vec<u8> {
+    [name.as_bytes(), &[0]].concat()
+}
+
+fn version(row: &Row) -> Result<Version, Fault> {
+    Ok(Version {
+        name: text(row.try_get("name")?).into(),
+        revision: row.try_get("revision")?,
     })
 }
 
-async fn queues(
-    connection: &Connection,
-    consumers: &[String],
-) -> Result<Vec<(QueueId, Position)>, Fault> {
-    let prefixes = consumers
-        .iter()
-        .map(|name| QueueId::prefix(name).into_bytes());
-    let prefixes: Vec<_> = prefixes.collect();
-    let statement = "SELECT * FROM trilby.queues($1)";
-    let rows = connection
-        .query(statement, &[(&prefixes, Type::BYTEA_ARRAY)])
-        .await?;
-    rows.iter()
-        .map(|row| Ok((queue(row)?, position(row)?)))
-        .collect()
-}
-
-async fn page(connection: &Connection, request: PageRequest) -> Result<Page, Fault> {
-    let rows = connection
-        .query(
-            "SELECT * FROM trilby.page($1, $2, $3, $4, $5, $6)",
-            &[
-                (&request.queue.as_str().as_bytes(), Type::BYTEA),
-                (&request.from.due, Type::INT8),
-                (&request.from.revision, Type::INT8),
-                (&request.until, Type::INT8),
-                (&bigint(request.max.jobs), Type::INT8),
-                (&bigint(request.max.bytes), Type::INT8),
-            ],
-        )
-        .await?;
-    let mut page = Page {
-        queue: request.queue,
-        from: request.from,
-        jobs: Vec::new(),
-        next: None,
-    };
-    for row in rows {
-        if row.try_get::<_, Option<&[u8]>>("record")?.is_none() {
-            page.next = Some(position(&row)?);
-        } else {
-            page.jobs.push(IndexedJob {
-                job: job(&row)?,
-                queue: page.queue.clone(),
-                due: row.try_get("due")?,
-            });
-        }
-    }
-    Ok(page)
-}
-
-fn job(row: &Row) -> Result<StoredJob, Fault> {
+pub(super) fn job(row: &Row) -> Result<StoredJob, Fault> {
     let counter: Option<Vec<u8>> = row.try_get("counter")?;
     let revision = row.try_get("counter_revision")?;
     Ok(StoredJob {
@@ -110,13 +82,6 @@ fn job(row: &Row) -> Result<StoredJob, Fault> {
         revision: row.try_get("revision")?,
         value: row.try_get("record")?,
         counter: counter.map(|value| StoredCounter { revision, value }),
-    })
-}
-
-fn position(row: &Row) -> Result<Position, Fault> {
-    Ok(Position {
-        due: row.try_get("due")?,
-        revision: row.try_get("revision")?,
     })
 }
 

@@ -3,20 +3,21 @@
 use tokio_postgres::Row;
 
 use super::{
-    connection::Connection,
+    connection::{Connection, Timeouts, only},
     fault::{Cause, Fault},
 };
 
-/// The migration at index `i` produces version `i + 1`, and records that version. A migration only
-/// adds to the schema, so that replicas of the previous release keep working during a rollout.
+/// The migration at index `i` produces version `i + 1`, and records that version.
+///
+/// Replicas of the previous release keep working during a rollout, so a migration only adds to the
+/// schema. It may replace a function if the parameters and the meaning of the results stay the same.
+/// Any other change needs a function with a new name. A migration has the usual timeouts, so it must
+/// not scan or rewrite the table of jobs.
 const MIGRATIONS: [&str; 1] = [include_str!("schema/0001.sql")];
 
 /// Serializes the replicas' migrations. The number is "trilby" in ASCII. `CREATE SCHEMA IF NOT
 /// EXISTS` would require the privilege to create a schema even if an administrator has created it.
 const BEGIN_MIGRATION: &str = "
-    BEGIN ISOLATION LEVEL READ COMMITTED;
-    SET LOCAL lock_timeout = 5000;
-    SET LOCAL idle_in_transaction_session_timeout = 5000;
     SELECT pg_advisory_xact_lock(x'7472696c6279'::bigint);
     DO $$ BEGIN
       IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'trilby') THEN
@@ -24,28 +25,36 @@ const BEGIN_MIGRATION: &str = "
       END IF;
     END $$";
 
-/// Changes nothing, but needs the privileges that later writes need. Without the lock timeout, each
-/// reconnection would leave a server process behind while the table is locked.
+/// Changes nothing, but needs the privileges that later writes need.
 const PROBE_PRIVILEGES: &str = "
-    SET LOCAL lock_timeout = 5000;
     INSERT INTO trilby.jobs SELECT * FROM trilby.jobs WHERE false;
     UPDATE trilby.jobs SET due = due WHERE false;
     DELETE FROM trilby.jobs WHERE false;
     UPDATE trilby.lease SET epoch = epoch WHERE false";
 
-/// Applies the missing migrations.
+/// Applies the missing migrations. If the database has no schema, `check_empty` decides whether it
+/// gets one.
 ///
 /// # Errors
-/// Fails if the schema belongs to an incompatible release, or if the role lacks a privilege.
-pub(super) async fn prepare(connection: &Connection) -> Result<(), Fault> {
-    if version(connection).await? < MIGRATIONS.len() {
+/// Fails if the schema belongs to an incompatible release, or if the role lacks a privilege. The
+/// connection is then unusable.
+pub(super) async fn prepare(
+    connection: &Connection,
+    check_empty: impl FnOnce() -> Result<(), Fault>,
+) -> Result<(), Fault> {
+    connection.execute(&Timeouts::DEFAULT.begin()).await?;
+    let found = version(connection).await?;
+    if found == 0 {
+        check_empty()?;
+    }
+    if found < MIGRATIONS.len() {
         connection.execute(BEGIN_MIGRATION).await?;
         for migration in MIGRATIONS.iter().skip(version(connection).await?) {
             connection.execute(migration).await?;
         }
-        connection.execute("COMMIT").await?;
     }
-    connection.execute(PROBE_PRIVILEGES).await
+    connection.execute(PROBE_PRIVILEGES).await?;
+    connection.execute("COMMIT").await
 }
 
 /// Returns why the database can lose an acknowledged job, if a reason is visible. Replication in
@@ -57,7 +66,7 @@ pub(super) async fn durability_warning(
         SELECT current_setting('fsync') = 'off',
           current_setting('synchronous_standby_names') = ''
             AND EXISTS (SELECT FROM pg_stat_replication)";
-    let row = connection.query_one(query, &[]).await?;
+    let row = only(connection.query(query, &[]).await?)?;
     Ok(if row.try_get(0)? {
         Some("fsync is off, so a crash of its host can corrupt the jobs; set fsync to on")
     } else if row.try_get(1)? {
@@ -74,11 +83,11 @@ pub(super) async fn durability_warning(
 async fn version(connection: &Connection) -> Result<usize, Fault> {
     let exists =
         "SELECT FROM pg_tables WHERE schemaname = 'trilby' AND tablename = 'schema_version'";
-    if connection.query(exists, &[]).await?.is_empty() {
+    if connection.query_in_transaction(exists).await?.is_empty() {
         return Ok(0);
     }
     let query = "SELECT version, min_version FROM trilby.schema_version";
-    let row = connection.query_one(query, &[]).await?;
+    let row = only(connection.query_in_transaction(query).await?)?;
     let required = number(&row, "min_version")?;
     let known = MIGRATIONS.len();
     if required > known {
@@ -118,10 +127,10 @@ mod tests {
         }
         let scans = postgres.sql(
             r"SELECT count(*) || ' ' || pg_stat_get_xact_numscans('trilby.jobs_by_due'::regclass)
-              FROM trilby.write(0, 0, '{finish, count, delete-range}',
-                ARRAY[int4send(1), int4send(2), int4send(3)], NULL, '{0, 0, 0}', '{0, 0, 0}',
-                '{1, 2, 3}', '{0, 0, 0}', NULL, NULL, ARRAY[NULL, NULL, int4send(4)])
-              WHERE outcome = 'applied'",
+              FROM trilby.write(0, 0, false, '{finish, count, delete}',
+                ARRAY[int4send(1), int4send(2), int4send(3)], '{1, 2, 3}', '{0, 0, 0}', NULL,
+                NULL, '{0, 0, 0}', '{0, 0, 0}', NULL, NULL)
+              WHERE outcome IN ('deleted', 'counted')",
         );
         assert_eq!(scans.unwrap().trim(), "3 0");
     }

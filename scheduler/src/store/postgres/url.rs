@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use percent_encoding::percent_decode_str;
 use tokio_postgres::{
     Config,
-    config::{LoadBalanceHosts, SslMode, TargetSessionAttrs},
+    config::{Host, LoadBalanceHosts, SslMode, TargetSessionAttrs},
 };
 use trilby_runtime::chain;
 
@@ -13,12 +13,36 @@ use super::fault::{Cause, Fault};
 
 /// Timeout for the TCP connection to one host, after which the next host is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Idle time before a TCP keepalive probe, and the interval between probes. A NAT gateway drops an
+/// idle connection after a few minutes, but the driver's default is two hours.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The settings in a connection URL.
 pub(super) struct Url {
     pub(super) config: Config,
     /// The file in the option `sslrootcert`.
     pub(super) ca_file: Option<PathBuf>,
+}
+
+impl Url {
+    /// Returns the servers and the database that the URL names, as `HOST,HOST:PORT,PORT/DATABASE`.
+    pub(super) fn target(&self) -> String {
+        let config = &self.config;
+        let host = |host: &Host| match host {
+            Host::Tcp(name) => name.clone(),
+            #[cfg(unix)]
+            Host::Unix(directory) => directory.display().to_string(),
+        };
+        let hosts = config.get_hosts().iter().map(host);
+        let addresses = config.get_hostaddrs().iter().map(ToString::to_string);
+        let hosts: Vec<_> = hosts.chain(addresses).collect();
+        let ports: Vec<_> = config.get_ports().iter().map(ToString::to_string).collect();
+        let database = config
+            .get_dbname()
+            .or(config.get_user())
+            .unwrap_or_default();
+        format!("{}:{}/{database}", hosts.join(","), ports.join(","))
+    }
 }
 
 /// Parses a URL in the format of libpq. Every `sslmode` but `disable` means `verify-full`.
@@ -67,6 +91,10 @@ fn add_defaults(config: &mut Config) {
     if config.get_connect_timeout().is_none() {
         config.connect_timeout(CONNECT_TIMEOUT);
     }
+    config.keepalives_idle(config.get_keepalives_idle().min(KEEPALIVE_INTERVAL));
+    if config.get_keepalives_interval().is_none() {
+        config.keepalives_interval(KEEPALIVE_INTERVAL);
+    }
     if config.get_application_name().is_none() {
         config.application_name("trilby-scheduler");
     }
@@ -97,6 +125,13 @@ mod tests {
         assert_eq!(url.config.get_ssl_mode(), mode);
         assert_eq!(url.ca_file, ca_file.map(PathBuf::from));
         assert_eq!(url.config.get_password(), Some(&b"a?b@"[..]));
+    }
+
+    #[test]
+    fn the_target_ignores_the_credentials_and_the_options() {
+        let url = parse("postgres://user:secret@one,two:1/jobs?connect_timeout=9").unwrap();
+        assert_eq!(url.target(), "one,two:5432,1/jobs");
+        assert_eq!(url.config.get_keepalives_idle(), KEEPALIVE_INTERVAL);
     }
 
     #[rstest]

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
-use tonic::Code;
+use tonic::{Code, Streaming};
 use trilby_cluster::postgres::ROLE;
-use trilby_proto::scheduler::v1::WatchHostsRequest;
+use trilby_faults::{Condition, Relay};
+use trilby_proto::scheduler::v1::{WatchHostsRequest, WatchHostsResponse};
+use trilby_scheduler_core::election::{EXPIRY, TERM};
 
 use super::installation::{Installation, Scheduler};
 use crate::{
@@ -21,6 +23,44 @@ async fn leader_and_standby(database: &Installation) -> (Scheduler, Scheduler) {
     leader.wait_for_leader(&leader).await;
     standby.wait_for_leader(&leader).await;
     (leader, standby)
+}
+
+/// Starts a leader that advertises the address of a relay.
+async fn leader_behind_a_relay(database: &Installation) -> (Scheduler, Relay) {
+    database.set_url("invalid");
+    let mut leader = database.launch();
+    let relay = Relay::start(leader.address().parse().unwrap()).await;
+    let flag = format!("--override-broadcast-host-port={}", relay.address);
+    leader.replica.restart_with(&flag);
+    database.reset_files();
+    leader.wait_for_health(200).await;
+    (leader, relay)
+}
+
+/// Returns a leader that cannot reconnect, and a standby that keeps its open connection.
+async fn leader_that_has_lost_the_database(database: &Installation) -> (Scheduler, Scheduler) {
+    let leader = database.start().await;
+    let backends = format!("SELECT array_agg(pid) FROM pg_stat_activity WHERE usename = '{ROLE}'");
+    let backends = database.sql(&backends);
+    let standby = database.start().await;
+    leader.wait_for_log("found another replica").await;
+    database.set_url("invalid");
+    database.sql(&format!(
+        "SELECT pg_terminate_backend(unnest('{backends}'::int[]))"
+    ));
+    (leader, standby)
+}
+
+/// Opens a stream of the hosts, and skips its first list.
+async fn watch_hosts(scheduler: &Scheduler) -> Streaming<WatchHostsResponse> {
+    let hosts = scheduler
+        .client()
+        .await
+        .watch_hosts(WatchHostsRequest {})
+        .await;
+    let mut hosts = hosts.unwrap().into_inner();
+    assert!(hosts.message().await.unwrap().is_some());
+    hosts
 }
 
 #[rstest]
@@ -57,21 +97,13 @@ async fn the_standby_delivers_only_what_the_leader_left(#[case] stop: fn(&mut Sc
     leader.wait_for_leader(&standby).await;
 }
 
-/// daprd does not switch replicas while a call waits for a dead one, so it must learn early where to
-/// send new calls.
 #[tokio::test]
-async fn the_standby_stands_in_for_a_dead_leader_without_its_lease() {
+async fn a_leader_that_restarts_in_place_keeps_its_sidecars() {
     let database = Installation::new();
     let (mut leader, standby) = leader_and_standby(&database).await;
-    leader.replica.kill();
-    standby.wait_for_leader(&standby).await;
-    let status = standby.schedule(job("refused")).await.unwrap_err();
-    assert_eq!(status.code(), Code::Cancelled, "{status}");
-
-    // The leader returns before its lease has expired.
     leader.replica.restart();
-    standby.wait_for_leader(&leader).await;
     leader.schedule_eventually(job("new")).await;
+    standby.wait_for_leader(&leader).await;
 }
 
 #[tokio::test]
@@ -116,25 +148,67 @@ async fn a_leader_that_was_frozen_neither_writes_nor_fires() {
     assert!(!matches!(delivery, Ok(Ok(Some(_)))), "{delivery:?}");
 }
 
-/// daprd asks another replica for the leader only after its `WatchHosts` stream has been closed.
 #[tokio::test]
-async fn a_leader_that_alone_has_lost_the_database_lets_its_sidecars_go() {
+async fn a_leader_that_alone_has_lost_the_database_sends_its_sidecars_to_the_next_one() {
     let database = Installation::new();
-    let old = database.start().await;
-    let backends = format!("SELECT array_agg(pid) FROM pg_stat_activity WHERE usename = '{ROLE}'");
-    let backends = database.sql(&backends);
-    let new = database.start().await;
-    let hosts = old.client().await.watch_hosts(WatchHostsRequest {}).await;
-    let mut hosts = hosts.unwrap().into_inner();
-    assert!(hosts.message().await.unwrap().is_some());
-
-    // The standby keeps its open connection.
-    database.set_url("invalid");
-    database.sql(&format!(
-        "SELECT pg_terminate_backend(unnest('{backends}'::int[]))"
-    ));
+    let (old, new) = leader_that_has_lost_the_database(&database).await;
+    let mut hosts = watch_hosts(&old).await;
     let next = timeout(DEADLINE, hosts.message()).await.unwrap();
-    assert_eq!(next.unwrap(), None);
+    assert_eq!(next.unwrap().unwrap().hosts[0].address, new.address());
     new.schedule_eventually(job("new")).await;
     assert_eq!(Jobs::open(&new).await.succeed().await, "new");
+}
+
+/// daprd asks another replica for the leader only after its `WatchHosts` stream has been closed.
+#[tokio::test]
+async fn a_leader_that_reaches_neither_the_database_nor_a_replica_lets_its_sidecars_go() {
+    let database = Installation::new();
+    let (old, other) = leader_that_has_lost_the_database(&database).await;
+    let _frozen = other.freeze();
+    let mut hosts = watch_hosts(&old).await;
+    let next = timeout(DEADLINE, hosts.message()).await.unwrap();
+    assert_eq!(next.unwrap(), None);
+}
+
+/// daprd cancels its running jobs whenever its `WatchHosts` stream changes or is closed.
+#[tokio::test(flavor = "multi_thread")]
+async fn neither_a_reset_between_replicas_nor_an_outage_makes_sidecars_reconnect() {
+    let mut database = Installation::new();
+    let (leader, relay) = leader_behind_a_relay(&database).await;
+    let standby = database.start().await;
+    let mut first = watch_hosts(&leader).await;
+    let mut second = watch_hosts(&standby).await;
+    let faults = async {
+        sleep(Duration::from_secs(1)).await;
+        relay.network.cut();
+        sleep(Duration::from_secs(1)).await;
+        database.postgres.stop().unwrap();
+        sleep(EXPIRY + TERM).await;
+        database.postgres.restart().unwrap();
+        leader.schedule_eventually(job("new")).await;
+        standby.wait_for_health(200).await;
+    };
+    tokio::select! {
+        () = faults => {}
+        next = first.message() => panic!("the leader sent {next:?}"),
+        next = second.message() => panic!("the standby sent {next:?}"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unreachable_leader_resigns_once_it_has_no_sidecars() {
+    let database = Installation::new();
+    let (leader, relay) = leader_behind_a_relay(&database).await;
+    let jobs = Jobs::open(&leader).await;
+    let standby = database.start().await;
+    let mut hosts = watch_hosts(&standby).await;
+    relay.network.set(Condition::Silent);
+    sleep(EXPIRY + TERM).await;
+    assert_eq!(database.epoch(), 1);
+
+    drop(jobs);
+    let next = timeout(DEADLINE, hosts.message()).await.unwrap();
+    assert_eq!(next.unwrap().unwrap().hosts[0].address, standby.address());
+    standby.schedule_eventually(job("new")).await;
+    leader.wait_for_leader(&standby).await;
 }

@@ -3,15 +3,17 @@
 use std::{
     collections::BTreeSet,
     fs,
+    io::{BufRead, BufReader, Write},
     ops::Deref,
     path::{Path, PathBuf},
+    process::{Child, Stdio},
 };
 
 use tempfile::{NamedTempFile, TempDir};
 use tonic::{Code, Status};
 use trilby_cluster::{
     Postgres, free_ports,
-    postgres::{Options, PASSWORD, ROLE},
+    postgres::{DATABASE, Options, PASSWORD, ROLE},
 };
 use trilby_proto::scheduler::v1::{ListJobsRequest, ScheduleJobRequest};
 
@@ -30,6 +32,9 @@ pub(super) struct Scheduler {
     pub(super) job_list_port: u16,
     log: NamedTempFile,
 }
+
+/// An open transaction of the scheduler's role. Dropping it rolls it back.
+pub(super) struct Transaction(Child);
 
 pub(super) fn start_server(settings: &[&str]) -> Postgres {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -81,6 +86,27 @@ impl Installation {
 
     pub(super) fn sql(&self, statements: &str) -> String {
         self.postgres.sql(statements).unwrap()
+    }
+
+    /// Executes statements in a transaction that stays open.
+    pub(super) fn begin(&self, statements: &str) -> Transaction {
+        let mut psql = self.postgres.client("psql");
+        psql.args(["--quiet", "--set=ON_ERROR_STOP=1", DATABASE, ROLE]);
+        let mut psql = psql
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let script = format!("\\o /dev/null\nBEGIN; {statements};\n\\echo done");
+        writeln!(psql.stdin.as_mut().unwrap(), "{script}").unwrap();
+        let mut lines = BufReader::new(psql.stdout.take().unwrap()).lines();
+        assert_eq!(lines.next().unwrap().unwrap(), "done");
+        Transaction(psql)
+    }
+
+    /// Returns the number of terms so far.
+    pub(super) fn epoch(&self) -> u64 {
+        self.sql("SELECT epoch FROM trilby.lease").parse().unwrap()
     }
 
     /// Closes the schedulers' connections, and waits until they are closed.
@@ -185,6 +211,13 @@ impl Scheduler {
 
     pub(super) fn log(&self) -> String {
         fs::read_to_string(self.log.path()).unwrap()
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        // `wait` closes the input, which makes psql exit.
+        let _ = self.0.wait();
     }
 }
 

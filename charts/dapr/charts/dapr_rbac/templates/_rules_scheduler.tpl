@@ -12,3 +12,11 @@
   resourceNames: [dapr-scheduler-server]
   verbs: [get]
 {{- end }}
+
+{{- /* Allows the scheduler to record its newest write to PostgreSQL. */}}
+{{- define "rbac.schedulerWatermarkRules" -}}
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [dapr-scheduler-watermark]
+  verbs: [get, patch]
+{{- end }}

@@ -9,6 +9,10 @@ label or annotation trilby.dev/job-store only with postgresql. */}}
 {{- if .caSecretName }}
 - --postgres-ca-file=/var/run/secrets/dapr.io/postgres/ca.crt
 {{- end }}
+- --postgres-watermark-config-map=dapr-scheduler-watermark
+{{- with int64 .acceptDataLoss }}
+- --postgres-accept-data-loss={{ . }}
+{{- end }}
 {{- end }}
 
 {{- /* Renders the volume with the connection URL and the CA. It has only these two keys, because the

@@ -24,6 +24,21 @@ spec:
             summary: The Dapr scheduler has no leader and cannot deliver jobs
             description: Jobs, reminders and workflows are blocked. Check the PostgreSQL database, and the Events of the scheduler pods.
             {{ include "trilby.runbook" "DaprSchedulerHasNoLeader" }}
+        - alert: DaprSchedulerLeaderFlapping
+          expr: sum by (namespace) (increase(trilby_scheduler_terms_total{{ $store }}[10m])) > 5
+          labels: {severity: warning}
+          annotations:
+            summary: The Dapr scheduler keeps electing a leader
+            description: Each election pauses all jobs, and can deliver running jobs again. The Events of the scheduler pods name the cause.
+            {{ include "trilby.runbook" "DaprSchedulerLeaderFlapping" }}
+        - alert: DaprSchedulerStatementsRejected
+          expr: sum by (namespace) (increase(trilby_scheduler_database_rejections_total{{ $store }}[5m])) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: PostgreSQL keeps rejecting statements of the Dapr scheduler
+            description: Some jobs or calls wait for a lock, or are slowed down by a long transaction. The DatabaseStatementRejected Event of the leader names the cause.
+            {{ include "trilby.runbook" "DaprSchedulerStatementsRejected" }}
         {{- else }}
         - alert: DaprSchedulerHasNoQuorum
           expr: sum(etcd_server_has_leader and on (instance) dapr_scheduler_sidecars_connected) < {{ div (int .Values.replicaCount) 2 | add1 }} or absent(dapr_scheduler_sidecars_connected)

@@ -46,6 +46,22 @@ fn only_the_url_and_the_ca_certificate_are_mounted() {
     chart.assert_flags(SCHEDULER, &[&url, &ca]);
 }
 
+#[test]
+fn the_scheduler_may_write_only_its_watermark() {
+    let chart = Rendering::of("postgresql");
+    let name = "dapr-scheduler-watermark";
+    assert_eq!(chart.object("ConfigMap", name).get("data"), None);
+    let rules = chart.object("Role", "dapr-scheduler")["rules"]
+        .as_array()
+        .unwrap();
+    let mut rules = rules
+        .iter()
+        .filter(|rule| rule["resources"] == json!(["configmaps"]));
+    assert!(rules.any(|rule| rule["resourceNames"] == json!([name])));
+    let flag = format!("--postgres-watermark-config-map={name}");
+    chart.assert_flags(SCHEDULER, &[&flag, "--postgres-accept-data-loss=12345678"]);
+}
+
 /// A replica is unready while the database is down.
 #[test]
 fn a_database_outage_neither_restarts_nor_hides_a_replica() {

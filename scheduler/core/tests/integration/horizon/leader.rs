@@ -32,6 +32,8 @@ pub(super) struct Leader {
     revision: i64,
     streams: u64,
     reads: VecDeque<Read>,
+    /// The pages whose jobs were found, but are not read yet.
+    deferred: VecDeque<Page>,
     writes: VecDeque<Write>,
     /// The results of executed writes. They reach the scheduler later than reads and new jobs do.
     results: VecDeque<Event>,
@@ -48,6 +50,7 @@ impl Leader {
             revision: 0,
             streams: 0,
             reads: VecDeque::new(),
+            deferred: VecDeque::new(),
             writes: VecDeque::new(),
             results: VecDeque::new(),
             sent: VecDeque::new(),
@@ -100,6 +103,7 @@ impl Leader {
     pub(super) fn reconnect(&mut self, meanwhile: impl FnOnce(&mut Self)) {
         self.handle(Event::QuorumLost);
         self.reads.clear();
+        self.deferred.clear();
         meanwhile(self);
         self.handle(Event::Elected(LIMITS));
     }
@@ -125,7 +129,7 @@ impl Leader {
         self.now += SignedDuration::from_secs(seconds);
         for _ in 0..1_000 {
             self.fire();
-            if !(self.read() || self.write() || self.report()) {
+            if !(self.read() || self.finish_deferred() || self.write() || self.report()) {
                 return;
             }
         }
@@ -145,6 +149,31 @@ impl Leader {
             None => return false,
         };
         self.handle(event);
+        self.handle(Event::ReadTaken);
+        true
+    }
+
+    /// Searches for the jobs of the oldest read if it is for a page, but does not answer it yet.
+    pub(super) fn defer(&mut self) {
+        if let Some(Read::Page(request)) = self.reads.front().cloned() {
+            self.reads.pop_front();
+            self.deferred.push_back(self.page(request));
+            self.handle(Event::ReadTaken);
+        }
+    }
+
+    /// Answers the oldest deferred read with those of its jobs that are still stored.
+    pub(super) fn finish_deferred(&mut self) -> bool {
+        let Some(mut page) = self.deferred.pop_front() else {
+            return false;
+        };
+        let current = |found: &IndexedJob| {
+            let stored = self.stored.get(&found.job.name)?;
+            (stored.job.revision == found.job.revision).then(|| stored.clone())
+        };
+        page.jobs = page.jobs.iter().filter_map(current).collect();
+        page.was_deferred = true;
+        self.handle(Event::Page(page));
         true
     }
 
@@ -275,6 +304,7 @@ impl Leader {
             from: request.from,
             jobs,
             next,
+            was_deferred: false,
         }
     }
 }

@@ -14,6 +14,8 @@ CREATE TABLE trilby.schema_version (
 );
 INSERT INTO trilby.schema_version VALUES (1, 1);
 
+-- Logical replication does not copy a sequence, so trilby.acquire advances it past the revisions that
+-- trilby.lease has reserved.
 CREATE SEQUENCE trilby.revisions;
 
 CREATE TABLE trilby.jobs (
@@ -40,11 +42,15 @@ CREATE INDEX jobs_by_due ON trilby.jobs (queue, due, revision) INCLUDE (attempts
 
 -- The next two tables have one row each. The key lets them be published for logical replication.
 CREATE TABLE trilby.lease (
-  singleton boolean PRIMARY KEY DEFAULT true CHECK (singleton),
-  epoch     bigint NOT NULL DEFAULT 0,
-  renewals  bigint NOT NULL DEFAULT 0,
-  token     bigint NOT NULL DEFAULT 0,
-  address   text -- NULL if the lease is released
+  singleton    boolean PRIMARY KEY DEFAULT true CHECK (singleton),
+  installation bigint NOT NULL DEFAULT random() * 2 ^ 52,
+  epoch        bigint NOT NULL DEFAULT 0,
+  renewals     bigint NOT NULL DEFAULT 0,
+  last_write   bigint NOT NULL DEFAULT 0, -- the first renewal after the last write to a job
+  last_dispute bigint,                    -- the last renewal at which the holder was unreachable
+  max_revision bigint NOT NULL DEFAULT 0, -- no job has a higher revision
+  token        bigint NOT NULL DEFAULT 0,
+  address      text                       -- NULL if the lease is released
 );
 INSERT INTO trilby.lease DEFAULT VALUES;
 
@@ -64,21 +70,35 @@ BEGIN
   END IF;
 END $$;
 
--- Takes the lease unless it has changed. Returns the new epoch, or NULL.
-CREATE FUNCTION trilby.acquire(seen_epoch bigint, seen_renewals bigint, own_token bigint, own_address text)
-RETURNS bigint LANGUAGE sql AS $$
-  SELECT trilby.commit_durably();
-  UPDATE trilby.lease SET epoch = epoch + 1, token = own_token, address = own_address
-  WHERE epoch = seen_epoch AND renewals = seen_renewals
-  RETURNING epoch;
+-- Returns a revision that no job reaches before the next renewal.
+CREATE FUNCTION trilby.reserve_revisions() RETURNS bigint LANGUAGE sql AS $$
+  SELECT last_value + (1::bigint << 32) FROM trilby.revisions;
 $$;
 
--- Renews the lease. Returns trilby.restore.changes, or NULL if another replica holds the lease.
-CREATE FUNCTION trilby.renew(own_epoch bigint, own_token bigint) RETURNS bigint LANGUAGE sql AS $$
+-- Takes the lease unless it has changed, and returns it. If the database lacks the writes up to the
+-- renewal `watermark`, it counts as newer than those writes from now on.
+CREATE FUNCTION trilby.acquire(seen_renewals bigint, own_token bigint, own_address text, watermark bigint)
+RETURNS SETOF trilby.lease LANGUAGE sql AS $$
   SELECT trilby.commit_durably();
-  UPDATE trilby.lease SET renewals = renewals + 1
-  WHERE epoch = own_epoch AND token = own_token
-  RETURNING (SELECT changes FROM trilby.restore);
+  SELECT setval('trilby.revisions', max_revision) FROM trilby.lease
+  WHERE renewals = seen_renewals AND max_revision > (SELECT last_value FROM trilby.revisions);
+  UPDATE trilby.lease
+  SET epoch = epoch + 1, renewals = greatest(renewals, watermark) + 1,
+    last_write = CASE WHEN last_write < watermark THEN greatest(renewals, watermark) + 1 ELSE last_write END,
+    last_dispute = NULL, max_revision = trilby.reserve_revisions(), token = own_token, address = own_address
+  WHERE renewals = seen_renewals
+  RETURNING *;
+$$;
+
+-- Renews the lease unless it has changed, and returns it. A NULL address releases the lease.
+CREATE FUNCTION trilby.renew(seen_renewals bigint, own_token bigint, own_address text, has_written boolean)
+RETURNS SETOF trilby.lease LANGUAGE sql AS $$
+  SELECT trilby.commit_durably();
+  UPDATE trilby.lease
+  SET renewals = renewals + 1, last_write = CASE WHEN has_written THEN renewals + 1 ELSE last_write END,
+    max_revision = trilby.reserve_revisions(), address = own_address
+  WHERE renewals = seen_renewals AND token = own_token
+  RETURNING *;
 $$;
 
 -- Sets the unfinished restore if its state is `expected`. Returns the resulting state.
@@ -95,121 +115,160 @@ CREATE FUNCTION trilby.is_of_restore(queue bytea, id bigint) RETURNS boolean LAN
   SELECT coalesce(queue LIKE convert_to('%/' || to_hex(id), 'UTF8'), false);
 $$;
 
--- Deletes up to 500 jobs or 16 MiB with names in [first_name, end_name), except those written after
--- `mark`. Returns their names, and the name at which to continue.
-CREATE FUNCTION trilby.delete_range(
-  first_name bytea, end_name bytea, mark bigint, OUT deleted bytea[], OUT next_name bytea
-) LANGUAGE plpgsql AS $$
-DECLARE
-  job record;
-  jobs integer := 0;
-  bytes bigint := 0;
+-- One change to one job. `operation.rs` describes which fields each kind uses.
+CREATE TYPE trilby.operation AS (
+  kind             text,
+  name             bytea,
+  revision         bigint, -- the version of the job that must be stored
+  counter_revision bigint, -- the version of its counter that must be stored
+  restore_state    bytea,  -- the restore that must be unfinished
+  -- The values to store.
+  queue            bytea,
+  due              bigint,
+  attempts         bigint,
+  record           bytea,
+  counter          bytea
+);
+
+-- The result of an operation. `operation.rs` describes which fields each outcome has.
+CREATE TYPE trilby.reply AS (
+  outcome          text,
+  revision         bigint,
+  counter_revision bigint,
+  counter          bytea,
+  error_code       text,
+  error_message    text
+);
+
+-- Stores a job without progress.
+CREATE FUNCTION trilby.put_job(op trilby.operation, OUT reply trilby.reply) LANGUAGE plpgsql AS $$
 BEGIN
-  FOR job IN
-    SELECT name, size FROM trilby.jobs WHERE name >= first_name AND name < end_name ORDER BY name
-  LOOP
-    IF jobs >= 500 OR bytes >= 16 << 20 THEN
-      next_name := job.name;
-      RETURN;
-    END IF;
-    jobs := jobs + 1;
-    bytes := bytes + job.size;
-    DELETE FROM trilby.jobs WHERE name = job.name AND revision + 0 <= mark;
-    IF FOUND THEN
-      deleted := array_append(deleted, job.name);
-    END IF;
-  END LOOP;
+  INSERT INTO trilby.jobs VALUES (
+    op.due, nextval('trilby.revisions'), 0, 0,
+    length(op.name) + length(op.record), op.name, op.queue, NULL, op.record
+  ) ON CONFLICT (name) DO UPDATE
+  SET due = excluded.due, revision = excluded.revision, counter_revision = 0, attempts = 0,
+    size = excluded.size, queue = excluded.queue, counter = NULL, record = excluded.record
+  WHERE op.kind = 'replace'
+  RETURNING revision INTO reply.revision;
+  reply.outcome := CASE WHEN FOUND THEN 'stored' ELSE 'exists' END;
 END $$;
 
--- Executes operations in order, and returns one row for each. The arrays have one element for each
--- operation. `operation.rs` describes the kinds of operation.
-CREATE FUNCTION trilby.write(
-  own_epoch bigint, own_token bigint, kinds text[], names bytea[], queues bytea[], dues bigint[],
-  failures bigint[], revisions bigint[], counter_revisions bigint[], records bytea[],
-  counters bytea[], arguments bytea[]
-) RETURNS TABLE (outcome text, new_revision bigint, data bytea, deleted bytea[]) LANGUAGE plpgsql AS $$
+-- Deletes a job. Without a revision, it deletes any version.
+CREATE FUNCTION trilby.delete_job(op trilby.operation, OUT reply trilby.reply) LANGUAGE plpgsql AS $$
+BEGIN
+  DELETE FROM trilby.jobs WHERE name = op.name AND revision + 0 = coalesce(op.revision, revision);
+  reply.outcome := CASE WHEN FOUND OR op.revision IS NULL THEN 'deleted' ELSE 'job-modified' END;
+END $$;
+
+-- Stores the progress of a job. A job only moves forward in its queue, so the leader can find it
+-- from any earlier position.
+CREATE FUNCTION trilby.count_job(op trilby.operation, OUT reply trilby.reply) LANGUAGE plpgsql AS $$
+BEGIN
+  UPDATE trilby.jobs
+  SET counter = op.counter, counter_revision = counter_revision + 1,
+    due = greatest(due, op.due), attempts = op.attempts
+  WHERE name = op.name AND revision + 0 = op.revision AND counter_revision = op.counter_revision
+  RETURNING 'counted', counter_revision INTO reply.outcome, reply.counter_revision;
+  IF NOT FOUND THEN
+    SELECT counter_revision, counter INTO reply.counter_revision, reply.counter
+    FROM trilby.jobs WHERE name = op.name AND revision + 0 = op.revision;
+    reply.outcome := CASE WHEN FOUND THEN 'counter-modified' ELSE 'job-modified' END;
+  END IF;
+END $$;
+
+-- Stores a job of the unfinished restore with its progress, unless another job has its name.
+CREATE FUNCTION trilby.import_job(op trilby.operation, OUT reply trilby.reply) LANGUAGE plpgsql AS $$
 DECLARE
-  op record;
+  restore bigint;
+BEGIN
+  SELECT id INTO restore FROM trilby.restore WHERE state = op.restore_state FOR SHARE;
+  IF NOT FOUND THEN
+    reply.outcome := 'restore-ended';
+    RETURN;
+  END IF;
+  INSERT INTO trilby.jobs VALUES (
+    op.due, nextval('trilby.revisions'), (op.counter IS NOT NULL)::integer, op.attempts,
+    length(op.name) + length(op.record), op.name, op.queue, op.counter, op.record
+  ) ON CONFLICT (name) DO NOTHING;
+  reply.outcome := 'imported';
+  IF NOT FOUND THEN
+    PERFORM FROM trilby.jobs WHERE name = op.name AND trilby.is_of_restore(queue, restore);
+    reply.outcome := CASE WHEN FOUND THEN 'imported' ELSE 'exists' END;
+  END IF;
+END $$;
+
+-- Executes one operation. The kinds that need the lease change jobs that the leader may have in
+-- memory. The other kinds are conditional, or store jobs that the leader does not see yet.
+CREATE FUNCTION trilby.apply(op trilby.operation, is_leader boolean)
+RETURNS trilby.reply LANGUAGE sql AS $$
+  SELECT CASE
+    WHEN op.kind = 'finish' THEN trilby.delete_job(op)
+    WHEN op.kind = 'count' THEN trilby.count_job(op)
+    WHEN op.kind = 'import' THEN trilby.import_job(op)
+    WHEN NOT is_leader THEN ROW('not-leader', NULL, NULL, NULL, NULL, NULL)::trilby.reply
+    WHEN op.kind = 'delete' THEN trilby.delete_job(op)
+    WHEN op.kind IN ('create', 'replace') THEN trilby.put_job(op)
+  END;
+$$;
+
+-- Like trilby.apply, but waits for no lock and returns an error as a reply. This needs a
+-- subtransaction, which uses up a transaction ID.
+CREATE FUNCTION trilby.try_apply(op trilby.operation, is_leader boolean)
+RETURNS trilby.reply LANGUAGE plpgsql SET lock_timeout = 1 AS $$
+BEGIN
+  RETURN trilby.apply(op, is_leader);
+EXCEPTION WHEN OTHERS OR query_canceled THEN
+  RETURN ROW('failed', NULL, NULL, NULL, SQLSTATE, SQLERRM)::trilby.reply;
+END $$;
+
+-- Executes operations in order, and returns one reply for each. Each array is one field of
+-- trilby.operation. After half a second, the function leaves out the remaining operations, so that
+-- slow ones cannot hold up all other statements.
+CREATE FUNCTION trilby.write(
+  seen_renewals bigint, own_token bigint, isolates_errors boolean,
+  kinds text[], names bytea[], revisions bigint[], counter_revisions bigint[], restore_states bytea[],
+  queues bytea[], dues bigint[], attempts bigint[], records bytea[], counters bytea[]
+) RETURNS SETOF trilby.reply LANGUAGE plpgsql AS $$
+DECLARE
+  deadline timestamptz := clock_timestamp() + interval '0.5 s';
   is_leader boolean;
+  op trilby.operation;
 BEGIN
   PERFORM trilby.commit_durably();
   -- The lock makes a takeover wait for this transaction.
-  PERFORM FROM trilby.lease WHERE epoch = own_epoch AND token = own_token FOR SHARE;
+  PERFORM FROM trilby.lease WHERE renewals = seen_renewals AND token = own_token FOR SHARE;
   is_leader := FOUND;
 
   FOR op IN
     SELECT * FROM unnest(
-      kinds, names, queues, dues, failures, revisions, counter_revisions, records, counters, arguments
-    ) AS o (kind, name, queue, due, attempts, revision, counter_revision, record, counter, argument)
+      kinds, names, revisions, counter_revisions, restore_states, queues, dues, attempts, records, counters
+    )
   LOOP
-    outcome := 'applied';
-    new_revision := 0;
-    data := NULL;
-    deleted := NULL;
-    CASE
-    WHEN op.kind = 'finish' THEN
-      DELETE FROM trilby.jobs WHERE name = op.name AND revision + 0 = op.revision;
-      IF NOT FOUND THEN
-        outcome := 'job-modified';
-      END IF;
-
-    WHEN op.kind = 'count' THEN
-      -- A job only moves forward in its queue, so the leader can find it from any earlier position.
-      UPDATE trilby.jobs
-      SET counter = op.counter, counter_revision = counter_revision + 1,
-        due = greatest(due, op.due), attempts = op.attempts
-      WHERE name = op.name AND revision + 0 = op.revision AND counter_revision = op.counter_revision
-      RETURNING counter_revision INTO new_revision;
-      IF NOT FOUND THEN
-        SELECT counter_revision, counter INTO new_revision, data
-        FROM trilby.jobs WHERE name = op.name AND revision + 0 = op.revision;
-        outcome := CASE WHEN FOUND THEN 'counter-modified' ELSE 'job-modified' END;
-      END IF;
-
-    WHEN op.kind = 'import' THEN
-      PERFORM FROM trilby.restore WHERE state = op.argument FOR SHARE;
-      IF NOT FOUND THEN
-        outcome := 'restore-ended';
-      ELSE
-        INSERT INTO trilby.jobs VALUES (
-          op.due, nextval('trilby.revisions'), op.counter_revision, op.attempts,
-          length(op.name) + length(op.record), op.name, op.queue, op.counter, op.record
-        ) ON CONFLICT (name) DO NOTHING;
-        IF NOT FOUND AND NOT EXISTS (
-          SELECT FROM trilby.jobs WHERE name = op.name AND trilby.is_of_restore(queue, op.revision)
-        ) THEN
-          outcome := 'exists';
-        END IF;
-      END IF;
-
-    -- The remaining kinds change jobs that the leader may have in memory.
-    WHEN NOT is_leader THEN
-      outcome := 'not-leader';
-
-    WHEN op.kind IN ('create', 'replace') THEN
-      INSERT INTO trilby.jobs VALUES (
-        op.due, nextval('trilby.revisions'), 0, 0,
-        length(op.name) + length(op.record), op.name, op.queue, NULL, op.record
-      ) ON CONFLICT (name) DO UPDATE
-      SET due = excluded.due, revision = excluded.revision, counter_revision = 0, attempts = 0,
-        size = excluded.size, queue = excluded.queue, counter = NULL, record = excluded.record
-      WHERE op.kind = 'replace'
-      RETURNING revision INTO new_revision;
-      IF NOT FOUND THEN
-        outcome := 'exists';
-      END IF;
-
-    WHEN op.kind = 'delete' THEN
-      DELETE FROM trilby.jobs WHERE name = op.name;
-      deleted := ARRAY[op.name];
-
-    WHEN op.kind = 'delete-range' THEN
-      new_revision := coalesce(op.revision, nextval('trilby.revisions'));
-      SELECT * INTO deleted, data FROM trilby.delete_range(op.name, op.argument, new_revision);
-    END CASE;
-    RETURN NEXT;
+    IF isolates_errors THEN
+      RETURN NEXT trilby.try_apply(op, is_leader);
+    ELSE
+      RETURN NEXT trilby.apply(op, is_leader);
+    END IF;
+    EXIT WHEN clock_timestamp() > deadline;
   END LOOP;
 END $$;
+
+-- Returns the names and revisions of the first jobs with names in [first_name, end_name).
+CREATE FUNCTION trilby.names(first_name bytea, end_name bytea, max_jobs bigint)
+RETURNS TABLE (name bytea, revision bigint) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+  RETURN QUERY SELECT j.name, j.revision FROM trilby.jobs j
+  WHERE j.name >= first_name AND j.name < end_name ORDER BY j.name LIMIT max_jobs;
+END $$;
+
+-- Returns these versions of jobs if they are still stored, in the order of the arguments.
+CREATE FUNCTION trilby.versions(names bytea[], revisions bigint[])
+RETURNS SETOF trilby.jobs LANGUAGE sql STABLE AS $$
+  SELECT job.* FROM unnest(names, revisions) AS wanted (name, revision), LATERAL (
+    SELECT * FROM trilby.jobs j WHERE j.name = wanted.name AND j.revision + 0 = wanted.revision LIMIT 1
+  ) job;
+$$;
 
 -- Returns the jobs with names in [first_name, end_name), up to the job that reaches a limit.
 CREATE FUNCTION trilby.list(first_name bytea, end_name bytea, max_jobs bigint, max_bytes bigint)
@@ -291,7 +350,7 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 -- Returns the jobs that are due first among those whose names start with one of the prefixes and
--- then contain `needle`. If more than `max_matches` jobs match, `matches` is a lower bound.
+-- then contain `needle`. Only the first `max_matches` names of each prefix are considered.
 CREATE FUNCTION trilby.search(prefixes bytea[], needle bytea, max_jobs bigint, max_matches bigint)
 RETURNS TABLE (name bytea, queue bytea, due bigint, attempts bigint, matches bigint)
 LANGUAGE sql STABLE AS $$
@@ -302,35 +361,25 @@ LANGUAGE sql STABLE AS $$
         AND position(needle IN substr(j.name, length(prefix) + 1)) > 0
       LIMIT max_matches
     ) found
-  ), candidates AS (
-    SELECT job.* FROM named, LATERAL (
-      SELECT j.name, j.queue, j.due, j.attempts FROM trilby.jobs j WHERE j.name = named.name LIMIT 1
-    ) job
-    UNION
-    -- If the names were cut off, they may not include the jobs that are due first.
-    SELECT job.* FROM unnest(prefixes) prefix, trilby.queues(ARRAY[prefix]) q, LATERAL (
-      SELECT j.name, j.queue, j.due, j.attempts FROM trilby.jobs j
-      WHERE j.queue = q.queue AND j.due >= q.due ORDER BY j.due LIMIT max_jobs
-    ) job
-    WHERE (SELECT count(*) FROM named) >= max_matches
-      AND position(needle IN substr(job.name, length(prefix) + 1)) > 0
   )
-  SELECT c.*, count(*) OVER () FROM candidates c ORDER BY c.due, c.name LIMIT max_jobs;
+  SELECT job.*, count(*) OVER () FROM named, LATERAL (
+    SELECT j.name, j.queue, j.due, j.attempts FROM trilby.jobs j WHERE j.name = named.name LIMIT 1
+  ) job
+  ORDER BY job.due, job.name LIMIT max_jobs;
 $$;
 
 -- The table can grow from no rows to millions between two runs of ANALYZE, so the plans must not
--- depend on its statistics. The lock timeout keeps the statements of a reconnecting scheduler from
--- piling up behind a commit that waits for a lost standby.
+-- depend on its statistics.
 DO $$
 DECLARE
   routine regproc;
 BEGIN
-  FOREACH routine IN ARRAY '{trilby.acquire, trilby.renew, trilby.swap_restore, trilby.write,
-    trilby.list, trilby.page, trilby.queues, trilby.backlog, trilby.census, trilby.search}'::regproc[]
+  FOREACH routine IN ARRAY '{trilby.write, trilby.names, trilby.versions, trilby.list, trilby.page,
+    trilby.queues, trilby.backlog, trilby.census, trilby.search}'::regproc[]
   LOOP
     EXECUTE format(
       'ALTER FUNCTION %s SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off
-       SET plan_cache_mode = force_generic_plan SET jit = off SET max_parallel_workers_per_gather = 0
-       SET lock_timeout = 5000', routine);
+       SET plan_cache_mode = force_generic_plan SET jit = off SET max_parallel_workers_per_gather = 0',
+      routine);
   END LOOP;
 END $$;
