@@ -1,12 +1,19 @@
 //! `cargo xtask ecosystem`: tests Trilby with the programs that users run next to it.
 
+mod postgres;
+
 use std::path::Path;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 use trilby_cluster::{Group, Progress, Tools, browser, prometheus};
 
-use crate::{cluster::while_running, helpers::run_command, local};
+use crate::{
+    cluster::while_running,
+    helpers::run_command,
+    local,
+    prerequisites::{BUILD, Prerequisite},
+};
 
 /// Arguments of `cargo xtask ecosystem`.
 #[derive(Debug, Args)]
@@ -41,12 +48,46 @@ enum Program {
     Oauth2Proxy,
     /// A shop that uses the Python, JavaScript and Java SDKs, Redis and Postgres
     Shop,
+    /// Patroni, which moves the PostgreSQL primary while workflows and jobs run
+    Patroni,
+    /// The oldest and the newest supported PostgreSQL, as the scheduler's job store
+    Postgresql,
 }
+
+// === impl Ecosystem ===
+
+impl Ecosystem {
+    /// Returns what the host needs for the selected programs.
+    pub(crate) fn prerequisites(&self) -> Vec<Prerequisite> {
+        let mut prerequisites = BUILD.to_vec();
+        if self.cluster_tests().next().is_some() {
+            prerequisites.push(Prerequisite::Cluster);
+        }
+        if self.selected() != [Program::Patroni] {
+            prerequisites.push(Prerequisite::Micromamba);
+        }
+        prerequisites
+    }
+
+    fn selected(&self) -> &[Program] {
+        match &self.programs[..] {
+            [] => Program::value_variants(),
+            programs => programs,
+        }
+    }
+
+    fn cluster_tests(&self) -> impl Iterator<Item = (&'static str, &'static [Group])> {
+        self.selected().iter().filter_map(|program| program.tests())
+    }
+}
+
+// === impl Program ===
 
 impl Program {
     /// Returns the path of the program's test module, and the binaries that take long to build.
-    const fn tests(self) -> (&'static str, &'static [Group]) {
-        match self {
+    /// Returns `None` if the program is tested without the local cluster.
+    const fn tests(self) -> Option<(&'static str, &'static [Group])> {
+        Some(match self {
             Self::Knative => ("ecosystem::knative::", &[Group::Knative]),
             Self::Gateway => ("ecosystem::gateway::", &[]),
             Self::Keda => ("ecosystem::keda::", &[Group::Keda]),
@@ -57,18 +98,29 @@ impl Program {
             Self::Prometheus => ("ecosystem::prometheus::", &[]),
             Self::Oauth2Proxy => ("single_sign_on::", &[]),
             Self::Shop => ("ecosystem::shop::", &[]),
-        }
+            Self::Patroni | Self::Postgresql => return None,
+        })
     }
 }
 
 /// Builds the selected programs, and runs their tests.
 pub(crate) fn run(workspace: &Path, args: &Ecosystem) -> Result<()> {
-    let selected = match &args.programs[..] {
-        [] => Program::value_variants(),
-        programs => programs,
-    };
-    let (modules, groups): (Vec<_>, Vec<_>) =
-        selected.iter().map(|program| program.tests()).unzip();
+    let mut result = Ok(());
+    if args.selected().contains(&Program::Patroni) {
+        result = postgres::test_patroni(workspace);
+    }
+    if args.selected().contains(&Program::Postgresql) {
+        result = result.and(postgres::test_versions(workspace));
+    }
+    if args.cluster_tests().next().is_some() {
+        result = result.and(run_on_cluster(workspace, args));
+    }
+    result
+}
+
+fn run_on_cluster(workspace: &Path, args: &Ecosystem) -> Result<()> {
+    let selected = args.selected();
+    let (modules, groups): (Vec<_>, Vec<_>) = args.cluster_tests().unzip();
     Tools::ensure(workspace, &groups.concat(), Progress)?;
     if selected.contains(&Program::Prometheus) || selected.contains(&Program::Shop) {
         prometheus::ensure(Progress)?;

@@ -95,7 +95,7 @@ impl Command {
             Self::Parity(args) if args.needs_cluster() => on_cluster(),
             Self::Cluster(command) if command.is_start() => on_cluster(),
             Self::Soak(_) | Self::Rehearse => on_cluster(),
-            Self::Ecosystem(_) => [on_cluster(), vec![Prerequisite::Micromamba]].concat(),
+            Self::Ecosystem(args) => args.prerequisites(),
             Self::Demo(_) | Self::Cluster(_) | Self::Docs(_) | Self::Graph => Vec::new(),
             Self::Release(_) => vec![GIT],
             _ => BUILD.to_vec(),

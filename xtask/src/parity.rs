@@ -54,7 +54,7 @@ impl Parity {
 pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
     let mut result = Ok(());
     if !args.pods && !args.large_cluster {
-        let mut parity = command(workspace, Profile::Release, Group::Originals)?;
+        let mut parity = command(workspace, Profile::Release, &[Group::Originals])?;
         if args.postgres {
             // The suite has no access to the network.
             postgres::ensure(workspace)?;
@@ -105,17 +105,19 @@ fn large_cluster(workspace: &Path, flags: &[String]) -> Result<()> {
 
 /// Runs the short selection of scenarios with the binaries of the other tests.
 pub(crate) fn quick(workspace: &Path) -> Result<()> {
-    let mut parity = command(workspace, Profile::Dev, Group::DaprServices)?;
+    let mut parity = command(workspace, Profile::Dev, &[Group::DaprServices])?;
     parity.args(["--quick", "--dapr=.cache/bin/unoptimized"]);
     run_command(&mut parity, REMEDY)
 }
 
-/// Installs what the suite needs, and returns the command that runs it.
-fn command(workspace: &Path, profile: Profile, dapr: Group) -> Result<Command> {
+/// Installs what the suite needs, including Dapr's control plane in `dapr`. Returns the command that
+/// runs the suite.
+pub(crate) fn command(workspace: &Path, profile: Profile, dapr: &[Group]) -> Result<Command> {
     let packages = [IPROUTE, ("/usr/bin/redis-server", "redis-server")];
     debian::ensure(&packages, Progress)?;
     python::ensure(workspace, "parity", "e2e/parity/app/requirements.txt")?;
-    Tools::ensure(workspace, &[Group::Daprd, Group::Etcd, dapr], Progress)?;
+    let groups = [&[Group::Daprd, Group::Etcd], dapr].concat();
+    Tools::ensure(workspace, &groups, Progress)?;
     let programs = ["parity", "placement", "scheduler", "sentry"];
     build::programs(workspace, profile, "the parity suite", &programs, Progress)?;
     let folder = profile.folder(workspace);

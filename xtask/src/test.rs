@@ -1,6 +1,6 @@
 //! `cargo xtask test`: runs all checks, from formatting to tests with real pods.
 
-mod checks;
+pub(crate) mod checks;
 mod report;
 
 use std::{path::Path, time::SystemTime};

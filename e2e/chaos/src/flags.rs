@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Parser};
-use trilby_testbed::{DatabaseSetup, Node, Setup};
+use trilby_testbed::{DatabaseSetup, JobStore, Node, Setup};
 
 use crate::catalog::{Attack, Kind, Selectable, Step, Store};
 
@@ -26,6 +26,8 @@ const LIMIT_FLAGS: [&str; 2] = ["--tenant-limits", "--namespace-space-quota=64Mi
 const SHUTDOWN_DELAY_FLAG: &str = "--shutdown-delay-duration=3s";
 /// PostgreSQL's settings for the scale benchmark. The buffers hold the indexes of ten million jobs.
 const SCALE_SETTINGS: [&str; 2] = ["shared_buffers = 3GB", "wal_keep_size = 0"];
+/// Keeps the WAL of the fault `long-transaction` from filling the small volume.
+const WAL_SETTING: &str = "max_wal_size = 256MB";
 
 /// Test real replicas with faults or a hostile tenant, or measure them with a million jobs
 #[derive(Debug, Parser)]
@@ -85,7 +87,7 @@ pub(crate) struct ScaleFlags {
     /// Store this many jobs
     #[arg(long, default_value_t = 1_000_000, requires = "scale")]
     pub(crate) jobs: u64,
-    /// Make this many jobs due at once in the step `backlog`
+    /// Make this many jobs due at once in the steps `backlog` and `outage-backlog`
     #[arg(long, default_value_t = 300_000, requires_all = ["scale", "postgres"])]
     pub(crate) backlog_jobs: usize,
     /// Run only these steps, comma-separated. Without `restore`, use the volume that an earlier run
@@ -113,9 +115,11 @@ impl Flags {
             tools: self.tools.clone(),
             output: self.output.clone(),
             state_store: STATE_STORE.into(),
-            postgres: self.postgres.then(|| self.database_setup()),
             ..Setup::default()
         };
+        if self.postgres {
+            setup.job_store = JobStore::Postgres(self.database_setup());
+        }
         if self.hostile_tenant {
             setup.scheduler_flags = LIMIT_FLAGS.map(Into::into).into();
         } else if self.scale.is_selected {
@@ -164,6 +168,7 @@ impl Flags {
         if self.scale.is_selected {
             setup.settings = SCALE_SETTINGS.map(Into::into).into();
         } else {
+            setup.settings.push(WAL_SETTING.into());
             setup.has_standby = true;
             setup.is_in_memory = true;
         }

@@ -1,4 +1,4 @@
-//! Runs Debian's PostgreSQL for tests, as an unprivileged user and with TLS.
+//! Runs PostgreSQL for tests, as an unprivileged user and with TLS.
 
 #![expect(
     clippy::missing_errors_doc,
@@ -6,6 +6,7 @@
 )]
 
 mod archive;
+mod patroni;
 mod pgbouncer;
 mod programs;
 mod server;
@@ -27,7 +28,12 @@ use tempfile::TempDir;
 use trilby_packaging::command::output;
 
 use self::server::Server;
-pub use self::{pgbouncer::PgBouncer, programs::ensure, volume::SmallVolume};
+pub use self::{
+    patroni::Patroni,
+    pgbouncer::PgBouncer,
+    programs::{VERSION_VARIABLE, ensure, ensure_version},
+    volume::SmallVolume,
+};
 use crate::{pki::Pki, ports::free_ports};
 
 /// The role in [`Postgres::url`]. It owns [`DATABASE`] and has no other privileges.
@@ -75,6 +81,15 @@ pub fn url(hosts: &str) -> String {
     format!("postgres://{ROLE}:{PASSWORD}@{hosts}/{DATABASE}")
 }
 
+/// Creates a temporary directory that all users can enter.
+fn public_directory(parent: &Path) -> Result<TempDir> {
+    let directory = tempfile::Builder::new()
+        .prefix("trilby-postgres-")
+        .permissions(Permissions::from_mode(0o755))
+        .tempdir_in(parent)?;
+    Ok(directory)
+}
+
 // === impl Options ===
 
 impl Default for Options {
@@ -116,6 +131,7 @@ impl Postgres {
         for statement in statements {
             postgres.sql_in("postgres", &statement)?;
         }
+        programs::check_version(&postgres.sql("SHOW server_version")?)?;
         Ok(postgres)
     }
 
@@ -169,9 +185,16 @@ impl Postgres {
 
     /// Returns the command that [`Self::sql_in`] runs.
     pub fn psql(&self, database: &str, statements: &str) -> Command {
+        let mut psql = self.session(database);
+        psql.args(["--command", statements]);
+        psql
+    }
+
+    /// Like [`Self::psql`], but the command reads its statements from its input.
+    pub fn session(&self, database: &str) -> Command {
         let mut psql = self.client("psql");
         psql.args(["--no-psqlrc", "--quiet", "--no-align", "--tuples-only"]);
-        psql.args(["--dbname", database, "--command", statements]);
+        psql.args(["--dbname", database]);
         psql
     }
 
@@ -227,10 +250,7 @@ impl Postgres {
     /// Creates the server's directory, with a certificate and a configuration but without data. The
     /// certificate is issued by the CA of `peer`, or else by a new CA.
     fn prepare(programs: PathBuf, options: Options, peer: Option<&Self>) -> Result<Self> {
-        let directory = tempfile::Builder::new()
-            .prefix("trilby-postgres-")
-            .permissions(Permissions::from_mode(0o755))
-            .tempdir_in(&options.parent)?;
+        let directory = public_directory(&options.parent)?;
         let pki = Pki::in_folder(directory.path());
         if let Some(peer) = peer {
             fs::copy(peer.ca_file(), pki.certificate("ca"))?;

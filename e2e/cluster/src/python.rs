@@ -9,6 +9,9 @@ use std::{
 use anyhow::Result;
 use trilby_packaging::{command::output, debian, progress::Progress};
 
+/// The interpreter on the `PATH` may be in a home directory, where other accounts cannot run it.
+const DEBIAN_PYTHON: &str = "/usr/bin/python3";
+
 /// Creates the virtual environment `.cache/venvs/NAME` with the packages of a requirements file,
 /// unless it is up to date. Returns the path of its interpreter.
 ///
@@ -25,7 +28,7 @@ pub fn ensure(workspace: &Path, name: &str, requirements: &str) -> Result<PathBu
     debian::ensure(&[("/usr/share/doc/python3-venv", "python3-venv")], Progress)?;
     Progress.step(&format!("install the Python packages of {name}"), || {
         output(
-            Command::new("python3")
+            Command::new(DEBIAN_PYTHON)
                 .args(["-m", "venv", "--clear"])
                 .arg(&folder),
         )?;

@@ -6,6 +6,7 @@ mod go;
 mod release;
 
 pub use conda::from_conda_forge;
+pub(crate) use conda::with_dependencies_from_conda_forge;
 
 use crate::paths::Paths;
 use anyhow::{Context, Result};

@@ -46,6 +46,8 @@ class Batch(BaseModel):
     width: int = 1
     children: int = 0
     blocks: bool = False
+    # If true, the key of a workflow is also its instance ID.
+    named: bool = False
 
     def due(self, index: int) -> timedelta:
         return timedelta(seconds=self.due_seconds + self.spread_seconds * index / self.count)
@@ -148,7 +150,8 @@ def start_workflows(batch: Batch):
     client = DaprWorkflowClient()
 
     def start(key, _index):
-        client.schedule_new_workflow(pipeline, input={"key": key, "batch": dict(batch)})
+        request = {"key": key, "batch": dict(batch)}
+        client.schedule_new_workflow(pipeline, input=request, instance_id=key if batch.named else None)
 
     submit_all(batch, start)
 

@@ -1,5 +1,7 @@
 //! Command-line flags.
 
+use std::path::PathBuf;
+
 use clap::{Parser, ValueEnum};
 
 use crate::{paths::Paths, scenarios::Scenario};
@@ -16,6 +18,9 @@ pub(crate) struct Flags {
     /// Store Trilby's jobs in PostgreSQL with a synchronous standby, instead of etcd
     #[arg(long)]
     pub(crate) postgres: bool,
+    /// Instead of the scenarios, test Trilby with the Patroni in this Python virtual environment
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["scenarios", "quick", "postgres"])]
+    pub(crate) patroni: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) paths: Paths,
 }

@@ -6,10 +6,13 @@
 //! ```
 //!
 //! The suite fails if Trilby loses, repeats, refuses or delays more than Dapr.
+//!
+//! With `--patroni`, the program runs the same app during [failovers of PostgreSQL](patroni) instead.
 
 mod flags;
 mod outcome;
 mod paths;
+mod patroni;
 mod run;
 mod scenarios;
 mod setup;
@@ -30,7 +33,11 @@ use crate::{
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<ExitCode> {
-    sandboxed(compare_all(&Flags::parse())).await
+    let flags = Flags::parse();
+    match &flags.patroni {
+        Some(environment) => sandboxed(patroni::test(&flags.paths, environment)).await,
+        None => sandboxed(compare_all(&flags)).await,
+    }
 }
 
 /// Prints a Markdown table with one row per scenario. Returns true if no row is worse than Dapr.

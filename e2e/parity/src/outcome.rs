@@ -21,7 +21,7 @@ pub(crate) struct Outcome {
     /// Number of executions after the first.
     repeated: usize,
     /// Number of executions with the data of other work.
-    corrupt: usize,
+    pub(crate) corrupt: usize,
     /// Number of requests that failed.
     refused: usize,
     /// Time until the measured work had completed, or until the scenario gave up.
@@ -72,21 +72,26 @@ impl Outcome {
             || (has_done_less && !allowance.may_refuse)
             || (is_slower && allowance.is_timed)
     }
-}
 
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ran, {:.1} s", self.ran, self.duration.as_secs_f64())?;
+    /// Returns each kind of fault that has occurred with its count, such as `, 2 lost, 1 refused`.
+    pub(crate) fn faults(&self) -> impl fmt::Display {
         let faults = [
             (self.lost, "lost"),
             (self.corrupt, "with other data"),
             (self.repeated, "repeated"),
             (self.refused, "refused"),
         ];
-        for (count, fault) in faults.into_iter().filter(|(count, _)| *count > 0) {
-            write!(f, ", {count} {fault}")?;
-        }
-        Ok(())
+        fmt::from_fn(move |f| {
+            let mut occurred = faults.iter().filter(|(count, _)| *count > 0);
+            occurred.try_for_each(|(count, fault)| write!(f, ", {count} {fault}"))
+        })
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = self.duration.as_secs_f64();
+        write!(f, "{} ran, {seconds:.1} s{}", self.ran, self.faults())
     }
 }
 

@@ -117,6 +117,11 @@ impl Run {
         Ok(outcome)
     }
 
+    /// Returns the lines that the apps have recorded. `e2e/parity/app/main.py` describes them.
+    pub(crate) fn read_journal(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.journal())?)
+    }
+
     async fn warm_up(&mut self) -> Result<()> {
         eventually(async || {
             fs::write(self.journal(), "")?;
@@ -136,7 +141,7 @@ impl Run {
     }
 
     fn outcome(&self) -> Result<Outcome> {
-        let mut outcome = Outcome::of(&fs::read_to_string(self.journal())?);
+        let mut outcome = Outcome::of(&self.read_journal()?);
         outcome.duration = self.since.elapsed();
         Ok(outcome)
     }

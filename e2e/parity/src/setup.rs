@@ -1,8 +1,8 @@
 //! The testbed of a scenario on one of the two control planes.
 
-use trilby_testbed::{DatabaseSetup, Node, Setup};
+use trilby_testbed::{DatabaseSetup, JobStore, Node, Setup};
 
-use crate::{flags::Flags, scenarios::Scenario};
+use crate::{flags::Flags, paths::Paths, scenarios::Scenario};
 
 /// The control plane under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,12 +12,27 @@ pub(crate) enum ControlPlane {
 }
 
 pub(crate) fn setup(flags: &Flags, scenario: Scenario, control_plane: ControlPlane) -> Setup {
-    let paths = &flags.paths;
+    let mut setup = with_trilby(&flags.paths, &format!("{scenario}/{control_plane:?}"));
+    if control_plane == ControlPlane::Dapr {
+        setup.programs.clone_from(&flags.paths.dapr);
+        return setup;
+    }
+    if flags.postgres {
+        setup.job_store = JobStore::Postgres(DatabaseSetup {
+            has_standby: true,
+            ..DatabaseSetup::default()
+        });
+    }
+    scenario.opt_in(setup)
+}
+
+/// Returns the settings for Trilby with its defaults. `name` names the directory of the logs.
+pub(crate) fn with_trilby(paths: &Paths, name: &str) -> Setup {
     let redis = Node::Sentry.gateway();
-    let setup = Setup {
-        programs: paths.dapr.clone(),
+    Setup {
+        programs: paths.trilby.clone(),
         tools: paths.tools.clone(),
-        output: paths.output.join(format!("{scenario}/{control_plane:?}")),
+        output: paths.output.join(name),
         placements: vec![Node::Placement(0)],
         state_store: format!(
             "apiVersion: dapr.io/v1alpha1
@@ -29,16 +44,5 @@ spec:
   metadata: [{{name: actorStateStore, value: 'true'}}, {{name: redisHost, value: '{redis}:6379'}}]"
         ),
         ..Setup::default()
-    };
-    match control_plane {
-        ControlPlane::Dapr => setup,
-        ControlPlane::Trilby => scenario.opt_in(Setup {
-            programs: paths.trilby.clone(),
-            postgres: flags.postgres.then(|| DatabaseSetup {
-                has_standby: true,
-                ..DatabaseSetup::default()
-            }),
-            ..setup
-        }),
     }
 }

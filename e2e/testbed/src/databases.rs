@@ -17,12 +17,12 @@ use trilby_cluster::{
     postgres::{self, Options},
 };
 
-use crate::{directories::Directories, network, node::Node};
+use crate::{directories::Directories, network, node::Node, transaction::Transaction};
 
 /// The file in the schedulers' working directory that holds the connection URL.
-const URL_FILE: &str = "postgres-url";
+pub(crate) const URL_FILE: &str = "postgres-url";
 /// The size of a volume that is stored in memory.
-const MEMORY_VOLUME_SIZE: &str = "size=1g";
+const MEMORY_VOLUME_SIZE: &str = "size=2g";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The settings of [`Databases`].
@@ -88,11 +88,8 @@ impl Databases {
         })
     }
 
-    pub(crate) fn scheduler_flags(&self) -> Vec<String> {
-        vec![
-            format!("--postgres-url-file={URL_FILE}"),
-            format!("--postgres-ca-file={}", self.ca_file.display()),
-        ]
+    pub(crate) fn ca_file(&self) -> &Path {
+        &self.ca_file
     }
 
     /// Returns the node of the current primary.
@@ -137,6 +134,20 @@ impl Databases {
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "the query failed: {errors}");
         Ok(String::from_utf8(output.stdout)?.trim_end().to_owned())
+    }
+
+    /// Runs SQL that can take minutes on the primary.
+    pub async fn run(&self, statements: &str) -> Result<String> {
+        let statements = statements.to_owned();
+        let run = move |server: &mut Postgres| server.sql(&statements);
+        self.with(self.primary(), run).await
+    }
+
+    /// Begins a transaction on the primary, and runs a query in it that must return one row.
+    pub async fn begin(&self, isolation: &str, query: &str) -> Result<Transaction> {
+        let server = self.server(self.primary())?;
+        let psql = server.lock().await.session(postgres::DATABASE);
+        Transaction::begin(psql.into(), isolation, query).await
     }
 
     /// Makes the standby the primary. The old primary is not stopped.

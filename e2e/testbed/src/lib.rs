@@ -17,6 +17,7 @@ pub mod network;
 mod node;
 mod sandbox;
 mod testbed;
+mod transaction;
 
 pub use databases::{DatabaseSetup, Databases};
 pub use http::Http;
@@ -24,4 +25,5 @@ pub use member::{Member, signal};
 pub use names::{APP_ID, APP_NAMESPACE, CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN};
 pub use node::{Node, port};
 pub use sandbox::sandboxed;
-pub use testbed::{DEADLINE, Setup, Testbed, command_lines::JOB_PREFIX, eventually};
+pub use testbed::{DEADLINE, JobStore, Setup, Testbed, command_lines::JOB_PREFIX, eventually};
+pub use transaction::Transaction;

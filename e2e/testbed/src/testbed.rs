@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use trilby_cluster::usage;
 
 use crate::{
-    databases::{DatabaseSetup, Databases},
+    databases::{DatabaseSetup, Databases, URL_FILE},
     directories::Directories,
     http::Http,
     member::Member,
@@ -39,8 +39,8 @@ pub struct Setup {
     pub output: PathBuf,
     /// If true, the scheduler has one replica instead of three, or of two with PostgreSQL.
     pub has_single_scheduler: bool,
-    /// The PostgreSQL servers in which the schedulers store their jobs. If `None`, they use etcd.
-    pub postgres: Option<DatabaseSetup>,
+    /// Where the schedulers store their jobs.
+    pub job_store: JobStore,
     /// If true, each scheduler serves the API of `trilby scheduler`. See [`Testbed::admin_directory`].
     pub has_admin_sockets: bool,
     /// Additional flags for each scheduler.
@@ -51,6 +51,23 @@ pub struct Setup {
     pub placements: Vec<Node>,
     /// The manifest of the sidecars' actor state store.
     pub state_store: String,
+}
+
+/// The job store of the schedulers.
+#[derive(Clone, Debug, Default)]
+pub enum JobStore {
+    /// Each scheduler runs a member of etcd.
+    #[default]
+    Etcd,
+    /// PostgreSQL servers that the testbed starts.
+    Postgres(DatabaseSetup),
+    /// PostgreSQL servers that the test runs itself.
+    ExternalPostgres {
+        /// The connection URL.
+        url: String,
+        /// The certificate of the servers' CA.
+        ca_file: PathBuf,
+    },
 }
 
 /// The running processes and their files. Dropping this value stops the processes and removes all
@@ -89,8 +106,12 @@ impl Testbed {
         for name in ["daprd", "scheduler/etcd"] {
             testbed.install(&tools.join(name))?;
         }
-        if let Some(setup) = &testbed.setup.postgres {
-            testbed.databases = Some(Databases::start(setup, testbed.directories())?);
+        match &testbed.setup.job_store {
+            JobStore::Etcd => {}
+            JobStore::Postgres(setup) => {
+                testbed.databases = Some(Databases::start(setup, testbed.directories())?);
+            }
+            JobStore::ExternalPostgres { url, .. } => fs::write(testbed.work.join(URL_FILE), url)?,
         }
         Ok(testbed)
     }
@@ -145,14 +166,22 @@ impl Testbed {
     pub fn schedulers(&self) -> &'static [Node] {
         if self.setup.has_single_scheduler {
             &[Node::Scheduler(0)]
-        } else if self.databases.is_some() {
+        } else if self.postgres_ca_file().is_some() {
             &[Node::Scheduler(0), Node::Scheduler(1)]
         } else {
             &Node::SCHEDULERS
         }
     }
 
-    /// Returns the PostgreSQL servers, or `None` if the schedulers use etcd.
+    /// Returns the CA certificate of the PostgreSQL servers, or `None` if the schedulers use etcd.
+    fn postgres_ca_file(&self) -> Option<&Path> {
+        match &self.setup.job_store {
+            JobStore::ExternalPostgres { ca_file, .. } => Some(ca_file),
+            _ => self.databases().map(Databases::ca_file),
+        }
+    }
+
+    /// Returns the PostgreSQL servers that the testbed has started, if any.
     pub fn databases(&self) -> Option<&Databases> {
         self.databases.as_ref()
     }

@@ -129,9 +129,14 @@ fn build_all(workspace: &Path) -> Result<()> {
 /// Runs the unit, property and process tests. The binaries are built first, because building them
 /// inside a process test would make that test time out.
 fn tests(workspace: &Path) -> Result<()> {
-    build::services(workspace, Profile::Dev, Progress)?;
-    process_tools(workspace)?;
+    prepare_process_tests(workspace)?;
     nextest(workspace, "default")
+}
+
+/// Builds and installs the programs that the process tests start.
+pub(crate) fn prepare_process_tests(workspace: &Path) -> Result<()> {
+    build::services(workspace, Profile::Dev, Progress)?;
+    process_tools(workspace)
 }
 
 fn process_tools(workspace: &Path) -> Result<()> {

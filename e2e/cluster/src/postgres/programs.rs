@@ -1,16 +1,23 @@
-//! Installs and runs the programs of Debian's PostgreSQL and PgBouncer packages.
+//! Installs and runs the programs of PostgreSQL and PgBouncer.
 
 use std::{
+    env,
     fs::{self, File},
     path::{Path, PathBuf},
     process::Command,
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use trilby_packaging::{command::output, progress::Progress};
 
-use crate::services;
+use crate::{services, tools::with_dependencies_from_conda_forge};
 
+/// The environment variable that selects a version of PostgreSQL on conda-forge, such as `13.23`.
+/// Without it, tests use Debian's PostgreSQL.
+pub const VERSION_VARIABLE: &str = "TRILBY_POSTGRES_VERSION";
+/// The directory for the versions from conda-forge. It is not in the workspace, which the servers'
+/// account may be unable to enter.
+const CONDA_VERSIONS: &str = "/var/cache/trilby-tests/postgresql";
 /// The directory that has a subdirectory for each installed major version.
 const VERSIONS: &str = "/usr/lib/postgresql";
 pub(super) const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
@@ -29,7 +36,37 @@ pub fn ensure(workspace: &Path) -> Result<PathBuf> {
     lock.lock()?;
     services::install_disabled(("/usr/share/doc/postgresql", "postgresql"), Progress)?;
     services::install_disabled((PGBOUNCER, "pgbouncer"), Progress)?;
+    if let Ok(version) = env::var(VERSION_VARIABLE) {
+        return ensure_version(&version);
+    }
     newest_server().with_context(|| format!("failed to find a PostgreSQL server in {VERSIONS}"))
+}
+
+/// Fails if a running server reports another version than the selected one.
+pub(super) fn check_version(reported: &str) -> Result<()> {
+    if let Ok(selected) = env::var(VERSION_VARIABLE) {
+        ensure!(
+            reported == selected,
+            "the server is PostgreSQL {reported}, but {VERSION_VARIABLE} is {selected}"
+        );
+    }
+    Ok(())
+}
+
+/// Installs a version from conda-forge if it is missing, and returns the directory of its programs.
+///
+/// # Errors
+/// Fails if micromamba is missing or the package cannot be downloaded.
+pub fn ensure_version(version: &str) -> Result<PathBuf> {
+    let prefix = Path::new(CONDA_VERSIONS).join(version);
+    let marker = prefix.join("installed");
+    if !marker.exists() {
+        Progress.step(&format!("install PostgreSQL {version}"), || {
+            with_dependencies_from_conda_forge(&prefix, &format!("postgresql={version}"))
+        })?;
+        fs::write(marker, "")?;
+    }
+    Ok(prefix.join("bin"))
 }
 
 fn newest_server() -> Option<PathBuf> {

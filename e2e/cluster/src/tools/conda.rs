@@ -63,10 +63,20 @@ pub(super) fn try_install(
 /// Fails if micromamba is missing, the prefix contains other files, or the packages cannot be
 /// downloaded within three minutes.
 pub fn from_conda_forge(prefix: &Path, packages: &[&str]) -> Result<()> {
+    output(create(prefix).arg("--no-deps").args(packages)).map(drop)
+}
+
+/// Like [`from_conda_forge`], but also installs the libraries that the package needs.
+pub(crate) fn with_dependencies_from_conda_forge(prefix: &Path, package: &str) -> Result<()> {
+    output(create(prefix).arg(package)).map(drop)
+}
+
+fn create(prefix: &Path) -> Command {
     let mut create = Command::new("timeout");
     create.args([TIMEOUT_SECS, "micromamba", "create", "--quiet", "--yes"]);
-    create.args(["--no-deps", "--override-channels", "--channel=conda-forge"]);
-    output(create.arg("--prefix").arg(prefix).args(packages)).map(drop)
+    create.args(["--override-channels", "--channel=conda-forge"]);
+    create.arg("--prefix").arg(prefix);
+    create
 }
 
 fn install(prefix: &Path, programs: &[Program], paths: &Paths) -> Result<()> {

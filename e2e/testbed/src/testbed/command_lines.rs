@@ -6,6 +6,7 @@ use anyhow::{Context, Result, bail};
 
 use super::Testbed;
 use crate::{
+    databases::URL_FILE,
     names::{APP_ID, APP_NAMESPACE, CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN, dns_name, id},
     node::{Node, port},
 };
@@ -60,8 +61,11 @@ fn sentry(testbed: &Testbed) -> Vec<String> {
 }
 
 fn scheduler(node: Node, testbed: &Testbed) -> Vec<String> {
-    let mut own = match &testbed.databases {
-        Some(databases) => databases.scheduler_flags(),
+    let mut own = match testbed.postgres_ca_file() {
+        Some(ca_file) => vec![
+            format!("--postgres-url-file={URL_FILE}"),
+            format!("--postgres-ca-file={}", ca_file.display()),
+        ],
         None => etcd(node, testbed),
     };
     if testbed.setup.has_admin_sockets {
