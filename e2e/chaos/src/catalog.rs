@@ -37,6 +37,10 @@ pub(crate) enum Kind {
     PromoteStandby,
     /// Promote the PostgreSQL standby while the old primary keeps running
     SplitDatabase,
+    /// Hold a snapshot in PostgreSQL while another app leaves two million dead rows
+    LongTransaction,
+    /// Delete a repeating job with SQL, and leave the transaction open
+    LockedRow,
     /// Kill the placement leader, and keep it down
     KillPlacement,
     /// Freeze the placement leader
@@ -83,7 +87,9 @@ impl Selectable for Kind {
             | Self::FillDatabaseDisk
             | Self::KillStandby
             | Self::PromoteStandby
-            | Self::SplitDatabase => Some(Store::Postgres),
+            | Self::SplitDatabase
+            | Self::LongTransaction
+            | Self::LockedRow => Some(Store::Postgres),
             _ => None,
         }
     }
@@ -151,15 +157,17 @@ pub(crate) enum Step {
     DaprRollingUpdate,
     /// Kill the leader of two replicas that use PostgreSQL
     KillLeader,
-    /// Deliver a backlog of due jobs from PostgreSQL
+    /// Deliver a backlog of restored jobs from PostgreSQL
     Backlog,
+    /// Deliver a backlog of jobs from PostgreSQL that became due while their app was down
+    OutageBacklog,
 }
 
 impl Selectable for Step {
     fn store(self) -> Option<Store> {
         match self {
             Self::Restore | Self::Restart | Self::RollingUpdate => None,
-            Self::KillLeader | Self::Backlog => Some(Store::Postgres),
+            Self::KillLeader | Self::Backlog | Self::OutageBacklog => Some(Store::Postgres),
             Self::Backup | Self::DaprRestart | Self::Recover | Self::DaprRollingUpdate => {
                 Some(Store::Etcd)
             }

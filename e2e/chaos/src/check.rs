@@ -2,13 +2,14 @@
 //! violations and counts events.
 
 mod actors;
+mod harmless;
 mod jobs;
 mod report;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use self::report::{Report, Rule};
-use self::{actors::Actors, jobs::Jobs};
+use self::{actors::Actors, harmless::Harmless, jobs::Jobs};
 use crate::history::{Entry, Event};
 
 /// Checks a test run's history against all rules. The entries must be sorted by the time of their
@@ -16,11 +17,13 @@ use crate::history::{Entry, Event};
 pub(crate) fn check(history: &[Entry]) -> Report {
     let mut jobs = Jobs::default();
     let mut actors = Actors::default();
+    let mut harmless = Harmless::default();
     let mut report = Report::default();
     for (time, event) in history {
         report.time = *time;
         observe_faults(event, &mut report);
-        jobs.observe(event, &mut report);
+        harmless.observe(event, &mut report);
+        jobs.observe(event, &harmless, &mut report);
         actors.observe(event, &mut report);
     }
     jobs.finish(&mut report);
@@ -29,7 +32,7 @@ pub(crate) fn check(history: &[Entry]) -> Report {
 
 fn observe_faults(event: &Event, report: &mut Report) {
     match event {
-        Event::Injected { fault } => {
+        Event::Injected { fault, .. } => {
             report.counts.faults += 1;
             report.fault = Some(fault.clone());
         }

@@ -4,6 +4,7 @@ mod database;
 mod fault;
 mod host;
 mod kind;
+mod transaction;
 
 use std::time::Duration;
 
@@ -97,8 +98,12 @@ impl Run<'_> {
         let fault = kind.fault(&self.draw_roles().await?);
         let seconds = self.flags.fault_seconds;
         let duration = seconds.map_or(kind.duration(), Duration::from_secs);
+        if let Some(databases) = self.testbed.databases() {
+            postgres::record_term(databases, self.history).await?;
+        }
         self.history.announce(Event::Injected {
             fault: format!("{}: {fault}", name(&kind)),
+            impact: fault.impact(),
         });
         fault.hold(duration, self.testbed, self.history).await?;
         self.history.announce(Event::Healed);
@@ -184,6 +189,7 @@ impl Run<'_> {
     /// Fails unless all members of the store have rejoined.
     async fn check_store(&self) -> Result<()> {
         if let Some(databases) = self.testbed.databases() {
+            postgres::record_term(databases, self.history).await?;
             postgres::leader(self.testbed).await?;
             return postgres::check_standby(databases).await;
         }

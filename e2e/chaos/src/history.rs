@@ -23,6 +23,8 @@ pub(crate) enum Event {
     Requested { job: String, ticks: Ticks },
     /// The sidecar confirmed that the job is stored.
     Acknowledged { job: String },
+    /// The request for a job failed or timed out. The job may still be stored.
+    Refused { job: String },
     /// A sidecar delivered a job or a reminder to its app.
     Delivered { job: String, sidecar: Node },
     /// The store wrote a job's count of completed runs. A later write has a higher revision.
@@ -39,8 +41,10 @@ pub(crate) enum Event {
     CallReturned { sidecar: Node, succeeded: bool },
     /// A process exited or was killed. A sidecar's exit also terminates its actors.
     Exited { node: Node },
+    /// The lease in PostgreSQL has this epoch, which changes with each term of a leader.
+    Term { epoch: u64 },
     /// A fault started.
-    Injected { fault: String },
+    Injected { fault: String, impact: Impact },
     /// The fault was removed.
     Healed,
     /// Every node works again after a fault.
@@ -49,6 +53,15 @@ pub(crate) enum Event {
     NotRecovered { reason: String },
     /// The workload stopped. Repeating jobs do not have to be delivered after this time.
     Stopped,
+}
+
+/// What apps may notice of a fault.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Impact {
+    /// Calls may fail, and jobs may be late or repeated.
+    Outage,
+    /// No call may fail, and only the exempt job may be late or repeated.
+    Harmless { exempt_job: Option<String> },
 }
 
 /// The due times of a job.

@@ -3,7 +3,6 @@
 
 mod attacks;
 mod client;
-mod credentials;
 mod growth;
 
 use std::{thread, time::Duration};

@@ -12,6 +12,7 @@
 
 mod catalog;
 mod check;
+mod direct;
 mod faults;
 mod flags;
 mod history;

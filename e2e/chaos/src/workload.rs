@@ -66,7 +66,7 @@ fn stored_count(counter: &[u8]) -> Result<u64> {
     Ok(Counter::decode(counter)?.count.into())
 }
 
-fn repeating_job(index: u64) -> String {
+pub(crate) fn repeating_job(index: u64) -> String {
     format!("repeating-{index}")
 }
 
@@ -181,7 +181,7 @@ impl Client {
                 };
                 self.schedule(sidecar, format!("once-{sidecar}-{index}"), ticks)
             });
-            // The history shows a failure as a request without an acknowledgment.
+            // The history records a failure.
             join_all(requests).await;
             sleep(ONE_SHOT_INTERVAL).await;
         }
@@ -212,7 +212,7 @@ impl Client {
             };
             let request = json!({"dueTime": format!("{delay}s")});
             let url = sidecar.url(port::SIDECAR_HTTP, &path);
-            // The history shows a failure as a request without an acknowledgment.
+            // The history records a failure.
             let _ = self.submit(&url, &request, name, ticks).await;
             sleep(REMINDER_INTERVAL).await;
         }
@@ -223,9 +223,12 @@ impl Client {
             job: job.clone(),
             ticks,
         });
-        self.http.post(url, request).await?;
-        self.history.record(Event::Acknowledged { job });
-        Ok(())
+        let response = self.http.post(url, request).await;
+        self.history.record(match response {
+            Ok(_) => Event::Acknowledged { job },
+            Err(_) => Event::Refused { job },
+        });
+        response.map(drop)
     }
 
     async fn keep_calling(self, sidecar: Node, actor: usize) {

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::{Report, Rule};
+use super::{Report, Rule, harmless::Harmless};
 use crate::history::{Event, Ticks};
 
 /// How many duplicate deliveries of a job are allowed during one fault.
@@ -40,14 +40,19 @@ struct Job<'h> {
 // === impl Jobs ===
 
 impl<'h> Jobs<'h> {
-    pub(super) fn observe(&mut self, event: &'h Event, report: &mut Report) {
+    pub(super) fn observe(
+        &mut self,
+        event: &'h Event,
+        harmless: &Harmless<'_>,
+        report: &mut Report,
+    ) {
         match event {
             Event::Requested { job, ticks } => {
                 report.counts.requested += 1;
                 self.jobs.insert(job, Job::new(job, *ticks));
             }
             Event::Acknowledged { job } => self.update(job, |job| job.acknowledge(report)),
-            Event::Delivered { job, .. } => self.update(job, |job| job.deliver(report)),
+            Event::Delivered { job, .. } => self.update(job, |job| job.deliver(harmless, report)),
             Event::Counted {
                 job,
                 revision,
@@ -92,10 +97,11 @@ impl<'h> Job<'h> {
         self.is_acknowledged = true;
     }
 
-    fn deliver(&mut self, report: &mut Report) {
+    fn deliver(&mut self, harmless: &Harmless<'_>, report: &mut Report) {
         report.counts.deliveries += 1;
         if self.delivered < self.ticks.due_by(report.time) {
-            self.measure_lateness(report);
+            let due = report.time.saturating_sub(self.measure_lateness(report));
+            harmless.check_delivery(self.name, due, report);
             self.delivered += 1;
         } else if report.time < self.ticks.first {
             let early = self.ticks.first.saturating_sub(report.time);
@@ -105,6 +111,7 @@ impl<'h> Job<'h> {
                 &format!("was delivered {early:.3?} early"),
             );
         } else {
+            harmless.check_repeat(self.name, report);
             self.repeat(report);
         }
     }

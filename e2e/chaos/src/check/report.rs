@@ -21,6 +21,8 @@ pub(crate) enum Rule {
     SingleActivation,
     /// The system works again after a fault is removed.
     Recovery,
+    /// A fault that is not an outage fails no call, delays no other job, and does not end the term.
+    NoImpact,
 }
 
 /// One violation of a rule.
@@ -58,6 +60,8 @@ pub(crate) struct Report {
     /// The longest delivery delay of a one-shot job. If a job is due immediately, its delay
     /// includes the time to schedule the job.
     pub(crate) one_shot_lateness: Duration,
+    /// The longest delay of a job during a fault that is not an outage.
+    pub(super) harmless_delay: Duration,
     /// The delay of the oldest undelivered run among the repeating jobs, measured at the end of the
     /// test.
     pub(crate) backlog: Duration,
@@ -121,6 +125,7 @@ impl fmt::Display for Report {
         for (label, lateness) in [
             ("worst lateness, repeating jobs", self.repeating_lateness),
             ("worst lateness, one-shot jobs", self.one_shot_lateness),
+            ("worst lateness, harmless faults", self.harmless_delay),
         ] {
             writeln!(f, "{label:<32}{:>8.2} s", lateness.as_secs_f64())?;
         }

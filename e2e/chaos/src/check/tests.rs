@@ -3,7 +3,7 @@ use std::time::Duration;
 use trilby_testbed::Node;
 
 use super::{Report, Rule, check};
-use crate::history::{Event, Ticks};
+use crate::history::{Event, Impact, Ticks};
 
 /// Runs the checker on `events`. Each event is paired with its time in seconds.
 fn report(events: impl IntoIterator<Item = (u64, Event)>) -> Report {
@@ -51,7 +51,15 @@ fn counted(second: u64, revision: i64, count: u64) -> (u64, Event) {
 
 fn injected(second: u64) -> (u64, Event) {
     let fault = "fault".into();
-    (second, Event::Injected { fault })
+    let impact = Impact::Outage;
+    (second, Event::Injected { fault, impact })
+}
+
+fn harmless(second: u64, exempt_job: Option<&str>) -> (u64, Event) {
+    let fault = "fault".into();
+    let exempt_job = exempt_job.map(Into::into);
+    let impact = Impact::Harmless { exempt_job };
+    (second, Event::Injected { fault, impact })
 }
 
 fn called(index: u8) -> (u64, Event) {
@@ -178,4 +186,45 @@ fn a_failed_recovery_is_a_violation() {
     let reason = "scheduler-0 is not ready".into();
     let report = report([injected(0), (1, Event::NotRecovered { reason })]);
     assert_eq!(rules(&report), [Rule::Recovery]);
+}
+
+#[test]
+fn a_harmless_fault_may_delay_and_repeat_only_the_exempt_job() {
+    let with = |exempt_job, deliveries: &[u64]| {
+        let deliveries = deliveries.iter().copied().map(delivered);
+        let fault = [harmless(1, Some(exempt_job))];
+        rules(&job(None, fault.into_iter().chain(deliveries)))
+    };
+    assert_eq!(with("other", &[12]), []);
+    assert_eq!(with("other", &[13]), [Rule::NoImpact]);
+    assert_eq!(with("other", &[10, 11]), [Rule::NoImpact]);
+    assert_eq!(with("job", &[30, 31]), []);
+}
+
+#[test]
+fn only_the_delay_during_a_harmless_fault_counts() {
+    let overdue_before = [harmless(20, None), delivered(21)];
+    assert_eq!(rules(&job(None, overdue_before)), []);
+    let recovered = |second| [harmless(1, None), (second, Event::Recovered), delivered(30)];
+    assert_eq!(rules(&job(None, recovered(11))), []);
+    assert_eq!(rules(&job(None, recovered(20))), [Rule::NoImpact]);
+}
+
+#[test]
+fn only_an_outage_may_fail_calls_or_end_the_term() {
+    let node = Node::Sidecar(0);
+    let term = (0, Event::Term { epoch: 1 });
+    for symptom in [
+        Event::Term { epoch: 2 },
+        Event::Refused { job: "job".into() },
+        Event::CallReturned {
+            sidecar: node,
+            succeeded: false,
+        },
+        Event::Exited { node },
+    ] {
+        let during = |fault| [term.clone(), fault, term.clone(), (0, symptom.clone())];
+        assert_eq!(rules(&report(during(injected(0)))), []);
+        assert_eq!(rules(&report(during(harmless(0, None)))), [Rule::NoImpact]);
+    }
 }

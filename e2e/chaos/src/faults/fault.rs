@@ -11,8 +11,9 @@ use trilby_testbed::{Node, Testbed, signal};
 use super::{
     database::DatabaseFault,
     host::{cut, fill, isolate},
+    transaction::{hold_snapshot, lock_row},
 };
-use crate::history::{Event, History};
+use crate::history::{Event, History, Impact};
 
 /// The size of a scheduler's volume. The volume is stored in memory, so filling it uses this much
 /// of the host's memory.
@@ -32,9 +33,22 @@ pub(super) enum Fault {
     /// Drops the packets between the first node and each node in the list.
     Cut(Node, Vec<Node>),
     Database(Node, DatabaseFault),
+    LongTransaction(Node),
+    /// Locks the row of the job with this name.
+    LockedRow(String),
 }
 
 impl Fault {
+    pub(super) fn impact(&self) -> Impact {
+        match self {
+            Self::LongTransaction(_) => Impact::Harmless { exempt_job: None },
+            Self::LockedRow(job) => Impact::Harmless {
+                exempt_job: Some(job.clone()),
+            },
+            _ => Impact::Outage,
+        }
+    }
+
     /// Injects the fault, and removes it after `duration`.
     pub(super) async fn hold(
         &self,
@@ -42,6 +56,7 @@ impl Fault {
         testbed: &Testbed,
         history: &History,
     ) -> Result<()> {
+        let databases = || testbed.databases().context("the fault needs --postgres");
         match *self {
             Self::Kill(node) => {
                 testbed.member(node)?.kill()?;
@@ -60,10 +75,11 @@ impl Fault {
             Self::FillDisk(node) => fill(&testbed.volume(node), duration).await,
             Self::Isolate(node) => isolate(node, duration).await,
             Self::Cut(node, ref others) => cut(node, others, duration).await,
-            Self::Database(node, fault) => {
-                let databases = testbed.databases().context("the fault needs --postgres")?;
-                fault.hold(node, duration, databases).await
+            Self::Database(node, fault) => fault.hold(node, duration, databases()?).await,
+            Self::LongTransaction(_) => {
+                hold_snapshot(duration, testbed, databases()?, history).await
             }
+            Self::LockedRow(ref job) => lock_row(job, duration, databases()?).await,
         }
     }
 }
@@ -77,7 +93,9 @@ impl fmt::Display for Fault {
             | Self::FreezeEtcd(node)
             | Self::FillDisk(node)
             | Self::Database(node, _)
+            | Self::LongTransaction(node)
             | Self::Isolate(node) => write!(f, "{node}"),
+            Self::LockedRow(job) => write!(f, "{job}"),
             Self::Cut(node, others) => {
                 let others: Vec<_> = others.iter().map(Node::to_string).collect();
                 write!(f, "{node} from {}", others.join(", "))

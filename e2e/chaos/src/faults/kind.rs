@@ -5,7 +5,7 @@ use std::time::Duration;
 use trilby_testbed::Node;
 
 use super::{database::DatabaseFault, fault::Fault};
-use crate::catalog::Kind;
+use crate::{catalog::Kind, workload::repeating_job};
 
 /// Default duration of a scheduler fault. A scheduler kills an unresponsive etcd after 60 s, and
 /// the fault lasts longer than that.
@@ -50,6 +50,8 @@ impl Kind {
             Self::KillStandby => Fault::Database(standby, DatabaseFault::Kill),
             Self::PromoteStandby => Fault::Database(primary, DatabaseFault::Failover),
             Self::SplitDatabase => Fault::Database(primary, DatabaseFault::SplitBrain),
+            Self::LongTransaction => Fault::LongTransaction(primary),
+            Self::LockedRow => Fault::LockedRow(repeating_job(0)),
             Self::KillPlacement => Fault::Kill(leader),
             Self::FreezePlacement => Fault::Freeze(leader),
             Self::IsolatePlacement => Fault::Isolate(leader),

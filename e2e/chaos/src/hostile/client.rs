@@ -4,22 +4,18 @@
 use std::{collections::BTreeMap, fmt, path::Path, sync::Arc, time::Duration};
 
 use anyhow::Result;
-use futures::channel::mpsc;
 use http::uri::PathAndQuery;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Request, Status, client::Grpc, transport::Channel};
 use tonic_prost::ProstCodec;
 use trilby_proto::scheduler::v1::{
-    DeleteByMetadataRequest, DeleteByNamePrefixRequest, Job, JobMetadata, JobTargetMetadata,
-    ListJobsRequest, ListJobsResponse, ScheduleJobRequest, TargetJob, WatchJobsRequest,
-    WatchJobsRequestInitial, WatchJobsRequestResult, job_target_metadata::Type,
-    scheduler_client::SchedulerClient, watch_jobs_request::WatchJobRequestType,
+    DeleteByMetadataRequest, DeleteByNamePrefixRequest, Job, ListJobsRequest, ListJobsResponse,
+    scheduler_client::SchedulerClient,
 };
 use trilby_testbed::Node;
 
-use super::credentials;
-use crate::{catalog::Attack, flags::name};
+use crate::{catalog::Attack, direct::App, flags::name};
 
 /// Pause after a failed call. Without the pause, the attackers would saturate the CPU of a small
 /// host. The test would then measure the kernel's CPU scheduling instead of the scheduler service.
@@ -40,6 +36,7 @@ pub(super) enum Consumer {
 #[derive(Debug)]
 pub(super) struct Client {
     attack: Attack,
+    app: App,
     pub(super) replica: Node,
     channel: Channel,
     tally: Tally,
@@ -62,10 +59,15 @@ impl Client {
         anchors: &Path,
         tally: &Tally,
     ) -> Result<Self> {
-        let channel = credentials::connect(attack, replica, anchors).await?;
+        let app = App {
+            namespace: attack.namespace(),
+            id: attack.app_id(),
+        };
+        let channel = app.connect(replica, anchors).await?;
         tally.0.lock().entry(attack).or_default();
         Ok(Self {
             attack,
+            app,
             replica,
             channel,
             tally: tally.clone(),
@@ -74,21 +76,15 @@ impl Client {
 
     /// Creates or overwrites a job.
     pub(super) async fn schedule(&self, name: String, job: Job) {
-        let request = ScheduleJobRequest {
-            name,
-            job: Some(job),
-            metadata: Some(self.metadata()),
-            overwrite: true,
-        };
-        self.call("ScheduleJob", self.scheduler().schedule_job(request))
-            .await;
+        let schedule = self.app.schedule(&self.channel, name, job);
+        self.call("ScheduleJob", schedule).await;
     }
 
     /// Deletes all jobs of the app whose names have this prefix.
     pub(super) async fn delete_by_prefix(&self, name_prefix: String) {
         let request = DeleteByNamePrefixRequest {
             name_prefix,
-            metadata: Some(self.metadata()),
+            metadata: Some(self.app.metadata()),
         };
         let mut scheduler = self.scheduler();
         self.call(
@@ -101,7 +97,7 @@ impl Client {
     /// Deletes all jobs of the app.
     pub(super) async fn delete_all(&self) {
         let request = DeleteByMetadataRequest {
-            metadata: Some(self.metadata()),
+            metadata: Some(self.app.metadata()),
             id_prefix_match: None,
         };
         let mut scheduler = self.scheduler();
@@ -112,7 +108,7 @@ impl Client {
     /// Requests the list of the app's jobs, but does not read the response. The generated gRPC
     /// client always reads a unary response, so this method makes a streaming call instead.
     pub(super) async fn list_without_reading(&self) {
-        let metadata = Some(self.metadata());
+        let metadata = Some(self.app.metadata());
         let path = PathAndQuery::from_static("/dapr.proto.scheduler.v1.Scheduler/ListJobs");
         let codec = ProstCodec::<_, ListJobsResponse>::default();
         let mut grpc = Grpc::new(self.channel.clone());
@@ -129,34 +125,17 @@ impl Client {
 
     /// Receives the jobs of the app on one stream, until the replica closes the stream.
     pub(super) async fn consume(&self, consumer: Consumer) {
-        let (sender, requests) = mpsc::unbounded();
-        let send = |message| {
-            let watch_job_request_type = Some(message);
-            // If the stream is closed, the next read fails.
-            let _ = sender.unbounded_send(WatchJobsRequest {
-                watch_job_request_type,
-            });
-        };
-        send(WatchJobRequestType::Initial(WatchJobsRequestInitial {
-            app_id: self.attack.app_id().into(),
-            namespace: self.attack.namespace().into(),
-            ..WatchJobsRequestInitial::default()
-        }));
-        let mut scheduler = self.scheduler();
-        let Some(jobs) = self.call("WatchJobs", scheduler.watch_jobs(requests)).await else {
+        let watch = self.app.watch(self.channel.clone());
+        let Some(mut stream) = self.call("WatchJobs", watch).await else {
             return;
         };
         if consumer == Consumer::NeverReads {
             return sleep(UNREAD_TIME).await;
         }
-        let mut jobs = jobs.into_inner();
-        while let Ok(Some(job)) = jobs.message().await {
+        while let Ok(Some(job)) = stream.jobs.message().await {
             self.tally.count(self.attack, "delivery", Code::Ok);
             if consumer == Consumer::Acknowledges {
-                send(WatchJobRequestType::Result(WatchJobsRequestResult {
-                    id: job.id,
-                    ..WatchJobsRequestResult::default()
-                }));
+                stream.acknowledge(&job);
             }
         }
         sleep(RETRY_PAUSE).await;
@@ -179,17 +158,6 @@ impl Client {
 
     fn scheduler(&self) -> SchedulerClient<Channel> {
         SchedulerClient::new(self.channel.clone())
-    }
-
-    fn metadata(&self) -> JobMetadata {
-        JobMetadata {
-            app_id: self.attack.app_id().into(),
-            namespace: self.attack.namespace().into(),
-            target: Some(JobTargetMetadata {
-                r#type: Some(Type::Job(TargetJob {})),
-            }),
-            ..JobMetadata::default()
-        }
     }
 }
 

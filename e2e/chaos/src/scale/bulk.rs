@@ -71,7 +71,7 @@ pub(super) fn due_job(now: Timestamp) -> Result<Job> {
 pub(super) fn backlog_job(index: usize, now: Timestamp) -> Result<Job> {
     let spec = Spec {
         due_time: Some("0s".into()),
-        payload: Some(job_payload(format!("{index:0100}"))),
+        payload: Some(backlog_payload(index)),
         ..Spec::default()
     };
     let metadata = metadata(APP_NAMESPACE, APP_ID, Target::Job(TargetJob {}));
@@ -82,6 +82,11 @@ pub(super) fn backlog_job(index: usize, now: Timestamp) -> Result<Job> {
         now,
         None,
     )
+}
+
+/// Returns the payload of a job in a backlog.
+pub(super) fn backlog_payload(index: usize) -> Any {
+    job_payload(format!("{index:0100}"))
 }
 
 /// Returns a job that is next due in one to two days. Of ten jobs, one is a one-shot job of an app,

@@ -149,10 +149,13 @@ impl Cluster<'_> {
     }
 
     pub(super) fn report_memory(&self) -> Result<()> {
-        for &node in self.testbed.schedulers() {
-            for line in memory::describe(self.testbed.member(node)?.pid()?)? {
-                report::figure(&format!("resident memory of {node}"), line);
-            }
+        let mut schedulers = self.testbed.schedulers().iter();
+        schedulers.try_for_each(|&node| self.report_memory_of(node))
+    }
+
+    pub(super) fn report_memory_of(&self, node: Node) -> Result<()> {
+        for line in memory::describe(self.testbed.member(node)?.pid()?)? {
+            report::figure(&format!("resident memory of {node}"), line);
         }
         Ok(())
     }

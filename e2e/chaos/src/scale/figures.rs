@@ -46,7 +46,11 @@ struct Job {
 
 impl Figures {
     /// Returns the figures of the period from `since` until `now`, which ends the history.
-    pub(super) fn new(entries: &[Entry], since: Duration, now: Duration) -> Self {
+    pub(super) fn new<'h>(
+        entries: impl IntoIterator<Item = &'h Entry>,
+        since: Duration,
+        now: Duration,
+    ) -> Self {
         let mut figures = Self::default();
         let mut jobs = HashMap::new();
         for (time, event) in entries {

@@ -1,12 +1,13 @@
 //! The parts of the benchmark that run with PostgreSQL.
 //!
 //! ```text
-//! restore ─► saved data ─┬─► one replica: restart, backlog
+//! restore ─► saved data ─┬─► one replica: restart, backlogs
 //!                        └─► two replicas: rolling update, loss of the leader
 //! ```
 //!
 //! The data directory is too large to copy, so each part moves it into its server and back.
 
+mod backlog;
 mod steps;
 
 use std::{fs, path::PathBuf};
@@ -25,7 +26,7 @@ impl Benchmark<'_> {
             self.fill_database().await?;
         }
         let mut passed = true;
-        if self.includes(&[Step::Restart, Step::Backlog]) {
+        if self.includes(&[Step::Restart, Step::Backlog, Step::OutageBacklog]) {
             passed &= has_finished(self.on_saved_data(1).await);
         }
         if self.includes(&[Step::RollingUpdate, Step::KillLeader]) {
@@ -84,7 +85,10 @@ impl Benchmark<'_> {
             super::steps::restart(cluster).await?;
         }
         if is_single && self.includes(&[Step::Backlog]) {
-            steps::backlog(cluster).await?;
+            backlog::after_restore(cluster).await?;
+        }
+        if is_single && self.includes(&[Step::OutageBacklog]) {
+            backlog::after_outage(cluster).await?;
         }
         if !is_single && self.includes(&[Step::KillLeader]) {
             steps::kill_leader(cluster).await?;
@@ -136,12 +140,8 @@ async fn check_bulk_jobs(cluster: &Cluster<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Runs a statement that can take minutes.
 async fn sql(cluster: &Cluster<'_>, statement: &str) -> Result<String> {
-    let databases = databases(cluster)?;
-    let statement = statement.to_owned();
-    let run = move |server: &mut Postgres| server.sql(&statement);
-    databases.with(databases.primary(), run).await
+    databases(cluster)?.run(statement).await
 }
 
 fn databases<'a>(cluster: &Cluster<'a>) -> Result<&'a Databases> {

@@ -13,11 +13,15 @@ pub(super) fn time(name: &str, time: impl Into<Option<Duration>>) {
     figure(name, seconds(time.into()));
 }
 
+/// Prints the median, the 99th percentile and the maximum of the delays.
+pub(super) fn percentiles(name: &str, figures: &Figures) {
+    let [median, p99, max] = [50, 99, 100].map(|percentile| seconds(figures.delay(percentile)));
+    figure(name, format!("p50 {median}, p99 {p99}, max {max}"));
+}
+
 /// Prints the delays and the longest gap.
 pub(super) fn delays(period: &str, figures: &Figures) {
-    let [median, p99, max] = [50, 99, 100].map(|percentile| seconds(figures.delay(percentile)));
-    let delays = format!("p50 {median}, p99 {p99}, max {max}");
-    figure(&format!("delay of jobs {period}"), delays);
+    percentiles(&format!("delay of jobs {period}"), figures);
     let name = format!("longest gap of a one-second job {period}");
     if figures.open_gap > figures.longest_gap {
         figure(

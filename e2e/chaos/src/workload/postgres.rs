@@ -90,6 +90,14 @@ pub(crate) async fn leader(testbed: &Testbed) -> Result<Node> {
     leaders.pop().context("the scheduler has no leader")
 }
 
+/// Records the current term of the leader.
+pub(crate) async fn record_term(databases: &Databases, history: &History) -> Result<()> {
+    let epoch = databases.query("SELECT epoch FROM trilby.lease").await?;
+    let epoch = epoch.parse().context("failed to parse the lease's epoch")?;
+    history.record(Event::Term { epoch });
+    Ok(())
+}
+
 /// Fails unless the primary has a synchronous standby.
 pub(crate) async fn check_standby(databases: &Databases) -> Result<()> {
     let states = databases.query("SELECT sync_state FROM pg_stat_replication");

@@ -83,7 +83,7 @@ async fn keep_requesting(client: Client) {
             period: None,
         };
         requests.spawn(async move { client.schedule(SIDECAR, job, ticks).await });
-        // The history shows a failure as a request without an acknowledgment.
+        // The history records a failure.
         while requests.try_join_next().is_some() {}
     }
 }

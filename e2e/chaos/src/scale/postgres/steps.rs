@@ -1,8 +1,6 @@
 //! The measurements that are specific to PostgreSQL.
 
-use std::{collections::HashSet, time::Duration};
-
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout_at};
@@ -10,7 +8,6 @@ use tonic::transport::Endpoint;
 use trilby_proto::backup::v1::{BeginRequest, ImportRequest, Job, restores_client::RestoresClient};
 
 use crate::{
-    history::{Entry, Event},
     scale::{
         bulk,
         cluster::Cluster,
@@ -54,48 +51,11 @@ pub(super) async fn kill_leader(cluster: &Cluster<'_>) -> Result<()> {
     cluster.report_memory()
 }
 
-/// Makes many jobs of the sidecar's app due at once, and waits until the app has received them all.
-pub(super) async fn backlog(cluster: &Cluster<'_>) -> Result<()> {
-    let jobs = cluster.flags.scale.backlog_jobs;
-    println!("Backlog of {jobs} jobs");
-    let now = Timestamp::now();
-    // Restored jobs do not fire until the restore has finished.
-    import(
-        cluster,
-        (0..jobs).map(|index| bulk::backlog_job(index, now)),
-    )
-    .await?;
-    let start = cluster.history.now();
-    let is_drained = async || {
-        // Counting is too expensive for the usual polling interval.
-        sleep(Duration::from_secs(1)).await;
-        let deliveries = cluster
-            .history
-            .read(|entries| backlog_deliveries(entries).count());
-        ensure!(deliveries >= jobs, "{deliveries} jobs were delivered");
-        let names = |entries: &[Entry]| backlog_deliveries(entries).collect::<HashSet<_>>().len();
-        let missing = jobs - cluster.history.read(names);
-        ensure!(missing == 0, "{missing} jobs were not delivered");
-        Ok(deliveries - jobs)
-    };
-    let repeats = cluster.wait(cluster.deadline(), is_drained).await?;
-    report::time("time to deliver the backlog", cluster.elapsed(start));
-    report::figure("repeated deliveries of the backlog", repeats);
-    cluster.report_memory()?;
-    cluster.settle(cluster.deadline()).await?;
-    report::delays("of the same app", &cluster.figures(start));
-    Ok(())
-}
-
-fn backlog_deliveries(entries: &[Entry]) -> impl Iterator<Item = &str> {
-    entries.iter().filter_map(|(_, event)| match event {
-        Event::Delivered { job, .. } => job.strip_prefix(bulk::BACKLOG_PREFIX),
-        _ => None,
-    })
-}
-
 /// Stores jobs through the API that `trilby scheduler restore` uses.
-async fn import(cluster: &Cluster<'_>, jobs: impl Iterator<Item = Result<Job>>) -> Result<()> {
+pub(super) async fn import(
+    cluster: &Cluster<'_>,
+    jobs: impl Iterator<Item = Result<Job>>,
+) -> Result<()> {
     let socket = cluster.testbed.admin_socket(FIRST_REPLICA);
     let endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()))?;
     let mut client = RestoresClient::new(endpoint.connect().await?);
