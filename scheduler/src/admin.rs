@@ -6,6 +6,7 @@
 
 mod deadline;
 mod exports;
+mod origin;
 mod restores;
 
 use anyhow::Result;
@@ -19,7 +20,9 @@ use trilby_runtime::Process;
 use trilby_scheduler_backup::{MAX_MESSAGE_BYTES, admin};
 
 use self::restores::Restorer;
-pub(crate) use self::{exports::Exporter, restores::report_unfinished_restores};
+pub(crate) use self::{
+    exports::Exporter, origin::installation, restores::report_unfinished_restores,
+};
 use crate::{etcd::socket, flags::Flags, replicas::Recovery, store::Store};
 
 /// Starts the endpoint that the flags select, if any.
@@ -33,7 +36,7 @@ pub(crate) async fn start(
     exporter: Exporter,
     recovery: Option<Recovery>,
 ) -> Result<()> {
-    let restores = RestoresServer::new(Restorer::new(store.clone()));
+    let restores = RestoresServer::new(Restorer::new(store.clone(), installation(flags)));
     let mut routes = Routes::new(restores.max_decoding_message_size(MAX_MESSAGE_BYTES))
         .add_service(ExportsServer::new(exporter));
     if let Some(recovery) = recovery {
@@ -42,7 +45,9 @@ pub(crate) async fn start(
     if let Some(port) = flags.admin_port {
         admin::serve(process, admin::listen(port).await?, routes);
     } else if let Some(path) = &flags.admin_socket {
-        admin::serve(process, unix_incoming(socket::listen(path)?), routes);
+        let listener = socket::listen(path)?;
+        origin::record_pause(path, flags.paused)?;
+        admin::serve(process, unix_incoming(listener), routes);
     }
     Ok(())
 }

@@ -25,7 +25,7 @@ pub(crate) mod socket;
 mod watch;
 
 pub(crate) use arguments::{ClusterError, Peer, peers};
-pub(crate) use capacity::Capacity;
+pub(crate) use capacity::{Capacity, check_in_process_restore};
 pub(crate) use client::Client;
 pub(crate) use credentials::Credentials;
 pub(crate) use external::external;

@@ -148,7 +148,8 @@ impl Scheduler {
         }
         let hosts = self.join(&store, &dispatcher, &stops);
         self.follow_namespaces(&store);
-        let exporter = Exporter::new(store.clone(), self.usage.clone());
+        let installation = admin::installation(&self.flags);
+        let exporter = Exporter::new(store.clone(), self.usage.clone(), installation);
         admin::start(
             &self.process,
             &self.flags,

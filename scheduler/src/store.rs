@@ -100,6 +100,8 @@ pub(crate) enum Import {
 /// - While the store is unavailable, methods wait or fail with `UNAVAILABLE`. Each caller must
 ///   therefore set its own deadline. A write that has failed may still have been applied.
 /// - Methods that add data fail if the store is full, but deletes still work.
+/// - The jobs of an unfinished restore do not exist for `create`, `get` and `list`. An app could
+///   otherwise rely on a job that an abort of the restore deletes.
 /// - If the store has one leader, the other replicas fail `create`, `replace` and the deletes with
 ///   `CANCELLED`.
 #[tonic::async_trait]
@@ -119,8 +121,9 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// Returns the jobs whose names start with `prefix`. Their progress may be omitted.
     fn list(&self, prefix: &str) -> Batches;
 
-    /// Returns all jobs. Each job comes with the progress that it had when it was read.
-    fn export(&self) -> Batches;
+    /// Returns the jobs whose names start with `prefix`, including those of an unfinished restore.
+    /// Each job comes with the progress that it had when it was read.
+    fn export(&self, prefix: &str) -> Batches;
 
     /// Returns the position after all completed writes.
     async fn mark(&self) -> Result<Mark, Status>;
@@ -137,13 +140,14 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// [`MAX_WRITES`](trilby_scheduler_core::commit_queue::MAX_WRITES).
     async fn advance(&self, writes: &[Write]) -> Result<Vec<Option<WriteResult>>, Status>;
 
-    /// Fails with `RESOURCE_EXHAUSTED` if the store is known to have no room for `bytes` of jobs.
+    /// Fails with `RESOURCE_EXHAUSTED` if a restore of `bytes` of jobs is known to leave too little
+    /// room for the jobs of apps.
     async fn check_space(&self, bytes: u64) -> Result<(), Status>;
 
-    /// Returns the unfinished restore, if there is one.
+    /// Returns the last restore, if there is one.
     async fn restore(&self) -> Result<Option<Restore>, Status>;
 
-    /// Sets the unfinished restore to `next` if it is `current`. Returns true if it is now `next`.
+    /// Sets the last restore to `next` if it is `current`. Returns true if it is now `next`.
     async fn swap_restore(
         &self,
         current: Option<&Restore>,

@@ -1,6 +1,6 @@
 //! `trilby scheduler list-backups` and `trilby scheduler download`.
 
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path};
 
 use anyhow::{Context, Result};
 use indicatif::{HumanBytes, HumanCount};
@@ -13,7 +13,7 @@ use trilby_proto::backup::v1::{
 use trilby_scheduler_backup::{NewFile, rpc::response};
 
 use crate::{
-    contents::{Contents, Selection},
+    contents::Contents,
     progress,
     report::{Report, jobs},
     target::Target,
@@ -46,7 +46,7 @@ pub(crate) async fn download(target: &Target, name: &str, path: Option<&Path>) -
     copy(&mut client, &backup, &mut file)
         .await
         .with_context(failure)?;
-    Contents::verify(file.partial_path(), Selection::default()).with_context(failure)?;
+    Contents::verify(file.partial_path(), BTreeSet::new()).with_context(failure)?;
     file.commit().await?;
 
     let path = path.display().to_string();

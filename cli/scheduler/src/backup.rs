@@ -21,7 +21,8 @@ pub(crate) async fn run(target: &Target, flags: &BackupFlags) -> Result<Report> 
     let counts = if flags.dry_run {
         count(scheduler, report).await?
     } else {
-        save(scheduler, now(), file, report).await?
+        let pause = target.pause().await?;
+        save(scheduler, now(), pause, file, report).await?
     };
     let path = flags.file.display().to_string();
     let verb = if flags.dry_run {

@@ -1,83 +1,39 @@
 //! Reads a backup file, and selects the jobs to restore.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fs::File,
     io::BufReader,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use jiff::Timestamp;
 use trilby_proto::backup::v1::Job;
-use trilby_scheduler_backup::format::{Checksum, Decoder};
-use trilby_scheduler_core::{name::namespace_and_target, restore::is_workflow_step, usage::size};
+use trilby_scheduler_backup::format::{Checksum, Decoder, Header, fingerprint};
+use trilby_scheduler_core::name::namespace_and_target;
 
 use crate::progress;
 
 /// Maximum number of namespaces that an error message lists.
 const MAX_LISTED: usize = 20;
 
-/// The jobs of a backup that the user wants. The default is all jobs.
-#[derive(Default)]
-pub(crate) struct Selection {
-    /// If empty, all namespaces are selected.
-    pub(crate) namespaces: BTreeSet<String>,
-    pub(crate) skips_workflow_steps: bool,
-}
-
-/// A description of the selected jobs in a verified backup.
+/// A verified backup, and the namespaces that the user wants from it.
 pub(crate) struct Contents {
     path: PathBuf,
     checksum: Checksum,
-    pub(crate) selection: Selection,
-    pub(crate) time: Timestamp,
-    /// The number of selected jobs in each namespace.
-    pub(crate) namespaces: BTreeMap<String, u64>,
-    /// The total size of the selected jobs.
-    pub(crate) bytes: u64,
-    /// The number of workflow steps in the selected namespaces, even if they are skipped.
-    pub(crate) workflow_steps: u64,
-}
-
-// === impl Selection ===
-
-impl Selection {
-    pub(crate) fn includes(&self, job: &Job) -> bool {
-        self.includes_namespace_of(job)
-            && !(self.skips_workflow_steps && is_workflow_step(&job.name))
-    }
-
-    fn includes_namespace_of(&self, job: &Job) -> bool {
-        self.namespaces.is_empty() || self.namespaces.contains(namespace(job))
-    }
-
-    /// Fails if a selected namespace is not `present` in the backup, which is probably a typo.
-    fn check(&self, present: &BTreeSet<String>) -> Result<()> {
-        if let Some(missing) = self.namespaces.difference(present).next() {
-            let present: Vec<_> = present.iter().take(MAX_LISTED).cloned().collect();
-            bail!(
-                "the backup has no jobs in namespace {missing}; its namespaces include: {}",
-                present.join(", ")
-            );
-        }
-        Ok(())
-    }
-
-    /// Returns the flags that make this selection.
-    fn flags(&self) -> Vec<String> {
-        let namespaces = self.namespaces.iter();
-        let namespaces = namespaces.map(|name| format!("--only-namespace={name}"));
-        let steps = self.skips_workflow_steps.then_some("--workflow-steps=skip");
-        namespaces.chain(steps.map(str::to_owned)).collect()
-    }
+    pub(crate) header: Header,
+    /// If empty, all namespaces are selected.
+    pub(crate) namespaces: BTreeSet<String>,
+    /// The number of jobs in the selected namespaces.
+    pub(crate) jobs: u64,
 }
 
 // === impl Contents ===
 
 impl Contents {
-    /// Reads the whole file, and verifies its checksum.
-    pub(crate) fn verify(path: &Path, selection: Selection) -> Result<Self> {
+    /// Reads the whole file, and verifies its checksum. Fails if the backup has no jobs in one of the
+    /// `namespaces`, which is probably a typo.
+    pub(crate) fn verify(path: &Path, namespaces: BTreeSet<String>) -> Result<Self> {
         let file = open(path)?;
         let bar = progress::bar("Verifying the file", file.metadata()?.len());
         let decoder = Decoder::new(BufReader::new(bar.wrap_read(file)));
@@ -85,36 +41,34 @@ impl Contents {
         let mut contents = Self {
             path: path.to_owned(),
             checksum: Checksum::default(),
-            selection,
-            time: decoder.time(),
-            namespaces: BTreeMap::new(),
-            bytes: 0,
-            workflow_steps: 0,
+            header: decoder.header().clone(),
+            namespaces,
+            jobs: 0,
         };
         let mut present = BTreeSet::new();
         for job in &mut decoder {
             present.insert(namespace(&job).to_owned());
-            contents.count(&job);
+            contents.jobs += u64::from(contents.includes(&job));
         }
         contents.checksum = decoder.finish().with_context(|| failure(path))?;
-        contents.selection.check(&present)?;
+        if let Some(missing) = contents.namespaces.difference(&present).next() {
+            let present: Vec<_> = present.iter().take(MAX_LISTED).cloned().collect();
+            bail!(
+                "the backup has no jobs in namespace {missing}; its namespaces include: {}",
+                present.join(", ")
+            );
+        }
         Ok(contents)
     }
 
-    /// Returns the number of selected jobs.
-    pub(crate) fn jobs(&self) -> u64 {
-        self.namespaces.values().sum()
+    /// Returns true if the job is in a selected namespace.
+    pub(crate) fn includes(&self, job: &Job) -> bool {
+        self.namespaces.is_empty() || self.namespaces.contains(namespace(job))
     }
 
-    /// Returns text that identifies the backup and the selection, regardless of the file's name.
-    pub(crate) fn source(&self) -> String {
-        let digits = self.checksum[..4].iter().map(|byte| format!("{byte:02x}"));
-        let mut details = self.selection.flags();
-        details.insert(
-            0,
-            format!("checksum {}", digits.collect::<Vec<_>>().concat()),
-        );
-        format!("the backup of {} ({})", self.time, details.join(", "))
+    /// Returns a short text that identifies the backup, regardless of the file's name.
+    pub(crate) fn fingerprint(&self) -> String {
+        fingerprint(&self.checksum)
     }
 
     /// Opens the file again. Pass the decoder to [`Self::check_unchanged`] afterward.
@@ -122,7 +76,7 @@ impl Contents {
         Decoder::new(BufReader::new(open(&self.path)?)).with_context(|| failure(&self.path))
     }
 
-    /// Checks that the second read of the file returned the same jobs as the first.
+    /// Checks that a later read of the file returned the same jobs as the first.
     pub(crate) fn check_unchanged(&self, decoder: Decoder<BufReader<File>>) -> Result<()> {
         let checksum = decoder.finish().with_context(|| failure(&self.path))?;
         let path = self.path.display();
@@ -131,19 +85,6 @@ impl Contents {
             "{path} changed during the restore"
         );
         Ok(())
-    }
-
-    fn count(&mut self, job: &Job) {
-        if self.selection.includes_namespace_of(job) && is_workflow_step(&job.name) {
-            self.workflow_steps += 1;
-        }
-        if self.selection.includes(job) {
-            *self
-                .namespaces
-                .entry(namespace(job).to_owned())
-                .or_default() += 1;
-            self.bytes += size(&job.name, &job.record) as u64;
-        }
     }
 }
 

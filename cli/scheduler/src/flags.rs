@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use jiff::Timestamp;
 use trilby_cli_support::{KubeconfigFlags, Output};
 
 /// The arguments of `trilby scheduler`.
@@ -34,15 +35,14 @@ pub(crate) enum Command {
     Backup(BackupFlags),
     /// Store the jobs and reminders of a backup
     ///
-    /// The restored jobs begin to fire when all of them are stored, and then deliver every tick that
-    /// was due since the backup. Other jobs keep firing. If the command is interrupted, run it again.
+    /// The command first shows what it would do. If that can lose or repeat work, it refuses and names
+    /// the flags to choose from. The restored jobs begin to fire when all of them are stored. Other
+    /// jobs keep firing. If the command is interrupted, run it again.
     Restore(RestoreFlags),
-    /// Delete the jobs that an unfinished restore has stored
-    AbortRestore {
-        /// Count the jobs, but delete nothing
-        #[arg(long)]
-        dry_run: bool,
-    },
+    /// Delete the jobs that the last restore has stored
+    ///
+    /// Jobs that apps have created or overwritten are kept.
+    AbortRestore(AbortFlags),
     /// Rebuild the scheduler's etcd from one replica after most replicas have lost their volumes
     ///
     /// Start the other replicas with empty volumes first. The command works on a copy of the
@@ -69,6 +69,7 @@ pub(crate) struct BackupFlags {
 }
 
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(crate) struct RestoreFlags {
     /// Backup to restore
     pub(crate) file: PathBuf,
@@ -83,13 +84,66 @@ pub(crate) struct RestoreFlags {
     /// were deleted after the backup come back
     #[arg(long)]
     pub(crate) merge: bool,
+    /// Make the selected namespaces equal to the backup, by overwriting and deleting existing jobs.
+    /// The scheduler must be paused
+    #[arg(long, conflicts_with = "merge")]
+    pub(crate) replace: bool,
+    /// Let --replace delete up to this number of existing jobs
+    #[arg(long, value_name = "JOBS", default_value_t = 0, requires = "replace")]
+    pub(crate) max_deleted: u64,
+    /// Skip the ticks that were due up to this time, such as 2027-01-15T08:00:00Z. Pass the time at
+    /// which jobs stopped firing. Later ticks are delivered, unless --missed-ticks is set
+    #[arg(long, value_name = "TIME")]
+    pub(crate) delivered_until: Option<Timestamp>,
+    /// Choose how many overdue ticks each job and actor reminder delivers. If any tick is overdue,
+    /// this flag or --delivered-until is required
+    #[arg(long, value_enum, value_name = "CHOICE")]
+    pub(crate) missed_ticks: Option<MissedTicks>,
     /// Choose what happens to the activities that were running when the backup was taken; required
     /// if the backup has any
     #[arg(long, value_enum, value_name = "CHOICE")]
     pub(crate) workflow_steps: Option<WorkflowSteps>,
-    /// Verify the file and check the scheduler, but change nothing
+    /// Name the workflow instances that apps have started again since the backup, and leave out their
+    /// reminders; required if the backup has workflows. The file has one instance per line, in the
+    /// form of --list-workflows
+    #[arg(long, value_name = "none|all|FILE")]
+    pub(crate) reused_workflow_ids: Option<String>,
+    /// Write the instance, kind and fate of each affected workflow reminder to this file, even if the
+    /// restore is refused
+    #[arg(long, value_name = "FILE")]
+    pub(crate) list_workflows: Option<PathBuf>,
+    /// Restore a backup of another control plane
+    #[arg(long)]
+    pub(crate) other_installation: bool,
+    /// Restore into a paused scheduler although the backup is older than the pause
+    #[arg(long)]
+    pub(crate) from_before_pause: bool,
+    /// Restore the backup although the last restore has already restored it
+    #[arg(long)]
+    pub(crate) again: bool,
+    /// Make all checks and show the plan, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AbortFlags {
+    /// Delete up to this number of jobs; required if the restore has finished or used --replace
+    #[arg(long, value_name = "JOBS", default_value_t = 0)]
+    pub(crate) max_deleted: u64,
+    /// Make all checks and show the plan, but delete nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum MissedTicks {
+    /// Deliver none. Jobs without a future tick, such as overdue one-shot jobs, are left out
+    Skip,
+    /// Deliver only the latest overdue tick of each job
+    Once,
+    /// Deliver all. Use this if no job has fired since the backup
+    All,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -2,6 +2,7 @@
 //!
 //! Every command can be interrupted at any moment and then be run again.
 
+mod abort;
 mod archive;
 mod backup;
 mod contents;
@@ -10,6 +11,7 @@ mod progress;
 mod recover;
 mod report;
 mod restore;
+mod scan;
 mod target;
 
 use anyhow::{Result, bail};
@@ -33,18 +35,19 @@ pub async fn run(flags: &Flags) -> Result<u8> {
     let target = Target::new(flags).await?;
     let mut signals = Signals::new()?;
     let report = tokio::select! {
-        report = execute(&flags.command, &target) => report?,
+        report = execute(flags, &target) => report?,
         // Dropping the command deletes a file that it has not finished.
         () = signals.next() => bail!("interrupted; {}", after_interruption(&flags.command)),
     };
     flags.output.print(&report.json, &report.text)
 }
 
-async fn execute(command: &Command, target: &Target) -> Result<Report> {
-    match command {
+async fn execute(flags: &Flags, target: &Target) -> Result<Report> {
+    let output = flags.output;
+    match &flags.command {
         Command::Backup(flags) => backup::run(target, flags).await,
-        Command::Restore(flags) => restore::run(target, flags).await,
-        Command::AbortRestore { dry_run } => restore::abort(target, *dry_run).await,
+        Command::Restore(flags) => restore::run(target, flags, output).await,
+        Command::AbortRestore(flags) => abort::run(target, flags, output).await,
         Command::Recover(flags) => recover::run(target, flags).await,
         Command::ListBackups => archive::list(target).await,
         Command::Download { name, file } => archive::download(target, name, file.as_deref()).await,
@@ -54,7 +57,7 @@ async fn execute(command: &Command, target: &Target) -> Result<Report> {
 fn after_interruption(command: &Command) -> &'static str {
     match command {
         Command::Restore(flags) if !flags.dry_run => restore::HOW_TO_CONTINUE,
-        Command::AbortRestore { dry_run: false } => "run the command again to finish",
+        Command::AbortRestore(flags) if !flags.dry_run => "run the command again to finish",
         Command::Recover(flags) if !flags.dry_run => {
             "a recovery that has begun continues in the scheduler; run the command again to check"
         }

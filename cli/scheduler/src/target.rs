@@ -1,13 +1,15 @@
 //! Connects to the admin endpoint of a scheduler replica or of the backup service.
 
 use std::{
+    fs,
+    io::ErrorKind,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use anyhow::{Context, Result, bail};
 use hyper_util::rt::TokioIo;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::{Api, ResourceExt, api::ListParams};
 use tonic::transport::{Channel, Endpoint};
 use trilby_cli_support::{forward_port, is_ready};
@@ -16,6 +18,10 @@ use trilby_scheduler_backup::admin;
 use crate::flags::Flags;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The label `app` of the scheduler's pods.
+const SCHEDULER: &str = "dapr-scheduler-server";
+/// The ConfigMap that the chart keeps for as long as the scheduler is paused.
+const PAUSE: &str = "dapr-scheduler-pause";
 
 /// The control plane that a command applies to.
 pub(crate) enum Target {
@@ -44,7 +50,7 @@ impl Target {
         match self {
             Self::Kubernetes(pods) => {
                 let remedy = "select the control plane's namespace with --namespace";
-                connect_to_app(pods, "dapr-scheduler-server", remedy).await
+                connect_to_app(pods, SCHEDULER, remedy).await
             }
             Self::Server(data_dir) => connect_to_server(data_dir).await,
         }
@@ -66,16 +72,55 @@ impl Target {
         let remedy = "check --namespace, and the Helm value dapr_scheduler.backups.enabled";
         connect_to_app(pods, "dapr-scheduler-backups", remedy).await
     }
+
+    /// Returns the ID of the current pause, or `None` if the scheduler is not paused.
+    pub(crate) async fn pause(&self) -> Result<Option<String>> {
+        match self {
+            Self::Kubernetes(pods) => pause_of_pods(pods).await,
+            Self::Server(data_dir) => {
+                let path = admin::pause_file(&admin::socket(data_dir));
+                match fs::read_to_string(&path) {
+                    Ok(id) => Ok(Some(id).filter(|id| !id.is_empty())),
+                    Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+                    Err(error) => Err(error).context(format!("failed to read {}", path.display())),
+                }
+            }
+        }
+    }
 }
 
-/// Connects to a running pod with the label `app`, and prefers one that is ready.
-async fn connect_to_app(pods: &Api<Pod>, app: &str, remedy: &str) -> Result<Channel> {
+/// Returns `None` while the pause is still being rolled out, because the other replicas fire jobs.
+async fn pause_of_pods(pods: &Api<Pod>) -> Result<Option<String>> {
+    let is_paused = |pod: &Pod| {
+        let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+        let mut args = containers.flat_map(|container| container.args.iter().flatten());
+        args.any(|arg| arg == "--paused")
+    };
+    if !running(pods, SCHEDULER).await?.iter().all(is_paused) {
+        return Ok(None);
+    }
+    let namespace = pods.namespace().unwrap_or_default();
+    let config_maps = Api::<ConfigMap>::namespaced(pods.clone().into_client(), namespace);
+    let pause = config_maps.get_opt(PAUSE).await;
+    let pause = pause.with_context(|| format!("failed to read ConfigMap {namespace}/{PAUSE}"))?;
+    Ok(pause.and_then(|pause| pause.uid()))
+}
+
+/// Returns the running pods with the label `app`.
+async fn running(pods: &Api<Pod>, app: &str) -> Result<Vec<Pod>> {
     let namespace = pods.namespace().unwrap_or_default();
     let running = ListParams::default()
         .labels(&format!("app={app}"))
         .fields("status.phase=Running");
     let running = pods.list(&running).await;
     let running = running.with_context(|| format!("failed to list the pods in {namespace}"))?;
+    Ok(running.items)
+}
+
+/// Connects to a running pod with the label `app`, and prefers one that is ready.
+async fn connect_to_app(pods: &Api<Pod>, app: &str, remedy: &str) -> Result<Channel> {
+    let namespace = pods.namespace().unwrap_or_default();
+    let running = running(pods, app).await?;
     let pod = running.iter().max_by_key(|pod| is_ready(pod));
     let pod =
         pod.with_context(|| format!("no pod of {app} is running in {namespace}; {remedy}"))?;

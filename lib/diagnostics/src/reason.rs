@@ -1136,6 +1136,9 @@ reasons! { findings {
          arguments, or run `trilby scheduler abort-restore`";
     BackupFailed Warning
         "a scheduled backup of the jobs failed, and is retried",
-        "fix the cause that the Event names. If the volume is full, enlarge it or reduce \
-         `dapr_scheduler.backups.keep`";
+        "fix the cause that the Event names. If the volume is full, enlarge it";
+    BackupVolumeTooSmall Warning
+        "the volume of the scheduled backups is full, so the oldest backup was deleted early to make \
+         room for the next one",
+        "enlarge the volume, or reduce `dapr_scheduler.backups.keep`";
 }}

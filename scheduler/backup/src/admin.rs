@@ -31,6 +31,12 @@ pub fn socket(data_dir: &Path) -> PathBuf {
     data_dir.join("run/admin.sock")
 }
 
+/// Returns the file that contains the ID of the current pause, for a scheduler that serves the endpoint
+/// on `socket`. The file exists only while that scheduler is paused.
+pub fn pause_file(socket: &Path) -> PathBuf {
+    socket.with_file_name("pause")
+}
+
 /// Listens on a port of the loopback interface.
 ///
 /// # Errors

@@ -15,9 +15,12 @@ use tonic::{Request, Response, Status};
 use trilby_proto::backup::v1::{
     ArchivedBackup, DownloadRequest, DownloadResponse, ListRequest, ListResponse, archive_server,
 };
-use trilby_scheduler_core::retention::{Backup, expired};
+use trilby_scheduler_core::retention::{Backup, expendable, expired};
 
-use crate::{format::peek, new_file::PARTIAL};
+use crate::{
+    format::peek,
+    new_file::{NewFile, PARTIAL},
+};
 
 /// The format of a file's name, which contains the time in UTC.
 const NAME: &str = "jobs-%Y%m%dT%H%M%SZ.backup";
@@ -27,6 +30,14 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 /// A directory of backups. Files with other names are never listed or deleted.
 #[derive(Clone, Debug)]
 pub(crate) struct Archive(PathBuf);
+
+fn properties(backups: &[ArchivedBackup]) -> Vec<Backup> {
+    let properties = backups.iter().map(|backup| Backup {
+        time: Timestamp::from_second(backup.time).unwrap_or_default(),
+        jobs: backup.jobs,
+    });
+    properties.collect()
+}
 
 // === impl Archive ===
 
@@ -69,14 +80,37 @@ impl Archive {
     /// Deletes the backups that have [`expired`].
     pub(crate) fn prune(&self, keep: usize, now: Timestamp) -> io::Result<()> {
         let backups = self.backups_until(now)?;
-        let properties = backups.iter().map(|backup| Backup {
-            time: Timestamp::from_second(backup.time).unwrap_or_default(),
-            jobs: backup.jobs,
-        });
-        for position in expired(&properties.collect::<Vec<_>>(), keep, now) {
+        for position in expired(&properties(&backups), keep, now) {
             fs::remove_file(self.0.join(&backups[position].name))?;
         }
         Ok(())
+    }
+
+    /// Begins the file of a backup that begins at `time`. Whenever the volume is full, the file deletes
+    /// the [`expendable`] backup and calls `on_deletion`.
+    pub(crate) fn new_file(
+        &self,
+        time: Timestamp,
+        on_deletion: impl Fn() + Send + Sync + 'static,
+    ) -> anyhow::Result<NewFile> {
+        let archive = self.clone();
+        let make_room = move || {
+            let has_deleted = archive.delete_expendable(time)?;
+            if has_deleted {
+                on_deletion();
+            }
+            Ok(has_deleted)
+        };
+        NewFile::create_making_room(&self.path(time), Some(Box::new(make_room)))
+    }
+
+    fn delete_expendable(&self, now: Timestamp) -> io::Result<bool> {
+        let backups = self.backups_until(now)?;
+        let Some(position) = expendable(&properties(&backups), now) else {
+            return Ok(false);
+        };
+        fs::remove_file(self.0.join(&backups[position].name))?;
+        Ok(true)
     }
 
     fn describe(&self, path: &Path) -> Option<ArchivedBackup> {
@@ -124,13 +158,26 @@ impl archive_server::Archive for Archive {
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        io::{BufRead, BufReader},
+        process::{Child, Command, Stdio},
+        sync::{
+            Arc,
+            atomic::{AtomicUsize, Ordering},
+        },
+    };
+
     use tonic::Code;
+    use trilby_proto::backup::v1::Job;
 
     use super::{archive_server::Archive as _, *};
-    use crate::format::Encoder;
+    use crate::format::{Decoder, Encoder, Header};
 
     fn write(path: &Path, second: i64) {
-        let (encoder, header) = Encoder::new(Timestamp::from_second(second).unwrap());
+        let (encoder, header) = Encoder::new(&Header {
+            time: Timestamp::from_second(second).unwrap(),
+            ..Header::default()
+        });
         fs::write(path, [header, encoder.finish()].concat()).unwrap();
     }
 
@@ -162,6 +209,64 @@ mod tests {
                 "jobs-19700101T000008Z.backup"
             ]
         );
+    }
+
+    /// Mounts a file system of 1 MiB in a private mount namespace, which needs no root. It exists until
+    /// the returned process is dropped, which closes its input.
+    fn small_volume(mount_point: &Path) -> (Child, PathBuf) {
+        let script = "mount -t tmpfs -o size=1m tmpfs $0 && echo mounted && read -r _";
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--map-root-user", "--mount", "sh", "-c", script]);
+        unshare.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut holder = unshare.arg(mount_point).spawn().unwrap();
+        let mut lines = BufReader::new(holder.stdout.take().unwrap()).lines();
+        assert_eq!(lines.next().unwrap().unwrap(), "mounted");
+        let path = format!("/proc/{}/root{}", holder.id(), mount_point.display());
+        (holder, path.into())
+    }
+
+    #[tokio::test]
+    async fn a_full_volume_gives_up_its_oldest_backups_but_not_the_last_one_before_a_loss() {
+        let mount_point = tempfile::tempdir().unwrap();
+        let (_holder, volume) = small_volume(mount_point.path());
+        let archive = Archive::open(&volume).unwrap();
+        let deletions = Arc::new(AtomicUsize::new(0));
+        let back_up = async |second, jobs: usize, kib: usize| {
+            let time = Timestamp::from_second(second).unwrap();
+            let deletions = deletions.clone();
+            let mut file = archive.new_file(time, move || {
+                deletions.fetch_add(1, Ordering::Relaxed);
+            })?;
+            let (mut encoder, header) = Encoder::new(&Header {
+                time,
+                ..Header::default()
+            });
+            let job = Job {
+                record: vec![1; kib * 1024 / jobs],
+                ..Job::default()
+            };
+            for bytes in [header, encoder.encode(&vec![job; jobs])?, encoder.finish()] {
+                file.write(&bytes).await?;
+            }
+            file.commit().await
+        };
+        let seconds = || {
+            let backups = archive.backups().unwrap().into_iter().map(|backup| {
+                let file = File::open(volume.join(backup.name)).unwrap();
+                Decoder::new(file).unwrap().finish().unwrap();
+                backup.time
+            });
+            backups.collect::<Vec<_>>()
+        };
+
+        back_up(1, 10, 180).await.unwrap();
+        for second in 2..=30 {
+            back_up(second, 1, 180).await.unwrap();
+        }
+        assert_eq!(seconds(), [30, 29, 28, 27, 1]);
+        assert_eq!(deletions.load(Ordering::Relaxed), 25);
+        back_up(31, 1, 900).await.unwrap_err();
+        assert_eq!(seconds(), [30, 29, 1]);
     }
 
     #[tokio::test]

@@ -2,11 +2,12 @@
 //!
 //! | Part | Content |
 //! |---|---|
-//! | Header | `trilby-jobs\n`, the version (`u32`), and the start of the backup in Unix seconds (`i64`) |
+//! | Header | `trilby-jobs\n`, the version (`u32`), the start of the backup in Unix seconds (`i64`), and the two texts of the [`Header`] |
 //! | Each job | A length (`u32`), and a [`Job`] message of that length |
 //! | Trailer | A length of 0, the number of jobs (`u64`), and the SHA-256 of all preceding bytes |
 //!
-//! Numbers are big-endian.
+//! Numbers are big-endian. A text is a length (`u32`) followed by UTF-8. The jobs are in the order of
+//! their names.
 
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 
@@ -24,6 +25,17 @@ pub(crate) const MAX_JOB_BYTES: usize = 64 * 1024 * 1024;
 
 /// The SHA-256 of a backup, which identifies it.
 pub type Checksum = [u8; 32];
+
+/// The origin of a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Header {
+    /// The time at which the backup began. The file stores whole seconds.
+    pub time: Timestamp,
+    /// Text that identifies the control plane.
+    pub installation: String,
+    /// The ID of the pause during which the backup was taken. Empty if jobs were firing.
+    pub pause: String,
+}
 
 /// The reason why a backup cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -63,7 +75,7 @@ pub struct Encoder {
 pub struct Decoder<R> {
     reader: R,
     hasher: Sha256,
-    time: Timestamp,
+    header: Header,
     jobs: u64,
     /// Set after the last job, or after an error.
     end: Option<Result<(), FormatError>>,
@@ -83,13 +95,18 @@ impl From<io::Error> for FormatError {
 /// # Errors
 /// Fails if the file has no valid header or trailer.
 pub fn peek(mut file: impl Read + Seek) -> Result<(Timestamp, u64), FormatError> {
-    let time = Decoder::new(&mut file)?.time;
+    let time = Decoder::new(&mut file)?.header.time;
     let trailer = file.seek(SeekFrom::End(-TRAILER_BYTES));
     trailer.map_err(|_| FormatError::Truncated)?;
     if read_array(&mut file)? != [0; 4] {
         return Err(FormatError::Truncated);
     }
     Ok((time, u64::from_be_bytes(read_array(&mut file)?)))
+}
+
+/// Returns eight hexadecimal digits by which users can tell two contents apart.
+pub fn fingerprint(content: &[u8]) -> String {
+    format!("{:.8x}", Sha256::digest(content))
 }
 
 fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {
@@ -101,12 +118,16 @@ fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {
 // === impl Encoder ===
 
 impl Encoder {
-    /// Begins a backup that was started at `time`. Also returns its header.
-    pub fn new(time: Timestamp) -> (Self, Vec<u8>) {
-        let seconds = time.as_second().to_be_bytes();
-        let header = [&MAGIC[..], &VERSION.to_be_bytes(), &seconds].concat();
-        let hasher = Sha256::new_with_prefix(&header);
-        (Self { hasher, jobs: 0 }, header)
+    /// Begins a backup. Also returns the bytes of its header.
+    pub fn new(header: &Header) -> (Self, Vec<u8>) {
+        let seconds = header.time.as_second().to_be_bytes();
+        let mut bytes = [&MAGIC[..], &VERSION.to_be_bytes(), &seconds].concat();
+        for text in [&header.installation, &header.pause] {
+            bytes.extend(u32::try_from(text.len()).unwrap_or(u32::MAX).to_be_bytes());
+            bytes.extend(text.bytes());
+        }
+        let hasher = Sha256::new_with_prefix(&bytes);
+        (Self { hasher, jobs: 0 }, bytes)
     }
 
     /// Returns the bytes of the next jobs.
@@ -146,7 +167,7 @@ impl<R: Read> Decoder<R> {
         let mut decoder = Self {
             reader,
             hasher: Sha256::new(),
-            time: Timestamp::UNIX_EPOCH,
+            header: Header::default(),
             jobs: 0,
             end: None,
         };
@@ -158,13 +179,17 @@ impl<R: Read> Decoder<R> {
             return Err(FormatError::Version(version));
         }
         let time = Timestamp::from_second(i64::from_be_bytes(decoder.read()?));
-        decoder.time = time.map_err(|_| FormatError::Corrupt)?;
+        decoder.header = Header {
+            time: time.map_err(|_| FormatError::Corrupt)?,
+            installation: decoder.read_text()?,
+            pause: decoder.read_text()?,
+        };
         Ok(decoder)
     }
 
-    /// Returns the time at which the backup began.
-    pub fn time(&self) -> Timestamp {
-        self.time
+    /// Returns the origin of the backup.
+    pub fn header(&self) -> &Header {
+        &self.header
     }
 
     /// Reads the rest of the file, verifies all of it, and returns its checksum.
@@ -184,19 +209,28 @@ impl<R: Read> Decoder<R> {
     }
 
     fn read_job(&mut self) -> Result<Option<Job>, FormatError> {
-        let length = u32::from_be_bytes(self.read()?) as usize;
-        if length == 0 {
+        let bytes = self.read_with_length()?;
+        if bytes.is_empty() {
             return Ok(None);
         }
+        self.jobs += 1;
+        let job = Job::decode(&*bytes).map_err(|_| FormatError::Corrupt)?;
+        Ok(Some(job))
+    }
+
+    fn read_text(&mut self) -> Result<String, FormatError> {
+        String::from_utf8(self.read_with_length()?).map_err(|_| FormatError::Corrupt)
+    }
+
+    fn read_with_length(&mut self) -> Result<Vec<u8>, FormatError> {
+        let length = u32::from_be_bytes(self.read()?) as usize;
         if length > MAX_JOB_BYTES {
             return Err(FormatError::Corrupt);
         }
         let mut bytes = vec![0; length];
         self.reader.read_exact(&mut bytes)?;
         self.hasher.update(&bytes);
-        self.jobs += 1;
-        let job = Job::decode(&*bytes).map_err(|_| FormatError::Corrupt)?;
-        Ok(Some(job))
+        Ok(bytes)
     }
 
     fn read<const N: usize>(&mut self) -> io::Result<[u8; N]> {
@@ -231,6 +265,7 @@ mod tests {
     /// A backup of one job, written by hand from the table in the module's documentation.
     const VERSION_1: &[&[u8]] = &[
         b"trilby-jobs\n\0\0\0\x01\0\0\0\0\0\0\0\x3c",
+        b"\0\0\0\x04prod\0\0\0\x017",
         b"\0\0\0\x09\x0a\x01n\x12\x01r\x1a\x01p",
         b"\0\0\0\0\0\0\0\0\0\0\0\x01",
     ];
@@ -255,12 +290,18 @@ mod tests {
     #[test]
     fn writes_and_reads_version_1() {
         let time = Timestamp::from_second(60).unwrap();
-        let (mut encoder, header) = Encoder::new(time);
+        let origin = Header {
+            time,
+            installation: "prod".into(),
+            pause: "7".into(),
+        };
+        let (mut encoder, header) = Encoder::new(&origin);
         let jobs = encoder.encode(&[job()]).unwrap();
         let file = file();
         assert_eq!([header, jobs, encoder.finish()].concat(), file);
 
         let mut decoder = Decoder::new(&*file).unwrap();
+        assert_eq!(*decoder.header(), origin);
         assert_eq!(decoder.by_ref().collect::<Vec<_>>(), [job()]);
         decoder.finish().unwrap();
         assert_eq!(peek(Cursor::new(&file)).unwrap(), (time, 1));

@@ -1,13 +1,17 @@
 //! Writes a file so that it either appears complete or does not appear.
 
 use std::{
-    io::ErrorKind,
+    fmt,
+    io::{self, ErrorKind, SeekFrom},
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result, ensure};
 use tempfile::TempPath;
-use tokio::{fs::File, io::AsyncWriteExt};
+use tokio::{
+    fs::File,
+    io::{AsyncSeekExt, AsyncWriteExt},
+};
 
 /// The end of the name of a file that is still being written.
 pub(crate) const PARTIAL: &str = ".partial";
@@ -20,6 +24,36 @@ pub struct NewFile {
     file: File,
     partial: TempPath,
     path: PathBuf,
+    /// The number of bytes that were written successfully.
+    length: u64,
+    room: Room,
+}
+
+/// A function that frees space on a full volume. It returns false if it cannot free any more.
+pub(crate) type MakeRoom = Box<dyn Fn() -> io::Result<bool> + Send + Sync>;
+
+struct Room(Option<MakeRoom>);
+
+// === impl Room ===
+
+impl Room {
+    /// Frees space if `error` reports a full volume. Returns `error` if a retry cannot succeed.
+    fn make(&self, error: io::Error) -> io::Result<()> {
+        let is_full = [ErrorKind::StorageFull, ErrorKind::QuotaExceeded].contains(&error.kind());
+        if is_full
+            && let Some(make_room) = &self.0
+            && make_room()?
+        {
+            return Ok(());
+        }
+        Err(error)
+    }
+}
+
+impl fmt::Debug for Room {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Room")
+    }
 }
 
 // === impl NewFile ===
@@ -30,22 +64,34 @@ impl NewFile {
     /// # Errors
     /// Fails if `path` exists or its directory cannot be written.
     pub fn create(path: &Path) -> Result<Self> {
+        Self::create_making_room(path, None)
+    }
+
+    /// Works like [`Self::create`], but calls `make_room` whenever the volume is full. The file
+    /// continues if that function returns true.
+    pub(crate) fn create_making_room(path: &Path, make_room: Option<MakeRoom>) -> Result<Self> {
         let shown = path.display();
         ensure!(
             !path.exists(),
             "{shown} already exists; choose another name"
         );
-        let name = path.file_name().unwrap_or_default();
-        let partial = tempfile::Builder::new()
-            .prefix(&format!("{}.", name.display()))
-            .suffix(PARTIAL)
-            .tempfile_in(directory(path));
-        let partial = partial.with_context(|| format!("failed to create {shown}"))?;
-        let (file, partial) = partial.into_parts();
+        let room = Room(make_room);
+        let prefix = format!("{}.", path.file_name().unwrap_or_default().display());
+        let mut builder = tempfile::Builder::new();
+        builder.prefix(&prefix).suffix(PARTIAL);
+        let failure = || format!("failed to create {shown}");
+        let (file, partial) = loop {
+            match builder.tempfile_in(directory(path)) {
+                Ok(partial) => break partial.into_parts(),
+                Err(error) => room.make(error).with_context(failure)?,
+            }
+        };
         Ok(Self {
             file: file.into(),
             partial,
             path: path.to_owned(),
+            length: 0,
+            room,
         })
     }
 
@@ -54,11 +100,23 @@ impl NewFile {
     /// # Errors
     /// Fails if the file cannot be written, for example because its volume is full.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<()> {
-        let written = async {
-            self.file.write_all(bytes).await?;
-            self.file.flush().await
-        };
-        written.await.with_context(|| self.failure())
+        while let Err(error) = self.write_once(bytes).await {
+            self.room.make(error).with_context(|| self.failure())?;
+        }
+        self.length += bytes.len() as u64;
+        Ok(())
+    }
+
+    async fn write_once(&mut self, bytes: &[u8]) -> io::Result<()> {
+        // A failed attempt may have written some of the bytes.
+        self.file.seek(SeekFrom::Start(self.length)).await?;
+        self.file.write_all(bytes).await?;
+        self.file.flush().await?;
+        // A network file system may report a full volume later. A retry would then leave a gap.
+        if self.room.0.is_some() {
+            self.file.sync_data().await?;
+        }
+        Ok(())
     }
 
     /// Returns the temporary path, at which the written bytes can be read.

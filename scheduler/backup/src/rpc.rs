@@ -5,7 +5,6 @@ use std::time::Duration;
 use prost::Message;
 use tokio::time::timeout;
 use tonic::Status;
-use trilby_proto::backup::v1::Job;
 
 use crate::format::MAX_JOB_BYTES;
 
@@ -18,13 +17,17 @@ pub const MAX_MESSAGE_BYTES: usize = MAX_JOB_BYTES + 2 * BATCH_BYTES;
 /// Timeout for a response. It is longer than the time for which the scheduler waits for its store.
 const TIMEOUT: Duration = Duration::from_mins(3);
 
+/// Returns true if a batch with this number of jobs and bytes must be sent before it grows further.
+pub fn is_full_batch(jobs: usize, bytes: usize) -> bool {
+    jobs >= BATCH_JOBS || bytes >= BATCH_BYTES
+}
+
 /// Groups jobs into batches that each fit into one message.
-pub fn batches(mut jobs: impl Iterator<Item = Job>) -> impl Iterator<Item = Vec<Job>> {
+pub fn batches<J: Message>(mut jobs: impl Iterator<Item = J>) -> impl Iterator<Item = Vec<J>> {
     std::iter::from_fn(move || {
         let mut batch = Vec::new();
         let mut bytes = 0;
-        while bytes < BATCH_BYTES
-            && batch.len() < BATCH_JOBS
+        while !is_full_batch(batch.len(), bytes)
             && let Some(job) = jobs.next()
         {
             bytes += job.encoded_len();

@@ -5,7 +5,11 @@ use jiff::Timestamp;
 use tonic::transport::Channel;
 use trilby_proto::backup::v1::{ExportRequest, exports_client::ExportsClient};
 
-use crate::{MAX_MESSAGE_BYTES, NewFile, format::Encoder, rpc::response};
+use crate::{
+    MAX_MESSAGE_BYTES, NewFile,
+    format::{Encoder, Header},
+    rpc::response,
+};
 
 /// The size of a backup so far.
 #[derive(Clone, Copy, Debug, Default)]
@@ -18,17 +22,24 @@ pub struct Counts {
     pub expected_jobs: u64,
 }
 
-/// Writes a backup that begins at `time` to `file`. Calls `report` after each batch of jobs.
+/// Writes a backup that begins at `time` to `file`. Calls `report` after each batch of jobs. `pause`
+/// is the ID of the scheduler's current pause, if it is paused.
 ///
 /// # Errors
 /// Fails if the scheduler fails or the file cannot be written. No file is left in that case.
 pub async fn save(
     scheduler: Channel,
     time: Timestamp,
+    pause: Option<String>,
     mut file: NewFile,
     report: impl FnMut(Counts),
 ) -> Result<Counts> {
-    let counts = export(scheduler, time, Some(&mut file), report).await?;
+    let header = Header {
+        time,
+        pause: pause.unwrap_or_default(),
+        ..Header::default()
+    };
+    let counts = export(scheduler, header, Some(&mut file), report).await?;
     file.commit().await?;
     Ok(counts)
 }
@@ -38,12 +49,12 @@ pub async fn save(
 /// # Errors
 /// Fails if the scheduler fails.
 pub async fn count(scheduler: Channel, report: impl FnMut(Counts)) -> Result<Counts> {
-    export(scheduler, Timestamp::UNIX_EPOCH, None, report).await
+    export(scheduler, Header::default(), None, report).await
 }
 
 async fn export(
     scheduler: Channel,
-    time: Timestamp,
+    mut header: Header,
     mut file: Option<&mut NewFile>,
     mut report: impl FnMut(Counts),
 ) -> Result<Counts> {
@@ -52,13 +63,17 @@ async fn export(
     let batches = response(client.export(ExportRequest {})).await;
     let mut batches = batches.context(FAILURE)?.into_inner();
     let mut counts = Counts::default();
-    let (mut encoder, header) = Encoder::new(time);
+    let mut next = response(batches.message()).await.context(FAILURE)?;
+    let first = next.as_ref().context(FAILURE)?;
+    header.installation.clone_from(&first.installation);
+    let (mut encoder, header) = Encoder::new(&header);
     counts.bytes += write(&mut file, &header).await?;
-    while let Some(batch) = response(batches.message()).await.context(FAILURE)? {
+    while let Some(batch) = next {
         counts.bytes += write(&mut file, &encoder.encode(&batch.jobs)?).await?;
         counts.jobs += batch.jobs.len() as u64;
         counts.expected_jobs = batch.expected_jobs;
         report(counts);
+        next = response(batches.message()).await.context(FAILURE)?;
     }
     counts.bytes += write(&mut file, &encoder.finish()).await?;
     Ok(counts)

@@ -114,9 +114,18 @@ impl Horizon {
         Evicted(ids.iter().flat_map(|id| self.settle(now, id).0).collect())
     }
 
-    /// Reads the queues of all consumers again, because jobs were added by another replica.
-    pub(crate) fn refresh(&mut self) {
+    /// Reads the queues of all consumers again, and evicts all jobs that are not sent. A restore adds
+    /// and deletes jobs through any replica.
+    pub(crate) fn refresh(&mut self, now: Timestamp) -> Evicted {
         self.unknown.extend(self.streams.keys().cloned());
+        let unsent = self.jobs.iter().filter(|(_, job)| job.stage != Stage::Sent);
+        let names: Vec<_> = unsent.map(|(name, _)| name.clone()).collect();
+        Evicted(
+            names
+                .iter()
+                .flat_map(|name| self.reload(now, name).0)
+                .collect(),
+        )
     }
 
     /// Records the position of the first stored job of a queue.
@@ -153,7 +162,7 @@ impl Horizon {
         }
     }
 
-    /// Evicts a sent job, so that it is read again before its next delivery.
+    /// Evicts a job, so that it is read again before its next delivery.
     pub(crate) fn reload(&mut self, now: Timestamp, name: &str) -> Evicted {
         let Some((name, id)) = self.evict(name) else {
             return Evicted::default();

@@ -6,6 +6,8 @@
 //! previous tick, not from its delivery time. A late job therefore catches up by firing each missed
 //! tick in order.
 
+use std::ops::RangeInclusive;
+
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
@@ -87,6 +89,51 @@ impl Ticks {
         counter.count = counter.count.saturating_add(1);
         counter.attempts = 0;
         self.next(counter)
+    }
+
+    /// Returns the number of ticks that are due at `now`.
+    pub fn due(&self, mut counter: Counter, now: Timestamp) -> u64 {
+        self.skip(&mut counter, now, u64::MAX)
+    }
+
+    /// Counts up to `max` ticks that are due at `now` as delivered, and returns their number. A job
+    /// with an interval of zero is always due, and counts only one tick.
+    pub fn skip(&self, counter: &mut Counter, now: Timestamp, max: u64) -> u64 {
+        let mut skipped = 0;
+        while skipped < max
+            && let Some(first) = self.next(counter).filter(|tick| *tick <= now)
+        {
+            if let Some(Schedule::Every(interval)) = &self.schedule {
+                let interval = SignedDuration::from_nanos(interval.as_nanos());
+                return self.skip_intervals(counter, first..=now, interval, max);
+            }
+            self.succeed(counter);
+            skipped += 1;
+        }
+        skipped
+    }
+
+    /// Skips the ticks in a period that begins with a tick. There can be too many to iterate over.
+    fn skip_intervals(
+        &self,
+        counter: &mut Counter,
+        period: RangeInclusive<Timestamp>,
+        interval: SignedDuration,
+        max: u64,
+    ) -> u64 {
+        let (first, end) = period.into_inner();
+        let end = end.min(self.expiration.unwrap_or(end));
+        let interval = interval.as_nanos().max(0);
+        let further = end.duration_since(first).as_nanos().checked_div(interval);
+        let due = u64::try_from(further.unwrap_or(0) + 1).unwrap_or(u64::MAX);
+        let left = self.repeats.map(|repeats| repeats - counter.count);
+        let skipped = due.min(max).min(left.map_or(u64::MAX, u64::from));
+        let last = first.as_nanosecond() + interval * i128::from(skipped - 1);
+        counter.last_trigger = Some(to_proto(Timestamp::from_nanosecond(last).unwrap_or(end)));
+        let count = u32::try_from(skipped).unwrap_or(u32::MAX);
+        counter.count = counter.count.saturating_add(count);
+        counter.attempts = 0;
+        skipped
     }
 
     /// Counts a delivery that failed at `failed_at`.
@@ -191,6 +238,36 @@ mod tests {
             seconds(&ticks(spec(schedule, due_time, ttl, repeats))),
             expected
         );
+    }
+
+    #[rstest]
+    fn skipping_ticks_equals_delivering_them(
+        #[values("", "@every 3s", "*/4 * * * * *")] schedule: &str,
+        #[values("", "9s")] ttl: &str,
+        #[values(0, 2)] repeats: u32,
+    ) {
+        let mut job = Job::new(spec("@daily", "2s", ttl, repeats), at(0), 1).unwrap();
+        job.spec = Some(spec(schedule, "2s", ttl, repeats));
+        let ticks = Ticks::new(&job).unwrap();
+        for (now, max) in (0..20).flat_map(|now| [0, 1, 3, u64::MAX].map(|max| (at(now), max))) {
+            let mut delivered = Counter::default();
+            while u64::from(delivered.count) < max
+                && ticks.next(&delivered).is_some_and(|tick| tick <= now)
+            {
+                ticks.succeed(&mut delivered);
+            }
+            let mut skipped = Counter::default();
+            assert_eq!(ticks.skip(&mut skipped, now, max), delivered.count.into());
+            assert_eq!(skipped, delivered);
+        }
+    }
+
+    #[rstest]
+    #[case("@every 1ns", 1_000_000_000_000_000)]
+    #[case("@every 0s", 1)]
+    fn counts_the_ticks_of_tiny_intervals(#[case] schedule: &str, #[case] expected: u64) {
+        let ticks = ticks(spec(schedule, "", "", 0));
+        assert_eq!(ticks.due(Counter::default(), at(1_000_000)), expected);
     }
 
     /// Returns up to seven delivery times of a job, in seconds. Assumes that every delivery fails.

@@ -83,7 +83,12 @@ impl Limits {
             Priority::WorkflowStep => 85,
             Priority::WorkflowEvent => 90,
         };
-        self.quota.min(self.database_space()) / 100 * percent
+        self.space() / 100 * percent
+    }
+
+    /// Returns the size that the database can reach, in bytes.
+    pub fn space(self) -> u64 {
+        self.quota.min(self.database_space())
     }
 
     /// Returns true if the etcd member is too full to accept new work.
@@ -169,6 +174,12 @@ impl Estimate {
         self.estimates = [older, used];
         self.measured = used;
     }
+}
+
+/// Returns the used space at which a restore stops, given the size that the store can reach. The limit
+/// is below every [`Limits::soft_limit`], so that apps can still create jobs after that.
+pub fn restore_limit(space: u64) -> u64 {
+    space / 100 * 70
 }
 
 /// Returns the number of empty Raft log entries to append after a write of `bytes`, so that the

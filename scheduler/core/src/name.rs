@@ -17,7 +17,7 @@ pub const COUNTERS: &str = "dapr/counters/";
 /// Prefix of the etcd keys that store [`crate::record::Leadership`] records. The rest of the key is
 /// the replica's ID.
 pub const LEADERSHIP: &str = "dapr/leadership/";
-/// The etcd key that stores the unfinished [`crate::Restore`]. Dapr's scheduler does not have this
+/// The etcd key that stores the last [`crate::Restore`]. Dapr's scheduler does not have this
 /// key. It sorts shortly after [`JOBS`], so that one watch reports it in order with the jobs.
 pub const RESTORE: &str = "dapr/restore";
 /// Prefix of the actor types that daprd uses for workflows. Each type continues with

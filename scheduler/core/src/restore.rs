@@ -1,13 +1,15 @@
 //! Marks the jobs of a restore, so that they do not fire until the restore has finished.
 //!
-//! The store records one unfinished [`Restore`] at most. Each restored job carries that restore's
-//! ID. All other jobs keep firing, including those in the same namespace.
+//! The store records only the last [`Restore`]. Each restored job carries that restore's ID. Until
+//! the restore has finished, its jobs are *held*: they do not fire, and do not exist for apps. All
+//! other jobs keep firing, including those in the same namespace.
+
+pub mod plan;
+pub mod workflow;
 
 use prost::Message;
 
-use crate::name;
-
-/// An unfinished restore, as the store records it.
+/// The last restore, as the store records it.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Restore {
     /// A random number. It differs even if the same backup is restored twice.
@@ -19,6 +21,12 @@ pub struct Restore {
     /// True if the restore's jobs are being deleted. The store then accepts no more of them.
     #[prost(bool, tag = "3")]
     pub is_aborted: bool,
+    /// True if the restore deletes and overwrites existing jobs.
+    #[prost(bool, tag = "4")]
+    pub is_replacing: bool,
+    /// The time at which the restore released its jobs, in Unix seconds.
+    #[prost(int64, optional, tag = "5")]
+    pub finished_at: Option<i64>,
 }
 
 /// The field that a restore adds to a [`crate::record::Job`]. Dapr's scheduler ignores it.
@@ -31,6 +39,16 @@ struct Restored {
 // === impl Restore ===
 
 impl Restore {
+    /// Returns true while the restore stores or deletes its jobs, which are then held.
+    pub fn is_unfinished(&self) -> bool {
+        self.is_aborted || self.finished_at.is_none()
+    }
+
+    /// Returns the ID that marks the held jobs, or `None` if the restore has finished.
+    pub fn held_id(&self) -> Option<u64> {
+        self.is_unfinished().then_some(self.id)
+    }
+
     /// Marks an encoded job as a part of this restore.
     pub fn mark(&self, record: &mut Vec<u8>) {
         // Appending keeps fields that this release does not know. If a field occurs twice, the last
@@ -42,41 +60,22 @@ impl Restore {
     pub fn includes(&self, record: &[u8]) -> bool {
         id_of(record) == Some(self.id)
     }
-}
 
-/// Returns true if the job with this composed name is a step of a workflow that daprd carries out
-/// even if the workflow has moved on: an activity, its result, or a termination.
-///
-/// daprd matches a result to its activity by a number that every new run of the workflow reuses
-/// (`pkg/actors/targets/workflow/orchestrator/add.go`). Wake-ups do no harm, and timers name their
-/// run.
-pub fn is_workflow_step(composed: &str) -> bool {
-    let plain = composed.rsplit("||").next().unwrap_or_default();
-    let steps = ["run-activity", "activity-result-", "cascade-terminate"];
-    name::is_workflow(composed) && steps.iter().any(|step| plain.starts_with(step))
+    /// Returns true if this restore holds the encoded job.
+    pub fn holds(&self, record: &[u8]) -> bool {
+        self.is_unfinished() && self.includes(record)
+    }
 }
 
 /// Returns the ID of the last restore that has stored the encoded job.
-pub(crate) fn id_of(record: &[u8]) -> Option<u64> {
+pub fn id_of(record: &[u8]) -> Option<u64> {
     Restored::decode(record).ok()?.id
 }
 
 #[cfg(test)]
 mod tests {
-    use rstest::rstest;
-
     use super::*;
     use crate::record::Job;
-
-    #[rstest]
-    #[case("dapr.internal.ns.app.activity||order::2::0||run-activity", true)]
-    #[case("dapr.internal.ns.app.workflow||order||activity-result-abc", true)]
-    #[case("dapr.internal.ns.app.workflow||order||timer-3", false)]
-    #[case("cart||1||run-activity", false)]
-    fn recognizes_the_steps_of_workflows(#[case] reminder: &str, #[case] expected: bool) {
-        let composed = format!("actorreminder||ns||{reminder}");
-        assert_eq!(is_workflow_step(&composed), expected);
-    }
 
     #[test]
     fn a_job_belongs_only_to_its_last_restore_and_is_otherwise_unchanged() {

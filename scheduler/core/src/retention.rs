@@ -4,6 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 
 /// How long a backup from before a large loss of jobs is kept.
 const GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(30 * 24);
+/// Number of the newest backups that are kept even if the next backup does not fit.
+const MIN_KEPT: usize = 2;
 
 /// The properties of a backup that determine how long it is kept.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +39,14 @@ pub fn expired(backups: &[Backup], keep: usize, now: Timestamp) -> Vec<usize> {
         most_in_newer = most_in_newer.max(backup.jobs);
     }
     expired
+}
+
+/// Returns the position of the backup to delete if the volume has no room for the next one.
+/// `backups` must begin with the newest backup.
+///
+/// That is the oldest backup, except for the newest two and those from before a large loss of jobs.
+pub fn expendable(backups: &[Backup], now: Timestamp) -> Option<usize> {
+    expired(backups, MIN_KEPT, now).pop()
 }
 
 #[cfg(test)]

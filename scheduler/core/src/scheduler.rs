@@ -70,7 +70,8 @@ impl Scheduler {
             Event::Page(page) => self.add_page(now, page),
             Event::Restore(restore) => {
                 self.engine.set_restore(restore);
-                self.horizon.refresh();
+                let evicted = self.horizon.refresh(now);
+                self.evict(evicted);
             }
             Event::Put(job) => self.put(job),
             Event::Deleted { name } => {

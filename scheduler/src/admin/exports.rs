@@ -21,6 +21,7 @@ use crate::{
 pub(crate) struct Exporter {
     store: Store,
     usage: Arc<Mutex<Usage>>,
+    installation: String,
     /// Set if callers must be authorized by their SPIFFE ID.
     security: Option<Security>,
 }
@@ -29,10 +30,11 @@ pub(crate) struct Exporter {
 
 impl Exporter {
     /// Creates the service for the admin endpoint, on which every caller is an administrator.
-    pub(crate) fn new(store: Store, usage: Arc<Mutex<Usage>>) -> Self {
+    pub(crate) fn new(store: Store, usage: Arc<Mutex<Usage>>, installation: String) -> Self {
         Self {
             store,
             usage,
+            installation,
             security: None,
         }
     }
@@ -57,7 +59,8 @@ impl Exports for Exporter {
         if let Some(security) = &self.security {
             security.authorize_backups(&request)?;
         }
-        if in_time(self.store.restore()).await?.is_some() {
+        let restore = in_time(self.store.restore()).await?;
+        if restore.is_some_and(|restore| restore.is_unfinished()) {
             return Err(Status::failed_precondition(
                 "a restore is unfinished, so a backup would be incomplete; wait for the restore, \
                  resume it, or run `trilby scheduler abort-restore`",
@@ -65,11 +68,13 @@ impl Exports for Exporter {
         }
         tracing::info!("exporting all jobs for a backup");
         let expected_jobs = self.usage.lock().jobs() as u64;
-        let mut stored = self.store.export();
+        let mut stored = self.store.export("");
+        let installation = self.installation.clone();
         let responses = try_stream! {
+            yield ExportResponse { jobs: Vec::new(), expected_jobs, installation };
             while let Some(jobs) = in_time(stored.try_next()).await? {
                 for jobs in batches(jobs.into_iter().map(exported)) {
-                    yield ExportResponse { jobs, expected_jobs };
+                    yield ExportResponse { jobs, expected_jobs, installation: String::new() };
                 }
             }
         };

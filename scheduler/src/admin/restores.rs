@@ -2,23 +2,30 @@
 //!
 //! All state of a restore is in the store, so each call can go to any replica.
 
-use std::{convert::Infallible, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, time::Duration};
 
 use async_stream::try_stream;
 use futures::{
     StreamExt, TryStreamExt,
-    future::ready,
     stream::{self, BoxStream},
 };
 use tokio::time::sleep;
 use tonic::{Request, Response, Status};
 use trilby_k8s::PodEvents;
 use trilby_proto::backup::v1::{
-    self as api, AbortRequest, AbortResponse, BeginRequest, BeginResponse, FinishResponse,
-    ImportRequest, ImportResponse, restores_server::Restores,
+    self as api, AbortResponse, BeginRequest, BeginResponse, FinishResponse, ImportRequest,
+    ImportResponse, InspectRequest, InspectResponse, JobSummary, ScanRequest, ScanResponse,
+    restores_server::Restores,
 };
+use trilby_runtime::now;
+use trilby_scheduler_backup::batches;
 use trilby_scheduler_core::{
-    Restore, StoredJob, Version, Write, commit_queue::MAX_WRITES, engine::Change, name,
+    Restore, StoredJob, Version, Write,
+    commit_queue::MAX_WRITES,
+    engine::Change,
+    name,
+    restore::{id_of, plan::progress},
+    usage::size,
 };
 
 use super::deadline::in_time;
@@ -37,6 +44,7 @@ const CHECK_INTERVAL: Duration = Duration::from_mins(10);
 #[derive(Debug)]
 pub(super) struct Restorer {
     store: Store,
+    installation: String,
 }
 
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -44,7 +52,10 @@ type RpcResult<T> = Result<Response<T>, Status>;
 /// Reports a restore that is unfinished when this replica starts, or for longer than
 /// [`CHECK_INTERVAL`]. Repeats the report.
 pub(crate) async fn report_unfinished_restores(store: Store, pod_events: PodEvents) -> Infallible {
-    let read = async || in_time(store.restore()).await.ok().flatten();
+    let read = async || {
+        let last = in_time(store.restore()).await.ok().flatten();
+        last.filter(Restore::is_unfinished)
+    };
     let mut previous = read().await;
     loop {
         let current = read().await;
@@ -56,11 +67,35 @@ pub(crate) async fn report_unfinished_restores(store: Store, pod_events: PodEven
     }
 }
 
-fn running(restore: api::Restore) -> Restore {
+fn from_api(restore: api::Restore) -> Restore {
     Restore {
         id: restore.id,
         source: restore.source,
-        is_aborted: false,
+        is_aborted: restore.is_aborted,
+        is_replacing: restore.is_replacing,
+        finished_at: restore.finished_at,
+    }
+}
+
+fn to_api(restore: Restore) -> api::Restore {
+    api::Restore {
+        id: restore.id,
+        source: restore.source,
+        is_aborted: restore.is_aborted,
+        is_replacing: restore.is_replacing,
+        finished_at: restore.finished_at,
+    }
+}
+
+fn summary(job: StoredJob) -> JobSummary {
+    let counter = progress(&job.value, &job.counter.unwrap_or_default().value);
+    JobSummary {
+        revision: job.revision,
+        partition_id: counter.job_partition_id,
+        ticks: counter.count,
+        bytes: size(&job.name, &job.value) as u64,
+        restore_id: id_of(&job.value),
+        name: job.name,
     }
 }
 
@@ -68,77 +103,113 @@ fn ended() -> Status {
     Status::aborted("another command has begun, finished or aborted a restore")
 }
 
+/// Checks that a restore of `source` may continue the unfinished restore.
+fn check_resumable(unfinished: &Restore, source: &str) -> Result<(), Status> {
+    if unfinished.is_aborted {
+        return Err(Status::failed_precondition(
+            "an earlier restore is being aborted; if `trilby scheduler abort-restore` is no \
+             longer running, run it again",
+        ));
+    }
+    if unfinished.source != source {
+        return Err(Status::failed_precondition(format!(
+            "the restore of {} is unfinished; run it again with the same file and flags, or run \
+             `trilby scheduler abort-restore`",
+            unfinished.source
+        )));
+    }
+    Ok(())
+}
+
 // === impl Restorer ===
 
 impl Restorer {
-    pub(super) fn new(store: Store) -> Self {
-        Self { store }
+    pub(super) fn new(store: Store, installation: String) -> Self {
+        Self {
+            store,
+            installation,
+        }
     }
 
-    /// Checks that the restore is possible, and records it unless the request is a dry run.
-    async fn start(&self, request: BeginRequest) -> Result<Restore, Status> {
-        for namespace in &request.empty_namespaces {
-            if self.has_jobs(namespace).await? {
-                return Err(Status::already_exists(format!(
-                    "namespace {namespace} already has jobs"
-                )));
-            }
-        }
-        in_time(self.store.check_space(request.bytes)).await?;
-        let restore = Restore {
-            id: rand::random(),
-            source: request.source,
-            is_aborted: false,
-        };
-        if !request.dry_run {
-            swap(&self.store, None, Some(&restore)).await?;
-            tracing::info!(source = restore.source, "began a restore");
-        }
-        Ok(restore)
-    }
-
-    async fn has_jobs(&self, namespace: &str) -> Result<bool, Status> {
-        let stored = name::of_namespace(namespace).map(|prefix| self.store.list(&prefix));
-        let batches = stream::iter(stored).flatten();
-        in_time(batches.try_any(|jobs| ready(!jobs.is_empty()))).await
+    /// Fails unless the store's last restore is `expected`.
+    async fn check_current(&self, expected: &Restore) -> Result<(), Status> {
+        let is_current = in_time(self.store.restore()).await?.as_ref() == Some(expected);
+        is_current.then_some(()).ok_or_else(ended)
     }
 }
 
 #[tonic::async_trait]
 impl Restores for Restorer {
     type AbortStream = BoxStream<'static, Result<AbortResponse, Status>>;
+    type ScanStream = BoxStream<'static, Result<ScanResponse, Status>>;
+
+    async fn inspect(&self, _: Request<InspectRequest>) -> RpcResult<InspectResponse> {
+        Ok(Response::new(InspectResponse {
+            installation: self.installation.clone(),
+            restore: in_time(self.store.restore()).await?.map(to_api),
+        }))
+    }
+
+    async fn scan(&self, request: Request<ScanRequest>) -> RpcResult<Self::ScanStream> {
+        let namespaces = request.get_ref().namespaces.iter();
+        let mut prefixes: BTreeSet<_> =
+            namespaces.flat_map(|one| name::of_namespace(one)).collect();
+        if prefixes.is_empty() {
+            prefixes.insert(String::new());
+        }
+        let store = self.store.clone();
+        let mut stored = stream::iter(prefixes).flat_map(move |prefix| store.export(&prefix));
+        let responses = try_stream! {
+            while let Some(jobs) = in_time(stored.try_next()).await? {
+                for jobs in batches(jobs.into_iter().map(summary)) {
+                    yield ScanResponse { jobs };
+                }
+            }
+        };
+        Ok(Response::new(responses.boxed()))
+    }
 
     async fn begin(&self, request: Request<BeginRequest>) -> RpcResult<BeginResponse> {
         let request = request.into_inner();
-        let unfinished = in_time(self.store.restore()).await?;
+        let last = in_time(self.store.restore()).await?;
+        let unfinished = last.clone().filter(Restore::is_unfinished);
+        if let Some(unfinished) = &unfinished {
+            check_resumable(unfinished, &request.source)?;
+        }
+        if request.bytes > 0 {
+            in_time(self.store.check_space(request.bytes)).await?;
+        }
         let is_resumed = unfinished.is_some();
-        let Restore { id, source, .. } = match unfinished {
-            None => self.start(request).await?,
-            Some(restore) if restore.is_aborted => {
-                return Err(Status::failed_precondition(
-                    "an earlier restore is being aborted; if `trilby scheduler abort-restore` is \
-                     no longer running, run it again",
-                ));
-            }
-            Some(restore) if restore.source != request.source => {
-                return Err(Status::failed_precondition(format!(
-                    "the restore of {} is unfinished; run it again with the same file and \
-                     flags, or run `trilby scheduler abort-restore`",
-                    restore.source
-                )));
-            }
-            Some(restore) => restore,
-        };
+        let restore = unfinished.unwrap_or_else(|| Restore {
+            id: rand::random(),
+            source: request.source,
+            is_replacing: request.is_replacing,
+            ..Restore::default()
+        });
+        if !is_resumed && !request.dry_run {
+            swap(&self.store, last.as_ref(), Some(&restore)).await?;
+            tracing::info!(source = restore.source, "began a restore");
+        }
         Ok(Response::new(BeginResponse {
-            restore: Some(api::Restore { id, source }),
+            restore: Some(to_api(restore)),
             is_resumed,
         }))
     }
 
     async fn import(&self, request: Request<ImportRequest>) -> RpcResult<ImportResponse> {
-        let ImportRequest { restore, jobs } = request.into_inner();
-        let restore = running(restore.unwrap_or_default());
-        let imports = stream::iter(jobs).map(|job| self.store.import(&restore, job));
+        let request = request.into_inner();
+        let restore = from_api(request.restore.unwrap_or_default());
+        let sizes = request.jobs.iter().map(|job| size(&job.name, &job.record));
+        let freed = request.obsolete.iter().map(|job| job.bytes).sum();
+        let growth = (sizes.sum::<usize>() as u64).saturating_sub(freed);
+        if growth > 0 {
+            in_time(self.store.check_space(growth)).await?;
+        }
+        if !request.obsolete.is_empty() {
+            self.check_current(&restore).await?;
+            delete_unless_modified(&self.store, &request.obsolete).await?;
+        }
+        let imports = stream::iter(request.jobs).map(|job| self.store.import(&restore, job));
         let mut results = imports.buffer_unordered(CONCURRENCY);
         let mut skipped = 0;
         while let Some(result) = in_time(results.try_next()).await? {
@@ -152,43 +223,36 @@ impl Restores for Restorer {
     }
 
     async fn finish(&self, request: Request<api::Restore>) -> RpcResult<FinishResponse> {
-        let restore = running(request.into_inner());
-        // The swap alone would also succeed if the restore had been aborted completely.
-        if in_time(self.store.restore()).await?.as_ref() != Some(&restore) {
-            return Err(ended());
-        }
-        swap(&self.store, Some(&restore), None).await?;
+        let restore = from_api(request.into_inner());
+        let finished = Restore {
+            finished_at: Some(now().as_second()),
+            ..restore.clone()
+        };
+        swap(&self.store, Some(&restore), Some(&finished)).await?;
         tracing::info!(source = restore.source, "finished a restore");
         Ok(Response::new(FinishResponse {}))
     }
 
-    async fn abort(&self, request: Request<AbortRequest>) -> RpcResult<Self::AbortStream> {
-        let dry_run = request.get_ref().dry_run;
-        let store = self.store.clone();
-        let restore = in_time(store.restore()).await?;
-        let restore = restore.ok_or_else(|| Status::not_found("there is no unfinished restore"))?;
+    async fn abort(&self, request: Request<api::Restore>) -> RpcResult<Self::AbortStream> {
+        let restore = from_api(request.into_inner());
         let aborted = Restore {
             is_aborted: true,
             ..restore.clone()
         };
-        if !dry_run {
-            swap(&store, Some(&restore), Some(&aborted)).await?;
-        }
+        let store = self.store.clone();
+        swap(&store, Some(&restore), Some(&aborted)).await?;
         let responses = try_stream! {
-            let mut response = AbortResponse { source: restore.source.clone(), jobs: 0 };
-            let mut stored = store.list("");
+            let mut response = AbortResponse::default();
+            let mut stored = store.export("");
             while let Some(mut jobs) = in_time(stored.try_next()).await? {
                 jobs.retain(|job| restore.includes(&job.value));
-                if !dry_run {
-                    delete_unless_modified(&store, &jobs).await?;
-                }
+                let jobs: Vec<_> = jobs.into_iter().map(summary).collect();
+                delete_unless_modified(&store, &jobs).await?;
                 response.jobs += jobs.len() as u64;
-                yield response.clone();
+                yield response;
             }
-            if !dry_run {
-                swap(&store, Some(&aborted), None).await?;
-                tracing::info!(source = restore.source, "aborted a restore");
-            }
+            swap(&store, Some(&aborted), None).await?;
+            tracing::info!(source = restore.source, "aborted a restore");
         };
         Ok(Response::new(responses.boxed()))
     }
@@ -203,8 +267,8 @@ async fn swap(
     is_swapped.then_some(()).ok_or_else(ended)
 }
 
-async fn delete_unless_modified(store: &Store, jobs: &[StoredJob]) -> Result<(), Status> {
-    let finish = |job: &StoredJob| Write {
+async fn delete_unless_modified(store: &Store, jobs: &[JobSummary]) -> Result<(), Status> {
+    let finish = |job: &JobSummary| Write {
         version: Version {
             revision: job.revision,
             name: job.name.as_str().into(),
@@ -213,7 +277,12 @@ async fn delete_unless_modified(store: &Store, jobs: &[StoredJob]) -> Result<(),
     };
     for jobs in jobs.chunks(MAX_WRITES) {
         let writes: Vec<_> = jobs.iter().map(finish).collect();
-        in_time(store.advance(&writes)).await?;
+        if in_time(store.advance(&writes)).await?.contains(&None) {
+            return Err(Status::unavailable(
+                "the store refused to delete a job; check the scheduler's log and the locks in the \
+                 database",
+            ));
+        }
     }
     Ok(())
 }

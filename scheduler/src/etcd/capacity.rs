@@ -8,7 +8,7 @@ use tonic::Status;
 use trilby_proto::etcd::StatusRequest;
 use trilby_scheduler_core::{
     Priority,
-    maintenance::{Estimate, Limits, Sample, padding},
+    maintenance::{Estimate, Limits, Sample, padding, restore_limit},
 };
 
 use super::{Client, data_dir};
@@ -34,6 +34,31 @@ pub(crate) struct Capacity {
 struct State {
     limits: Limits,
     estimate: Estimate,
+}
+
+/// Works like [`Capacity::check_restore`] for the in-process store. The size of an external etcd is
+/// unknown, so it always passes.
+///
+/// # Errors
+/// Returns `RESOURCE_EXHAUSTED` if the jobs do not fit.
+pub(crate) fn check_in_process_restore(etcd: &Client, bytes: u64) -> Result<(), Status> {
+    let store = etcd.in_process.as_ref();
+    store.map_or(Ok(()), |store| {
+        check_restore(bytes, store.used(), store.space())
+    })
+}
+
+fn check_restore(bytes: u64, used: u64, space: u64) -> Result<(), Status> {
+    let limit = restore_limit(space);
+    if used.saturating_add(bytes) < limit {
+        return Ok(());
+    }
+    let [bytes, used, limit] = [bytes, used, limit].map(|size| size.div_ceil(1024 * 1024));
+    Err(Status::resource_exhausted(format!(
+        "the store has no room for {bytes} MiB of restored jobs: it uses {used} MiB, and a restore \
+         stops at {limit} MiB so that apps can still create jobs; increase --etcd-space-quota or \
+         the volume, or restore fewer namespaces"
+    )))
 }
 
 // === impl Capacity ===
@@ -68,7 +93,12 @@ impl Capacity {
     /// # Errors
     /// Returns `RESOURCE_EXHAUSTED` if the member has reached the soft limit for `priority`.
     pub(crate) async fn admit(&self, bytes: usize, priority: Priority) -> Result<(), Status> {
-        self.check(0, priority).await?;
+        if !self.has_room(priority) {
+            self.remeasure().await;
+            if !self.has_room(priority) {
+                return Err(Status::resource_exhausted(self.explanation()));
+            }
+        }
         self.state.lock().estimate.admit(bytes as u64);
         for _ in 0..padding(bytes, self.bytes_per_log_entry) {
             // The queue is closed only while the process exits.
@@ -77,18 +107,14 @@ impl Capacity {
         Ok(())
     }
 
-    /// Checks that the member stays below the soft limit for `priority` if it grows by `bytes`.
+    /// Checks that the member stays below the limit for restores if it grows by `bytes`.
     ///
     /// # Errors
     /// Returns `RESOURCE_EXHAUSTED` if it does not.
-    pub(crate) async fn check(&self, bytes: u64, priority: Priority) -> Result<(), Status> {
-        if !self.fits(bytes, priority) {
-            self.remeasure().await;
-            if !self.fits(bytes, priority) {
-                return Err(Status::resource_exhausted(self.explanation()));
-            }
-        }
-        Ok(())
+    pub(crate) async fn check_restore(&self, bytes: u64) -> Result<(), Status> {
+        self.remeasure().await;
+        let state = self.state.lock();
+        check_restore(bytes, state.estimate.used(), state.limits.space())
     }
 
     /// Returns the error message for a full store. The message starts with etcd's own error text,
@@ -132,9 +158,9 @@ impl Capacity {
         Ok((sample, state.limits))
     }
 
-    fn fits(&self, bytes: u64, priority: Priority) -> bool {
+    fn has_room(&self, priority: Priority) -> bool {
         let state = self.state.lock();
-        state.estimate.used().saturating_add(bytes) < state.limits.soft_limit(priority)
+        state.estimate.used() < state.limits.soft_limit(priority)
     }
 
     /// Measures the member immediately to detect freed space. Concurrent callers share one

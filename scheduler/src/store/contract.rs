@@ -18,9 +18,7 @@ use super::{Import, JobStore, exported};
 
 /// Returns the jobs whose names start with `prefix`, with their progress.
 async fn list(store: &dyn JobStore, prefix: &str) -> Vec<StoredJob> {
-    let mut jobs: Vec<_> = store.export().try_concat().await.unwrap();
-    jobs.retain(|job| job.name.starts_with(prefix));
-    jobs
+    store.export(prefix).try_concat().await.unwrap()
 }
 
 async fn names(store: &dyn JobStore) -> Vec<String> {
@@ -63,6 +61,13 @@ fn restore(id: u64) -> Restore {
     Restore {
         id,
         ..Restore::default()
+    }
+}
+
+fn finished(restore: &Restore) -> Restore {
+    Restore {
+        finished_at: Some(1),
+        ..restore.clone()
     }
 }
 
@@ -220,13 +225,53 @@ async fn import_keeps_progress_and_existing_jobs_and_ends_with_its_restore(
                 assert_eq!(import("restored").await, Import::Stored);
                 assert_eq!(import("existing").await, Import::NameTaken);
             }
-            store.swap_restore(Some(&restore), None).await.unwrap();
+            let last = finished(&restore);
+            store
+                .swap_restore(Some(&restore), Some(&last))
+                .await
+                .unwrap();
+            assert_eq!(store.restore().await.unwrap(), Some(last));
             assert_eq!(import("late").await, Import::RestoreEnded);
 
             let [kept, restored] = list(&*store, "").await.try_into().unwrap();
             assert_eq!(exported(kept), exported(existing));
             assert!(restore.includes(&restored.value));
             assert_eq!(exported(restored).progress, backed_up("").progress);
+        })
+        .await;
+}
+
+#[rstest]
+#[tokio::test]
+async fn restored_jobs_exist_for_apps_only_after_the_restore(
+    #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
+) {
+    backend
+        .test(async |store| {
+            let restore = restore(1);
+            let create = async |name| store.create(name, "new".into(), NewWork).await.unwrap();
+            let listed = async || {
+                let jobs: Vec<_> = store.list("").try_concat().await.unwrap();
+                jobs.into_iter().map(|job| job.name).collect::<Vec<_>>()
+            };
+            store.swap_restore(None, Some(&restore)).await.unwrap();
+            for name in ["created", "held"] {
+                store.import(&restore, backed_up(name)).await.unwrap();
+            }
+            assert_eq!(store.get("held").await.unwrap(), None);
+            assert!(create("created").await);
+            assert_eq!(listed().await, ["created"]);
+            let [created, _] = list(&*store, "").await.try_into().unwrap();
+            assert_eq!((&*created.value, created.counter), (&b"new"[..], None));
+
+            let last = finished(&restore);
+            store
+                .swap_restore(Some(&restore), Some(&last))
+                .await
+                .unwrap();
+            assert!(!create("held").await);
+            assert!(store.get("held").await.unwrap().is_some());
+            assert_eq!(listed().await, ["created", "held"]);
         })
         .await;
 }

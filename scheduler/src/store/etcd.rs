@@ -8,6 +8,7 @@
 //! revision (docs/adr/0018).
 
 mod feed;
+mod held;
 mod keys;
 mod membership;
 mod migration;
@@ -20,7 +21,7 @@ mod restore;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -41,7 +42,7 @@ use self::{
 };
 use super::{Batches, Import, JobStore, Mark, Member, Subscribers};
 use crate::etcd::{
-    Capacity, Client, Pages,
+    Capacity, Client, Pages, check_in_process_restore,
     request::{delete, expect, first_key, get, nested, put, unmodified_since},
 };
 
@@ -73,7 +74,7 @@ pub(crate) struct EtcdStore {
 impl JobStore for EtcdStore {
     async fn create(&self, name: &str, record: Bytes, priority: Priority) -> Result<bool, Status> {
         self.admit(&record, priority).await?;
-        self.etcd.create(job_key(name), record, 0).await
+        held::create(&self.etcd, name, record).await
     }
 
     async fn replace(&self, name: &str, record: Bytes, priority: Priority) -> Result<(), Status> {
@@ -82,8 +83,7 @@ impl JobStore for EtcdStore {
     }
 
     async fn get(&self, name: &str) -> Result<Option<Bytes>, Status> {
-        let found = self.etcd.get(job_key(name)).await?;
-        Ok(found.map(|found| found.value))
+        held::get(&self.etcd, name).await
     }
 
     async fn delete(&self, name: &str) -> Result<(), Status> {
@@ -92,11 +92,15 @@ impl JobStore for EtcdStore {
     }
 
     fn list(&self, prefix: &str) -> Batches {
-        read::without_progress(&self.etcd, prefix, self.page_keys(prefix)).boxed()
+        let etcd = self.etcd.clone();
+        let pages = read::without_progress(&etcd, prefix, self.page_keys(prefix));
+        pages
+            .and_then(move |jobs| held::omit(etcd.clone(), jobs))
+            .boxed()
     }
 
-    fn export(&self) -> Batches {
-        read::all(self.etcd.clone(), self.page_keys("")).boxed()
+    fn export(&self, prefix: &str) -> Batches {
+        read::with_progress(self.etcd.clone(), prefix, self.page_keys(prefix)).boxed()
     }
 
     async fn mark(&self) -> Result<Mark, Status> {
@@ -129,8 +133,8 @@ impl JobStore for EtcdStore {
 
     async fn check_space(&self, bytes: u64) -> Result<(), Status> {
         match &self.capacity {
-            Some(capacity) => capacity.check(bytes, Priority::NewWork).await,
-            None => Ok(()),
+            Some(capacity) => capacity.check_restore(bytes).await,
+            None => check_in_process_restore(&self.etcd, bytes),
         }
     }
 

@@ -57,6 +57,7 @@ use self::{
     operation::{Operation, Reply},
     pool::Pool,
     role::{Role, Roles},
+    rows::Held,
     session::Session,
     writes::Writes,
 };
@@ -182,7 +183,8 @@ impl JobStore for PostgresStore {
 
     async fn get(&self, name: &str) -> Result<Option<Bytes>, Status> {
         let statement =
-            "SELECT (SELECT record FROM trilby.list($1, $1 || decode('00', 'hex'), 1, 1))";
+            "SELECT (SELECT record FROM trilby.list($1, $1 || decode('00', 'hex'), 1, 1)
+            WHERE NOT trilby.is_held(queue))";
         let rows = self
             .pool
             .query(statement, &[(&name.as_bytes(), Type::BYTEA)])
@@ -199,11 +201,11 @@ impl JobStore for PostgresStore {
     }
 
     fn list(&self, prefix: &str) -> Batches {
-        rows::list(self.pool.clone(), prefix)
+        rows::list(self.pool.clone(), prefix, Held::Omit)
     }
 
-    fn export(&self) -> Batches {
-        self.list("")
+    fn export(&self, prefix: &str) -> Batches {
+        rows::list(self.pool.clone(), prefix, Held::Include)
     }
 
     /// A standby waits until it is the leader, because only then can it use the mark.
@@ -271,7 +273,10 @@ impl JobStore for PostgresStore {
                 "SELECT trilby.swap_restore($1, $2, $3)",
                 &[
                     (&current.map(Message::encode_to_vec), Type::BYTEA),
-                    (&next.map(|next| next.id.cast_signed()), Type::INT8),
+                    (
+                        &next.and_then(Restore::held_id).map(u64::cast_signed),
+                        Type::INT8,
+                    ),
                     (&state, Type::BYTEA),
                 ],
             )

@@ -35,6 +35,16 @@ impl Handle {
         Ok(self.0.transact(request).await?)
     }
 
+    /// Returns an estimate of the disk space that new keys cannot reuse, in bytes.
+    pub fn used(&self) -> u64 {
+        self.0.shared.space.used()
+    }
+
+    /// Returns the size that the store's file can reach before the store is full, in bytes.
+    pub fn space(&self) -> u64 {
+        self.0.shared.space.limit()
+    }
+
     /// Watches a range of keys. The stream ends after a response with `canceled` set.
     pub fn watch(&self, request: WatchCreateRequest) -> BoxStream<'static, WatchResponse> {
         responses(self.0.shared.clone(), request).boxed()

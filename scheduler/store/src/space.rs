@@ -14,7 +14,7 @@ use std::{
 
 use redb::{BackendError, StorageBackend, backends::FileBackend};
 use rustix::{
-    fs::{FallocateFlags, fallocate},
+    fs::{FallocateFlags, fallocate, fstatvfs},
     io::Errno,
 };
 
@@ -24,6 +24,8 @@ const RESERVE: u64 = 32 * 1024 * 1024;
 /// Number of bytes to release from the reserve file at a time. The amount is small, because other
 /// processes can take the released space.
 const STEP: u64 = 1024 * 1024;
+/// The largest usual ratio of the pages that hold keys to the size of those keys.
+const MAX_OVERHEAD: u64 = 3;
 /// The unit of `st_blocks`, in bytes.
 const BLOCK: u64 = 512;
 
@@ -70,6 +72,22 @@ impl Space {
     /// Returns the size of all keys, in bytes, without reading the file.
     pub(crate) fn in_use(&self) -> i64 {
         self.in_use.load(Relaxed)
+    }
+
+    /// Returns an estimate of the part of the file that new keys cannot reuse, in bytes. After deletes,
+    /// most of the file can be free pages.
+    pub(crate) fn used(&self) -> u64 {
+        let keys = self.in_use().unsigned_abs();
+        self.size().min(keys.saturating_mul(MAX_OVERHEAD))
+    }
+
+    /// Returns the size that the quota and the disk allow for the file, in bytes.
+    pub(crate) fn limit(&self) -> u64 {
+        let disk = fstatvfs(&self.reserve).ok();
+        // Some file systems, such as ramfs, report a size of 0.
+        let disk = disk.filter(|disk| disk.f_blocks > 0);
+        let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        self.quota.min(self.size().saturating_add(free))
     }
 
     /// Records that the size of all keys has changed by this many bytes.

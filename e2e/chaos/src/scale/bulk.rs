@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use prost::Message;
 use prost_types::{Any, Value};
 use trilby_proto::backup::v1::Job;
-use trilby_scheduler_backup::format::Encoder;
+use trilby_scheduler_backup::format::{Encoder, Header};
 use trilby_scheduler_core::{
     JobMetadata, Restore, Spec, name,
     record::{self, Counter, JobTargetMetadata, Target, TargetActorReminder, TargetJob},
@@ -34,22 +34,27 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// Writes a backup of [`DUE_JOB`] and `jobs` bulk jobs. Returns the size that the bulk jobs have in
 /// the scheduler's metrics, in bytes.
 ///
-/// The jobs are not sorted, so that etcd stores them in the same disorder as jobs that apps have
-/// created over time.
+/// The bulk jobs are not sorted, so that etcd stores them in the same disorder as jobs that apps have
+/// created over time. A restore needs the order only relative to the existing jobs, so the reminders
+/// come first, and [`DUE_JOB`] comes last.
 pub(super) fn write_backup(path: &Path, jobs: u64) -> Result<u64> {
     let now = Timestamp::now();
     let mut file = BufWriter::new(File::create(path)?);
-    let (mut encoder, header) = Encoder::new(now);
+    let (mut encoder, header) = Encoder::new(&Header {
+        time: now,
+        ..Header::default()
+    });
     file.write_all(&header)?;
-    file.write_all(&encoder.encode(&[due_job(now)?])?)?;
     let mut mark = Vec::new();
     Restore::default().mark(&mut mark);
     let mut bytes = 0;
-    for index in 0..jobs {
+    let reminders = (0..jobs).filter(|index| !is_one_shot(*index));
+    for index in reminders.chain((0..jobs).filter(|index| is_one_shot(*index))) {
         let job = bulk_job(index, now)?;
         bytes += usage::size(&job.name, &job.record) + mark.len();
         file.write_all(&encoder.encode(&[job])?)?;
     }
+    file.write_all(&encoder.encode(&[due_job(now)?])?)?;
     file.write_all(&encoder.finish())?;
     // Otherwise, the writeback would compete with the restore.
     file.into_inner()?.sync_all()?;
@@ -98,7 +103,7 @@ pub(super) fn bulk_job(index: u64, now: Timestamp) -> Result<Job> {
         r#"{{"customer":"{id}","plan":"standard","region":"eu-west-1","sequence":{index}}}"#
     );
     let next = now + DAY + DAY.mul_f64(rand::random());
-    if index.is_multiple_of(10) {
+    if is_one_shot(index) {
         let spec = Spec {
             due_time: Some(format!("{next:.0}")),
             payload: Some(job_payload(data)),
@@ -118,6 +123,10 @@ pub(super) fn bulk_job(index: u64, now: Timestamp) -> Result<Job> {
     let target = Target::Actor(TargetActorReminder { id, r#type });
     let metadata = metadata(&namespace, "accounts", target);
     job(&metadata, "check-status", spec, now, fired)
+}
+
+fn is_one_shot(index: u64) -> bool {
+    index.is_multiple_of(10)
 }
 
 fn job(

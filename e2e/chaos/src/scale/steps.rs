@@ -23,9 +23,15 @@ pub(super) async fn restore(cluster: &Cluster<'_>, file: &Path) -> Result<()> {
     let is_steady = async || steady::check_steady(cluster.history);
     cluster.wait(cluster.deadline(), is_steady).await?;
     rest(cluster).await;
+    let arguments = [
+        "restore",
+        "--merge",
+        "--missed-ticks=all",
+        "--other-installation",
+    ];
     let start = cluster.history.now();
     cluster
-        .trilby(FIRST_REPLICA, &["restore", "--merge"], Some(file))
+        .trilby(FIRST_REPLICA, &arguments, Some(file))
         .await?;
     report::time("duration of the restore", cluster.elapsed(start));
     sleep(AFTERMATH).await;
@@ -186,7 +192,7 @@ fn replace_all_but(cluster: &Cluster<'_>, survivor: Node) -> Result<()> {
 
 /// Fails unless a backup is intact and contains all bulk jobs. Deletes the backup.
 async fn check_bulk_jobs(cluster: &Cluster<'_>, file: &Path) -> Result<()> {
-    let arguments = ["restore", "--dry-run", "--merge"];
+    let arguments = ["restore", "--dry-run", "--merge", "--missed-ticks=skip"];
     let contents = cluster
         .trilby(FIRST_REPLICA, &arguments, Some(file))
         .await?;

@@ -3,6 +3,7 @@
 use std::{process::Command, time::Duration};
 
 use anyhow::Result;
+use jiff::Timestamp;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_cluster::{output, until};
@@ -18,6 +19,8 @@ use crate::cluster::{
 const STORED_JOB: &str = "/v1.0-alpha1/jobs/stored";
 const NEWER_JOB: &str = "/v1.0-alpha1/jobs/newer";
 const ENABLED: &str = "dapr_scheduler.backups.enabled=true";
+/// The example in the guide's commands.
+const TIME_OF_LOSS: &str = "2027-01-16T07:30:00Z";
 const DEADLINE: Duration = Duration::from_mins(3);
 
 /// Follows the guide for the control plane of one test.
@@ -43,16 +46,24 @@ fn jobs_survive_the_loss_of_most_and_of_all_volumes() {
         assert_jobs_work(apps, &[STORED_JOB, NEWER_JOB]);
 
         guide.withhold_volumes();
+        let loss = Timestamp::now().to_string();
+        let loss = (TIME_OF_LOSS, loss.as_str());
         guide.follow("Start an empty scheduler", &[]);
         guide.wait_for("has a quorum");
         install.ready().unwrap();
-        guide.follow("Restore all jobs", &[]);
+        guide.follow("Restore all jobs", &[loss]);
+        assert_jobs_work(apps, &[STORED_JOB]);
+
+        store(apps, NEWER_JOB);
+        let chart = guide.chart();
+        guide.follow("Replace outdated jobs", &[loss, ("charts/dapr", &chart)]);
         assert_jobs_work(apps, &[STORED_JOB]);
 
         guide.reinstall_without_jobs();
         assert!(guide.backups().unwrap().contains(&backup));
         store(apps, NEWER_JOB);
-        guide.follow("Restore one namespace", &[("shop", apps.kube.namespace())]);
+        let namespace = ("shop", apps.kube.namespace());
+        guide.follow("Restore one namespace", &[namespace, loss]);
         assert_jobs_work(apps, &[STORED_JOB, NEWER_JOB]);
         assert_eq!(restarts(apps), restarts_before);
     });
@@ -109,8 +120,8 @@ impl<'a> Guide<'a> {
 
     /// Enables scheduled backups, downloads the first one and returns its name.
     fn back_up(&self) -> String {
-        let chart = self.install.workspace.join("charts/dapr");
-        let chart = ("charts/dapr", chart.to_str().unwrap());
+        let chart = self.chart();
+        let chart = ("charts/dapr", chart.as_str());
         self.follow("Schedule backups", &[chart, (ENABLED, &self.values())]);
         let first = until("the first backup is taken", DEADLINE, || {
             Ok(self.backups()?.pop())
@@ -131,6 +142,11 @@ impl<'a> Guide<'a> {
         self.follow("Rebuild the scheduler", &[]);
         self.install.ready().unwrap();
         assert_ne!(events(self.install, "EtcdClusterRebuilt"), "");
+    }
+
+    fn chart(&self) -> String {
+        let chart = self.install.workspace.join("charts/dapr");
+        chart.to_str().unwrap().to_owned()
     }
 
     fn reinstall_without_jobs(&self) {

@@ -44,7 +44,7 @@ fn a_backup_restores_the_jobs_of_a_single_host() {
     fs::remove_dir_all(host.home().join("data/jobs")).unwrap();
     let _server = host.server();
     let printed = restore().unwrap();
-    assert!(printed.starts_with("Restored 1 job "), "{printed}");
+    assert!(printed.contains("\nRestored 1 job "), "{printed}");
     wait_until_readable("localhost");
 }
 

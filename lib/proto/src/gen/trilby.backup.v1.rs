@@ -21,6 +21,9 @@ pub struct ExportResponse {
     /// An estimate of the total number of jobs, or 0 if the replica has not counted them yet.
     #[prost(uint64, tag = "2")]
     pub expected_jobs: u64,
+    /// Text that identifies the control plane. It is set only in the first response.
+    #[prost(string, tag = "3")]
+    pub installation: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Restore {
@@ -29,15 +32,67 @@ pub struct Restore {
     /// Text that identifies the backup and the selected namespaces.
     #[prost(string, tag = "2")]
     pub source: ::prost::alloc::string::String,
+    /// True if the restore's jobs are being deleted.
+    #[prost(bool, tag = "3")]
+    pub is_aborted: bool,
+    /// True if the restore deletes and overwrites existing jobs.
+    #[prost(bool, tag = "4")]
+    pub is_replacing: bool,
+    /// The time at which the restore released its jobs, in Unix seconds.
+    #[prost(int64, optional, tag = "5")]
+    pub finished_at: ::core::option::Option<i64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectResponse {
+    /// Text that identifies the control plane.
+    #[prost(string, tag = "1")]
+    pub installation: ::prost::alloc::string::String,
+    /// The last restore, unless it was aborted completely.
+    #[prost(message, optional, tag = "2")]
+    pub restore: ::core::option::Option<Restore>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScanRequest {
+    /// If empty, all namespaces are selected.
+    #[prost(string, repeated, tag = "1")]
+    pub namespaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScanResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub jobs: ::prost::alloc::vec::Vec<JobSummary>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobSummary {
+    /// The composed name.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The number that identifies this version of the job in the store.
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+    /// The number that identifies this version of the job in a backup.
+    #[prost(uint64, tag = "3")]
+    pub partition_id: u64,
+    /// The number of ticks that the job has completed.
+    #[prost(uint32, tag = "4")]
+    pub ticks: u32,
+    /// The size of the name and the record.
+    #[prost(uint64, tag = "5")]
+    pub bytes: u64,
+    /// The ID of the last restore that has stored the job.
+    #[prost(fixed64, optional, tag = "6")]
+    pub restore_id: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BeginRequest {
     #[prost(string, tag = "1")]
     pub source: ::prost::alloc::string::String,
-    /// The namespaces that must have no jobs.
-    #[prost(string, repeated, tag = "2")]
-    pub empty_namespaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The total size of the jobs to restore.
+    /// True if the restore deletes and overwrites existing jobs.
+    #[prost(bool, tag = "2")]
+    pub is_replacing: bool,
+    /// The size by which the stored jobs will grow.
     #[prost(uint64, tag = "3")]
     pub bytes: u64,
     /// If true, the scheduler makes all checks but begins no restore.
@@ -57,6 +112,9 @@ pub struct ImportRequest {
     pub restore: ::core::option::Option<Restore>,
     #[prost(message, repeated, tag = "2")]
     pub jobs: ::prost::alloc::vec::Vec<Job>,
+    /// The jobs to delete first. A job that has changed since `Scan` returned it is kept.
+    #[prost(message, repeated, tag = "3")]
+    pub obsolete: ::prost::alloc::vec::Vec<JobSummary>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportResponse {
@@ -67,17 +125,8 @@ pub struct ImportResponse {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AbortRequest {
-    /// If true, the scheduler counts the jobs but changes nothing.
-    #[prost(bool, tag = "1")]
-    pub dry_run: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AbortResponse {
-    /// The source of the unfinished restore.
-    #[prost(string, tag = "1")]
-    pub source: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
+    #[prost(uint64, tag = "1")]
     pub jobs: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -236,7 +285,8 @@ pub mod exports_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Streams all jobs. A job that exists during the whole call is sent exactly once.
+        /// Streams all jobs in the order of their names. A job that exists during the whole call is sent
+        /// exactly once. There is at least one response.
         pub async fn export(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportRequest>,
@@ -282,7 +332,8 @@ pub mod exports_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams all jobs. A job that exists during the whole call is sent exactly once.
+        /// Streams all jobs in the order of their names. A job that exists during the whole call is sent
+        /// exactly once. There is at least one response.
         async fn export(
             &self,
             request: tonic::Request<super::ExportRequest>,
@@ -544,9 +595,59 @@ pub mod restores_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        pub async fn inspect(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InspectResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/trilby.backup.v1.Restores/Inspect",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("trilby.backup.v1.Restores", "Inspect"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Streams a summary of each job in the order of their names, including those of an unfinished
+        /// restore.
+        pub async fn scan(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScanRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ScanResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/trilby.backup.v1.Restores/Scan",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("trilby.backup.v1.Restores", "Scan"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// Begins a restore, or resumes an unfinished restore that has the same source. Fails with
-        /// FAILED_PRECONDITION if another restore is unfinished, with ALREADY_EXISTS if a namespace has
-        /// jobs, and with RESOURCE_EXHAUSTED if the jobs do not fit.
+        /// FAILED_PRECONDITION if another restore is unfinished, and with RESOURCE_EXHAUSTED if the jobs do
+        /// not fit.
         pub async fn begin(
             &mut self,
             request: impl tonic::IntoRequest<super::BeginRequest>,
@@ -569,7 +670,7 @@ pub mod restores_client {
             self.inner.unary(req, path, codec).await
         }
         /// Stores jobs, which do not fire until the restore finishes. This call can be repeated. Fails with
-        /// ABORTED if the restore is no longer running.
+        /// ABORTED if the restore is no longer running, and with RESOURCE_EXHAUSTED if the jobs do not fit.
         pub async fn import(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportRequest>,
@@ -613,11 +714,11 @@ pub mod restores_client {
                 .insert(GrpcMethod::new("trilby.backup.v1.Restores", "Finish"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes the jobs of the unfinished restore, and ends that restore. Streams the number of jobs
-        /// found so far. Fails with NOT_FOUND if there is no such restore.
+        /// Deletes the jobs that the last restore has stored and that no app has overwritten. Streams the
+        /// number of jobs deleted so far. Fails with ABORTED unless the restore is as `Inspect` returned it.
         pub async fn abort(
             &mut self,
-            request: impl tonic::IntoRequest<super::AbortRequest>,
+            request: impl tonic::IntoRequest<super::Restore>,
         ) -> std::result::Result<
             tonic::Response<tonic::codec::Streaming<super::AbortResponse>>,
             tonic::Status,
@@ -654,15 +755,31 @@ pub mod restores_server {
     /// Generated trait containing gRPC methods that should be implemented for use with RestoresServer.
     #[async_trait]
     pub trait Restores: std::marker::Send + std::marker::Sync + 'static {
+        async fn inspect(
+            &self,
+            request: tonic::Request<super::InspectRequest>,
+        ) -> std::result::Result<tonic::Response<super::InspectResponse>, tonic::Status>;
+        /// Server streaming response type for the Scan method.
+        type ScanStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ScanResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams a summary of each job in the order of their names, including those of an unfinished
+        /// restore.
+        async fn scan(
+            &self,
+            request: tonic::Request<super::ScanRequest>,
+        ) -> std::result::Result<tonic::Response<Self::ScanStream>, tonic::Status>;
         /// Begins a restore, or resumes an unfinished restore that has the same source. Fails with
-        /// FAILED_PRECONDITION if another restore is unfinished, with ALREADY_EXISTS if a namespace has
-        /// jobs, and with RESOURCE_EXHAUSTED if the jobs do not fit.
+        /// FAILED_PRECONDITION if another restore is unfinished, and with RESOURCE_EXHAUSTED if the jobs do
+        /// not fit.
         async fn begin(
             &self,
             request: tonic::Request<super::BeginRequest>,
         ) -> std::result::Result<tonic::Response<super::BeginResponse>, tonic::Status>;
         /// Stores jobs, which do not fire until the restore finishes. This call can be repeated. Fails with
-        /// ABORTED if the restore is no longer running.
+        /// ABORTED if the restore is no longer running, and with RESOURCE_EXHAUSTED if the jobs do not fit.
         async fn import(
             &self,
             request: tonic::Request<super::ImportRequest>,
@@ -678,11 +795,11 @@ pub mod restores_server {
             >
             + std::marker::Send
             + 'static;
-        /// Deletes the jobs of the unfinished restore, and ends that restore. Streams the number of jobs
-        /// found so far. Fails with NOT_FOUND if there is no such restore.
+        /// Deletes the jobs that the last restore has stored and that no app has overwritten. Streams the
+        /// number of jobs deleted so far. Fails with ABORTED unless the restore is as `Inspect` returned it.
         async fn abort(
             &self,
-            request: tonic::Request<super::AbortRequest>,
+            request: tonic::Request<super::Restore>,
         ) -> std::result::Result<tonic::Response<Self::AbortStream>, tonic::Status>;
     }
     /// Served by every scheduler replica on its admin endpoint.
@@ -762,6 +879,95 @@ pub mod restores_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
+                "/trilby.backup.v1.Restores/Inspect" => {
+                    #[allow(non_camel_case_types)]
+                    struct InspectSvc<T: Restores>(pub Arc<T>);
+                    impl<T: Restores> tonic::server::UnaryService<super::InspectRequest>
+                    for InspectSvc<T> {
+                        type Response = super::InspectResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Restores>::inspect(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InspectSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/trilby.backup.v1.Restores/Scan" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScanSvc<T: Restores>(pub Arc<T>);
+                    impl<
+                        T: Restores,
+                    > tonic::server::ServerStreamingService<super::ScanRequest>
+                    for ScanSvc<T> {
+                        type Response = super::ScanResponse;
+                        type ResponseStream = T::ScanStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScanRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Restores>::scan(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScanSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/trilby.backup.v1.Restores/Begin" => {
                     #[allow(non_camel_case_types)]
                     struct BeginSvc<T: Restores>(pub Arc<T>);
@@ -896,7 +1102,7 @@ pub mod restores_server {
                     struct AbortSvc<T: Restores>(pub Arc<T>);
                     impl<
                         T: Restores,
-                    > tonic::server::ServerStreamingService<super::AbortRequest>
+                    > tonic::server::ServerStreamingService<super::Restore>
                     for AbortSvc<T> {
                         type Response = super::AbortResponse;
                         type ResponseStream = T::AbortStream;
@@ -906,7 +1112,7 @@ pub mod restores_server {
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::AbortRequest>,
+                            request: tonic::Request<super::Restore>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {

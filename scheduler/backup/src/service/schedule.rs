@@ -10,7 +10,7 @@ use trilby_k8s::PodEvents;
 use trilby_runtime::{Backoff, Target, chain, now};
 
 use super::{flags::Flags, metrics::Metrics};
-use crate::{NewFile, archive::Archive, save};
+use crate::{archive::Archive, save};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum and maximum backoff after a failed backup.
@@ -66,7 +66,17 @@ impl Schedule {
         let path = self.archive.path(time);
         // A lower limit must free space even if the volume is too full for another backup.
         self.prune();
-        let counts = save(scheduler, time, NewFile::create(&path)?, |_| {}).await?;
+        let pod_events = self.pod_events.clone();
+        let keep = self.flags.keep;
+        let file = self.archive.new_file(time, move || {
+            let note = format!(
+                "the volume has no room for {keep} backups and the next one, so the oldest was \
+                 deleted early"
+            );
+            tracing::warn!("{note}");
+            pod_events.publish("BackUp", Reason::BackupVolumeTooSmall, note);
+        })?;
+        let counts = save(scheduler, time, None, file, |_| {}).await?;
         tracing::info!(file = %path.display(), jobs = counts.jobs, "took a backup");
         self.prune();
         Ok(())

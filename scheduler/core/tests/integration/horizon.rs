@@ -46,6 +46,20 @@ fn a_job_is_in_memory_only_while_it_is_due_soon_and_has_a_stream() {
 }
 
 #[test]
+fn a_job_that_another_replica_has_deleted_to_undo_a_restore_does_not_fire() {
+    let mut leader = Leader::new();
+    leader.open(subscription("app", &[]));
+    for name in ["deleted", "kept"] {
+        leader.put(name, after(10, job("app")));
+    }
+    leader.wait(0);
+    leader.stored.retain(|name, _| name.ends_with("kept"));
+    leader.handle(Event::Restore(None));
+    leader.wait(10);
+    assert_eq!(drain(&mut leader), ["kept"]);
+}
+
+#[test]
 fn a_backlog_is_delivered_in_order_with_few_jobs_in_memory() {
     let mut leader = Leader::new();
     leader.open(subscription("app", &[]));
@@ -218,6 +232,8 @@ enum Step {
     Write,
     Report,
     Fire,
+    /// A restore begins or ends.
+    Restore,
     Wait(i64),
     /// Another leader stores a job.
     Reconnect(u8, Shape),
@@ -273,6 +289,7 @@ fn step() -> impl Strategy<Value = Step> {
         8 => Just(Step::Write),
         8 => Just(Step::Report),
         8 => Just(Step::Fire),
+        1 => Just(Step::Restore),
         2 => (0..20_i64).prop_map(Step::Wait),
         1 => (0..40_u8, shape()).prop_map(|(name, shape)| Step::Reconnect(name, shape)),
     ]
@@ -296,6 +313,7 @@ fn take(step: Step, leader: &mut Leader, streams: &mut Vec<StreamId>) {
         Step::FinishDeferred => _ = leader.finish_deferred(),
         Step::Write => _ = leader.write(),
         Step::Report => _ = leader.report(),
+        Step::Restore => leader.handle(Event::Restore(None)),
         Step::Fire => leader.fire(),
         Step::Wait(seconds) => leader.now += jiff::SignedDuration::from_secs(seconds),
         Step::Reconnect(name, shape) => {

@@ -15,7 +15,7 @@ use trilby_scheduler_core::{
 
 use super::{
     backend::{Backend, with_replica},
-    restore,
+    finished, restore,
 };
 use crate::{dispatcher::JobStream, store::Store};
 
@@ -112,7 +112,11 @@ async fn restored_jobs_fire_only_after_the_restore_and_continue_from_their_progr
                 create(&store, "new").await;
                 assert_eq!(next(&stream).await, "new");
 
-                store.swap_restore(Some(&restore), None).await.unwrap();
+                let last = finished(&restore);
+                store
+                    .swap_restore(Some(&restore), Some(&last))
+                    .await
+                    .unwrap();
                 for _ in ["loaded", "watched"] {
                     let (_, trigger) = stream.next().await.unwrap();
                     assert_eq!(trigger.due, last_tick + DAY);

@@ -107,7 +107,7 @@ impl Feed {
         self.dispatcher.send(Event::Quorum(quorum)).await;
         let (restore, revision) = restore::read(&self.etcd).await?;
         let mut watch = Watch::open(&self.etcd, JOBS, end(RESTORE), revision).await?;
-        let restore = restore.map(|restore| restore.id);
+        let restore = restore.and_then(|restore| restore.held_id());
         self.dispatcher.send(Event::Restore(restore)).await;
         self.hosts.send_replace(Some(hosts));
 
@@ -138,7 +138,7 @@ impl Reporter<'_> {
     async fn load(self, watch: &mut Watch, revision: i64) -> Result<(), Status> {
         let etcd = &self.feed.etcd;
         let mut load = Load::new(revision);
-        let mut pages = pin!(read::all(etcd.clone(), PAGE_KEYS));
+        let mut pages = pin!(read::with_progress(etcd.clone(), "", PAGE_KEYS));
         let mut prefetched = pin!(prefetch::frequent_jobs(etcd, revision).fuse());
         loop {
             let jobs = tokio::select! {
@@ -193,7 +193,7 @@ impl Reporter<'_> {
         let is_put = change.r#type() == EventType::Put;
         if changed.key == RESTORE {
             let restore = restore::decode(&changed).filter(|_| is_put);
-            let event = Event::Restore(restore.map(|restore| restore.id));
+            let event = Event::Restore(restore.and_then(|restore| restore.held_id()));
             self.feed.dispatcher.send(event).await;
         } else if !changed.key.starts_with(JOBS.as_bytes()) {
             // The leadership keys sort between the jobs and the restore.

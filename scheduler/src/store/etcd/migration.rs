@@ -132,7 +132,7 @@ async fn move_store(directory: &Path, etcd: &Client) -> Result<()> {
 }
 
 async fn move_jobs(source: &Client, etcd: &Client) -> Result<(), Status> {
-    let mut pages = pin!(read::all(source.clone(), PAGE_KEYS));
+    let mut pages = pin!(read::with_progress(source.clone(), "", PAGE_KEYS));
     while let Some(page) = pages.try_next().await? {
         let jobs = stream::iter(page).map(Ok);
         jobs.try_for_each_concurrent(CONCURRENCY, |job| move_job(job, source, etcd))

@@ -35,12 +35,13 @@ pub(super) fn without_progress(
     }
 }
 
-/// Reads all jobs, at most `page_keys` at a time.
-pub(super) fn all(
+/// Reads the jobs whose names start with `prefix` with their counters, at most `page_keys` at a time.
+pub(super) fn with_progress(
     etcd: Client,
+    prefix: &str,
     page_keys: usize,
-) -> impl Stream<Item = Result<Vec<StoredJob>, Status>> {
-    let mut pages = Pages::new(&etcd, JOBS, page_keys);
+) -> impl Stream<Item = Result<Vec<StoredJob>, Status>> + use<> {
+    let mut pages = Pages::new(&etcd, &job_key(prefix), page_keys);
     try_stream! {
         while let Some(page) = pages.next().await? {
             yield with_counters(&etcd, page).await?;

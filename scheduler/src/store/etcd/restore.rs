@@ -17,7 +17,7 @@ use crate::{
     store::Import,
 };
 
-/// Returns the unfinished restore, and the revision at which it was read.
+/// Returns the last restore, and the revision at which it was read.
 pub(super) async fn read(etcd: &Client) -> Result<(Option<Restore>, i64), Status> {
     let (keys, revision) = etcd.snapshot(RESTORE).await?;
     let found = keys.iter().find(|found| found.key == RESTORE);
@@ -93,7 +93,8 @@ pub(super) fn creation(job: ExportedJob) -> TxnRequest {
     }
 }
 
-fn is_current(restore: Option<&Restore>) -> Compare {
+/// Returns the condition that the last restore is `restore`.
+pub(super) fn is_current(restore: Option<&Restore>) -> Compare {
     match restore {
         Some(restore) => expect(RESTORE, TargetUnion::Value(restore.encode_to_vec().into())),
         None => expect(RESTORE, TargetUnion::CreateRevision(0)),

@@ -15,24 +15,38 @@ pub(super) const MAX_NAMES: usize = 500;
 const LIST_JOBS: usize = 2_000;
 const LIST_BYTES: usize = 2 * 1024 * 1024;
 
+/// Whether a list contains the jobs of an unfinished restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Held {
+    Include,
+    Omit,
+}
+
 /// Returns the jobs whose names start with `prefix`. Each page is read in its own transaction, so
 /// that a slow client does not keep the database from removing dead rows.
-pub(super) fn list(pool: Pool, prefix: &str) -> Batches {
+pub(super) fn list(pool: Pool, prefix: &str, held: Held) -> Batches {
+    // The held jobs count toward a page, so that no statement has to skip millions of them.
+    let statement =
+        "SELECT *, trilby.is_of_restore(queue, (SELECT id FROM trilby.restore)) AS is_held
+        FROM trilby.list($1, $2, $3, $4)";
     let mut first = prefix.as_bytes().to_vec();
     let end = end_of(prefix);
     let pages = try_stream! {
         loop {
-            let rows = pool.query("SELECT * FROM trilby.list($1, $2, $3, $4)", &[
+            let rows = pool.query(statement, &[
                 (&first, Type::BYTEA),
                 (&end, Type::BYTEA),
                 (&bigint(LIST_JOBS), Type::INT8),
                 (&bigint(LIST_BYTES), Type::INT8),
             ]).await?;
-            let jobs = rows.into_iter().map(|row| job(&row)).collect::<Result<Vec<_>, _>>()?;
+            let jobs = rows.iter().map(job).collect::<Result<Vec<_>, _>>()?;
             let bytes: usize = jobs.iter().map(|job| size(&job.name, &job.value)).sum();
             let last = jobs.last().filter(|_| jobs.len() >= LIST_JOBS || bytes >= LIST_BYTES);
             let next = last.map(|job| successor(&job.name));
-            yield jobs;
+            yield match held {
+                Held::Include => jobs,
+                Held::Omit => without_held(jobs, &rows)?,
+            };
             match next {
                 Some(next) => first = next,
                 None => break,
@@ -65,6 +79,16 @@ pub(super) async fn names(
 /// Returns the first name after `name`.
 pub(super) fn successor(name: &str) -> Vec<u8> {
     [name.as_bytes(), &[0]].concat()
+}
+
+fn without_held(jobs: Vec<StoredJob>, rows: &[Row]) -> Result<Vec<StoredJob>, Fault> {
+    let mut visible = Vec::new();
+    for (job, row) in jobs.into_iter().zip(rows) {
+        if !row.try_get::<_, bool>("is_held")? {
+            visible.push(job);
+        }
+    }
+    Ok(visible)
 }
 
 fn version(row: &Row) -> Result<Version, Fault> {

@@ -43,6 +43,7 @@ async fn restore(port: u16, jobs: Vec<Job>) {
     let import = ImportRequest {
         restore: restore.clone(),
         jobs,
+        obsolete: Vec::new(),
     };
     assert_eq!(client.import(import).await.unwrap().into_inner().skipped, 0);
     client.finish(restore.unwrap()).await.unwrap();

@@ -69,6 +69,7 @@ pub(super) async fn import(
         let request = ImportRequest {
             restore: restore.clone(),
             jobs: jobs.into_iter().collect::<Result<_>>()?,
+            obsolete: Vec::new(),
         };
         client.clone().import(request).await?;
         anyhow::Ok(())

@@ -87,3 +87,15 @@ fn with_an_external_etcd_the_admin_port_is_open_only_on_request() {
     let paused = "dapr_scheduler.paused=true";
     assert!(has_admin_port(&[external, endpoints, paused]));
 }
+
+/// `trilby scheduler` identifies a pause by this object, so it must not exist between two pauses.
+#[test]
+fn a_config_map_exists_only_while_the_scheduler_is_paused() {
+    let has_config_map = |values: &[&str]| {
+        let objects = objects(values);
+        let mut names = objects.iter().map(|object| &object["metadata"]["name"]);
+        names.any(|name| name == "dapr-scheduler-pause")
+    };
+    assert!(has_config_map(&["dapr_scheduler.paused=true"]));
+    assert!(!has_config_map(&[]));
+}

@@ -56,7 +56,7 @@ INSERT INTO trilby.lease DEFAULT VALUES;
 
 CREATE TABLE trilby.restore (
   singleton boolean PRIMARY KEY DEFAULT true CHECK (singleton),
-  changes   bigint NOT NULL DEFAULT 0, -- tells the leader to look for restored jobs
+  changes   bigint NOT NULL DEFAULT 0, -- tells the leader to read its jobs again
   id        bigint,                    -- NULL if no restore is unfinished
   state     bytea
 );
@@ -101,7 +101,7 @@ RETURNS SETOF trilby.lease LANGUAGE sql AS $$
   RETURNING *;
 $$;
 
--- Sets the unfinished restore if its state is `expected`. Returns the resulting state.
+-- Sets the last restore if its state is `expected`. Returns the resulting state.
 CREATE FUNCTION trilby.swap_restore(expected bytea, next_id bigint, next_state bytea)
 RETURNS bytea LANGUAGE sql AS $$
   SELECT trilby.commit_durably();
@@ -113,6 +113,11 @@ $$;
 -- Returns true if a queue contains the jobs of a restore.
 CREATE FUNCTION trilby.is_of_restore(queue bytea, id bigint) RETURNS boolean LANGUAGE sql STABLE AS $$
   SELECT coalesce(queue LIKE convert_to('%/' || to_hex(id), 'UTF8'), false);
+$$;
+
+-- Returns true if a queue contains the jobs of the unfinished restore, which apps must not see.
+CREATE FUNCTION trilby.is_held(queue bytea) RETURNS boolean LANGUAGE sql STABLE AS $$
+  SELECT trilby.is_of_restore(queue, (SELECT id FROM trilby.restore));
 $$;
 
 -- One change to one job. `operation.rs` describes which fields each kind uses.
@@ -140,7 +145,7 @@ CREATE TYPE trilby.reply AS (
   error_message    text
 );
 
--- Stores a job without progress.
+-- Stores a job without progress. A held job does not keep it from being created.
 CREATE FUNCTION trilby.put_job(op trilby.operation, OUT reply trilby.reply) LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO trilby.jobs VALUES (
@@ -149,7 +154,7 @@ BEGIN
   ) ON CONFLICT (name) DO UPDATE
   SET due = excluded.due, revision = excluded.revision, counter_revision = 0, attempts = 0,
     size = excluded.size, queue = excluded.queue, counter = NULL, record = excluded.record
-  WHERE op.kind = 'replace'
+  WHERE op.kind = 'replace' OR trilby.is_held(jobs.queue)
   RETURNING revision INTO reply.revision;
   reply.outcome := CASE WHEN FOUND THEN 'stored' ELSE 'exists' END;
 END $$;
