@@ -14,6 +14,7 @@ mod kube;
 mod leader_terms;
 pub mod load;
 pub mod modes;
+pub mod recovery;
 pub mod rollout;
 pub mod soak;
 pub mod steps;

@@ -38,7 +38,7 @@ pub(crate) async fn start(
 ) -> Result<()> {
     let restores = RestoresServer::new(Restorer::new(store.clone(), installation(flags)));
     let mut routes = Routes::new(restores.max_decoding_message_size(MAX_MESSAGE_BYTES))
-        .add_service(ExportsServer::new(exporter));
+        .add_service(ExportsServer::new(exporter.with_recovery(recovery.clone())));
     if let Some(recovery) = recovery {
         routes = routes.add_service(RecoveriesServer::new(recovery));
     }

@@ -4,12 +4,15 @@
 mod arguments;
 mod capacity;
 mod client;
+mod crash_loop;
 mod credentials;
 pub(crate) mod data_dir;
+mod database;
 mod defragment;
 mod external;
 pub(crate) mod fence;
 mod in_process;
+mod last_quorum;
 mod launcher;
 mod lease;
 mod log;
@@ -22,6 +25,7 @@ mod rebuild;
 pub(crate) mod request;
 mod server;
 pub(crate) mod socket;
+mod volume;
 mod watch;
 
 pub(crate) use arguments::{ClusterError, Peer, peers};
@@ -39,6 +43,7 @@ pub(crate) use pages::{Page, Pages};
 pub(crate) use program::half_of_cores;
 pub(crate) use rebuild::Rebuilds;
 pub(crate) use server::Server;
+pub(crate) use volume::Volume;
 pub(crate) use watch::Watch;
 
 /// Runs a test with a client for an empty in-process store.

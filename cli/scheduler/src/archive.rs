@@ -4,7 +4,6 @@ use std::{collections::BTreeSet, path::Path};
 
 use anyhow::{Context, Result};
 use indicatif::{HumanBytes, HumanCount};
-use jiff::Timestamp;
 use serde_json::{Value, json};
 use tonic::transport::Channel;
 use trilby_proto::backup::v1::{
@@ -15,7 +14,7 @@ use trilby_scheduler_backup::{NewFile, rpc::response};
 use crate::{
     contents::Contents,
     progress,
-    report::{Report, jobs},
+    report::{Report, jobs, time},
     target::Target,
 };
 
@@ -57,6 +56,13 @@ pub(crate) async fn download(target: &Target, name: &str, path: Option<&Path>) -
     })
 }
 
+/// Returns the newest scheduled backup. Fails if there is none, or if the backups cannot be listed.
+pub(crate) async fn newest(target: &Target) -> Result<ArchivedBackup> {
+    let backups = backups(&mut ArchiveClient::new(target.backups().await?)).await?;
+    let newest = backups.into_iter().next();
+    newest.context("no backup has been taken yet")
+}
+
 async fn copy(
     client: &mut ArchiveClient<Channel>,
     backup: &ArchivedBackup,
@@ -81,11 +87,10 @@ async fn backups(client: &mut ArchiveClient<Channel>) -> Result<Vec<ArchivedBack
         .backups)
 }
 
-fn to_json(backup: &ArchivedBackup) -> Value {
-    let time = Timestamp::from_second(backup.time).unwrap_or_default();
+pub(crate) fn to_json(backup: &ArchivedBackup) -> Value {
     json!({
         "name": backup.name,
-        "time": time.to_string(),
+        "time": time(backup.time).to_string(),
         "jobs": backup.jobs,
         "bytes": backup.bytes,
     })

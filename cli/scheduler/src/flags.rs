@@ -45,7 +45,8 @@ pub(crate) enum Command {
     AbortRestore(AbortFlags),
     /// Rebuild the scheduler's etcd from one replica after most replicas have lost their volumes
     ///
-    /// Start the other replicas with empty volumes first. The command works on a copy of the
+    /// Start the other replicas first. The command shows the state of each replica and the age of
+    /// its data, and changes nothing without --accept-data-as-of. It works on a copy of the
     /// surviving replica's data, and keeps the original.
     Recover(RecoverFlags),
     /// List the scheduled backups (Kubernetes only)
@@ -63,6 +64,10 @@ pub(crate) enum Command {
 pub(crate) struct BackupFlags {
     /// File to create
     pub(crate) file: PathBuf,
+    /// Read the volume of this replica, which has no quorum. The backup gets the time at which the
+    /// replica last had a quorum
+    #[arg(long, value_name = "REPLICA")]
+    pub(crate) from: Option<String>,
     /// Read all jobs and show the size of the backup, but create no file
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -156,6 +161,11 @@ pub(crate) enum WorkflowSteps {
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverFlags {
+    /// Accept data that is as old as this time, such as 2027-01-15T08:00:00Z; required. Changes
+    /// after the time of the data are lost, and every delivery since then becomes due, even if
+    /// another replica has already made it
+    #[arg(long, value_name = "TIME")]
+    pub(crate) accept_data_as_of: Option<Timestamp>,
     /// Keep the data of this replica [default: the replica that has the newest data]
     #[arg(long, value_name = "REPLICA")]
     pub(crate) from: Option<String>,
@@ -163,7 +173,7 @@ pub(crate) struct RecoverFlags {
     /// are in fact running, jobs fire twice and their newer jobs are lost
     #[arg(long, value_name = "REPLICAS", value_delimiter = ',')]
     pub(crate) lost: Vec<String>,
-    /// Show which replica's data would be kept, but change nothing
+    /// Make all checks and show the plan, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
 }

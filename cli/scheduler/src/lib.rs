@@ -48,7 +48,7 @@ async fn execute(flags: &Flags, target: &Target) -> Result<Report> {
         Command::Backup(flags) => backup::run(target, flags).await,
         Command::Restore(flags) => restore::run(target, flags, output).await,
         Command::AbortRestore(flags) => abort::run(target, flags, output).await,
-        Command::Recover(flags) => recover::run(target, flags).await,
+        Command::Recover(flags) => recover::run(target, flags, output).await,
         Command::ListBackups => archive::list(target).await,
         Command::Download { name, file } => archive::download(target, name, file.as_deref()).await,
     }

@@ -56,6 +56,15 @@ impl Target {
         }
     }
 
+    /// Connects to the replica with this ID. For a `trilby server`, connects to the replica of this
+    /// host, which must compare the ID with its own.
+    pub(crate) async fn replica(&self, id: &str) -> Result<Channel> {
+        match self {
+            Self::Kubernetes(pods) => connect_to_pod(pods, id).await,
+            Self::Server(data_dir) => connect_to_server(data_dir).await,
+        }
+    }
+
     /// Connects to a scheduler replica other than the one that [`Self::scheduler`] has reached.
     pub(crate) async fn other_replica(&self, id: &str) -> Result<Channel> {
         match self {

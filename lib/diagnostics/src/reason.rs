@@ -1106,7 +1106,8 @@ reasons! { findings {
     JobsLoadFailed Warning
         "a scheduler replica failed to watch the stored jobs. It fires each job only after it has \
          reloaded that job",
-        "if the Event repeats, check etcd's errors in the pod's log";
+        "if the Event repeats, check etcd's errors in the pod's log, and run `trilby scheduler \
+         recover --dry-run` to find out whether the volume is corrupt";
     MembershipLost Warning
         "a scheduler replica lost its etcd lease or stalled. The other replicas take over its \
          jobs",

@@ -15,7 +15,7 @@ pub(super) async fn in_time<T>(
     timeout(TIMEOUT, request).await.map_err(|_| {
         Status::unavailable(
             "the scheduler's store did not respond for a minute; check that most replicas are \
-             running, and run `trilby scheduler recover` if they have lost their volumes",
+             running; `trilby scheduler recover --dry-run` shows their state",
         )
     })?
 }

@@ -1,6 +1,6 @@
 //! Streams all jobs to a client that writes a backup.
 
-use std::sync::Arc;
+use std::{mem, sync::Arc};
 
 use async_stream::try_stream;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
@@ -12,6 +12,7 @@ use trilby_scheduler_core::Usage;
 
 use super::deadline::in_time;
 use crate::{
+    replicas::Recovery,
     security::Security,
     store::{Store, exported},
 };
@@ -24,6 +25,8 @@ pub(crate) struct Exporter {
     installation: String,
     /// Set if callers must be authorized by their SPIFFE ID.
     security: Option<Security>,
+    /// Set if callers may read this replica's volume while it has no quorum.
+    recovery: Option<Recovery>,
 }
 
 // === impl Exporter ===
@@ -36,7 +39,13 @@ impl Exporter {
             usage,
             installation,
             security: None,
+            recovery: None,
         }
+    }
+
+    /// Lets callers read the volume of this replica, if it runs an etcd member.
+    pub(super) fn with_recovery(self, recovery: Option<Recovery>) -> Self {
+        Self { recovery, ..self }
     }
 
     /// Restricts the service to the pod that takes the scheduled backups.
@@ -59,6 +68,20 @@ impl Exports for Exporter {
         if let Some(security) = &self.security {
             security.authorize_backups(&request)?;
         }
+        let mut installation = self.installation.clone();
+        if let Some(id) = &request.get_ref().replica {
+            let no_member = "this scheduler does not run an etcd cluster of its own; omit --from";
+            let recovery = self.recovery.as_ref();
+            let recovery = recovery.ok_or_else(|| Status::failed_precondition(no_member))?;
+            let responses = recovery
+                .export(id)
+                .await?
+                .map_ok(move |response| ExportResponse {
+                    installation: mem::take(&mut installation),
+                    ..response
+                });
+            return Ok(Response::new(responses.boxed()));
+        }
         let restore = in_time(self.store.restore()).await?;
         if restore.is_some_and(|restore| restore.is_unfinished()) {
             return Err(Status::failed_precondition(
@@ -69,12 +92,11 @@ impl Exports for Exporter {
         tracing::info!("exporting all jobs for a backup");
         let expected_jobs = self.usage.lock().jobs() as u64;
         let mut stored = self.store.export("");
-        let installation = self.installation.clone();
         let responses = try_stream! {
-            yield ExportResponse { jobs: Vec::new(), expected_jobs, installation };
+            yield ExportResponse { jobs: Vec::new(), expected_jobs, installation, time: None };
             while let Some(jobs) = in_time(stored.try_next()).await? {
                 for jobs in batches(jobs.into_iter().map(exported)) {
-                    yield ExportResponse { jobs, expected_jobs, installation: String::new() };
+                    yield ExportResponse { jobs, expected_jobs, ..ExportResponse::default() };
                 }
             }
         };

@@ -18,8 +18,8 @@ use tonic::{
     transport::{Channel, ClientTlsConfig, Endpoint},
 };
 use trilby_proto::etcd::{
-    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, StatusRequest, TxnRequest,
-    TxnResponse, kv_client::KvClient, maintenance_client::MaintenanceClient,
+    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+    kv_client::KvClient, maintenance_client::MaintenanceClient,
 };
 use trilby_runtime::Backoff;
 use trilby_scheduler_store::Handle;
@@ -164,16 +164,6 @@ impl Client {
             ..RangeRequest::default()
         });
         Ok(response.await?.header.unwrap_or_default().revision)
-    }
-
-    /// Returns the revision of the member that responds, which may be outdated. Makes one attempt,
-    /// and needs no quorum.
-    ///
-    /// # Errors
-    /// Returns an error if the member does not respond.
-    pub(crate) async fn member_revision(&self) -> Result<i64, Status> {
-        let status = self.maintenance().status(StatusRequest {}).await?;
-        Ok(status.into_inner().header.unwrap_or_default().revision)
     }
 
     /// Returns the highest revision in any response so far. The current revision may be higher.

@@ -79,17 +79,27 @@ pub(super) fn set_aside(data: &Path) -> io::Result<()> {
 
 /// Returns the total size of the old data that is kept next to the data directory, in bytes.
 pub(super) fn set_aside_bytes(data: &Path) -> u64 {
-    let kept = [REMOVED, ORIGINAL].map(|suffix| size(&sibling(data, suffix)));
+    let kept = [REMOVED, ORIGINAL].map(|suffix| size(&sibling(data, suffix), |_| false));
     kept.into_iter().flatten().sum()
 }
 
-/// Returns the total size of the files in a directory and its subdirectories, in bytes.
-pub(super) fn size(directory: &Path) -> io::Result<u64> {
+/// Returns true for the file that etcd allocates in advance for its next log. etcd does not need
+/// that file when it starts.
+pub(super) fn is_preallocated(file: &Path) -> bool {
+    file.extension() == Some("tmp".as_ref())
+}
+
+/// Returns the total size of the files in a directory and its subdirectories, in bytes. Omits the
+/// files for which `is_omitted` returns true.
+pub(super) fn size(directory: &Path, is_omitted: fn(&Path) -> bool) -> io::Result<u64> {
     let sizes = fs::read_dir(directory)?.map(|entry| {
         let entry = entry?;
+        if is_omitted(&entry.path()) {
+            return Ok(0);
+        }
         let metadata = entry.metadata()?;
         if metadata.is_dir() {
-            return size(&entry.path());
+            return size(&entry.path(), is_omitted);
         }
         Ok(metadata.len())
     });
@@ -182,10 +192,30 @@ fn new_mark(data: &Path) -> PathBuf {
 /// Returns an error if the directory cannot be read.
 pub(crate) fn is_new(data: &Path) -> io::Result<bool> {
     // The data directory is briefly missing at the end of a recovery.
-    if recovery_copy(data).try_exists()? {
+    if recovery_copy(data).try_exists()? || last_quorum(data).try_exists()? {
         return Ok(false);
     }
     Ok(is_empty(data)? || new_mark(data).try_exists()?)
+}
+
+/// Returns the file that records when the member last had a quorum. The file is inside the data
+/// directory, so that it is moved, copied and deleted together with the data.
+pub(super) fn last_quorum(data: &Path) -> PathBuf {
+    data.join("member/last-quorum")
+}
+
+/// Fails if a member that has had a quorum has lost its write-ahead log. etcd would begin a new log
+/// next to the old database, and would ignore all writes until that log has reached the old length.
+pub(super) fn check_log(data: &Path) -> io::Result<()> {
+    let mut files = fs::read_dir(data.join("member/wal")).into_iter().flatten();
+    let is_log = |file: fs::DirEntry| file.path().extension() == Some("wal".as_ref());
+    if !last_quorum(data).try_exists()? || files.any(|file| file.is_ok_and(is_log)) {
+        return Ok(());
+    }
+    Err(io::Error::other(
+        "the volume has lost etcd's write-ahead log; run `trilby scheduler recover --dry-run` to \
+         see the remedy",
+    ))
 }
 
 /// Returns true if the directory has no etcd data. etcd creates its write-ahead log as soon as it

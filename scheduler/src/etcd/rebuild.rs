@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, oneshot, watch},
@@ -159,17 +159,15 @@ fn step(description: &str, total: u64) -> RecoveryProgress {
     }
 }
 
+/// Returns the free space that a rebuild from this data directory needs, in bytes.
+pub(super) fn needed_bytes(data: &Path) -> io::Result<u64> {
+    Ok(data_dir::size(data, data_dir::is_preallocated)? + SPARE_BYTES)
+}
+
 /// Copies the data directory, and returns the path of the copy.
 fn copy_data(data: &Path, progress: &watch::Sender<RecoveryProgress>) -> Result<PathBuf> {
-    let size = data_dir::size(data).context("failed to read the data directory")?;
-    let volume = rustix::fs::statvfs(data)?;
-    let free = volume.f_bavail.saturating_mul(volume.f_frsize);
-    ensure!(
-        free >= size + SPARE_BYTES,
-        "a copy of the data needs {} MiB, but the volume has only {} MiB free; enlarge the volume",
-        (size + SPARE_BYTES) / MIB,
-        free / MIB
-    );
+    let size = data_dir::size(data, data_dir::is_preallocated);
+    let size = size.context("failed to read the data directory")?;
     progress.send_replace(step("Copying the data", size));
     let copy = data_dir::recovery_copy(data);
     let copied = |bytes| progress.send_modify(|progress| progress.done += bytes);
@@ -183,6 +181,9 @@ fn copy_directory(source: &Path, target: &Path, copied: &impl Fn(u64)) -> io::Re
     for entry in fs::read_dir(source)? {
         let entry = entry?;
         let target = target.join(entry.file_name());
+        if data_dir::is_preallocated(&target) {
+            continue;
+        }
         if entry.file_type()?.is_dir() {
             copy_directory(&entry.path(), &target, copied)?;
             continue;

@@ -4,7 +4,7 @@ use std::{io, path::PathBuf, process::ExitStatus, slice, sync::Arc, time::Durati
 
 use tokio::{
     process::Child,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use trilby_k8s::PodEvents;
@@ -12,9 +12,10 @@ use trilby_proto::etcd::{StatusRequest, StatusResponse};
 use trilby_runtime::{Backoff, Target};
 
 use super::{
-    Client, ClusterError, Credentials,
+    Client, ClusterError, Credentials, Volume,
     arguments::{arguments, own_address},
-    data_dir, log, members,
+    crash_loop::CrashLoop,
+    data_dir, last_quorum, log, members,
     program::{Missing, Program, stop},
     rebuild::Rebuilds,
     socket,
@@ -57,6 +58,7 @@ pub(crate) enum ServerError {
 pub(crate) struct Server {
     program: Program,
     rebuilds: Arc<Rebuilds>,
+    crash_loop: CrashLoop,
     /// The comma-separated entries of `--etcd-initial-cluster`.
     members: String,
     root: PathBuf,
@@ -93,6 +95,7 @@ impl Server {
         Ok(Self {
             program: Program::find(arguments(flags, &data, identity.as_deref())?)?,
             rebuilds: Arc::new(Rebuilds::new(flags)),
+            crash_loop: CrashLoop::default(),
             members: flags.etcd.etcd_initial_cluster.join(","),
             root: flags.etcd.etcd_data_dir.clone(),
             data,
@@ -111,6 +114,11 @@ impl Server {
     /// Returns the handle through which a recovery asks this supervisor to rebuild the cluster.
     pub(crate) fn rebuilds(&self) -> Arc<Rebuilds> {
         self.rebuilds.clone()
+    }
+
+    /// Returns the handle through which a recovery reads the data of this etcd.
+    pub(crate) fn volume(&self) -> Volume {
+        Volume::new(self.data.clone(), self.crash_loop.clone())
     }
 
     /// Returns etcd's client address: host:port or the URL of a Unix socket.
@@ -150,6 +158,7 @@ impl Server {
         let stopping = &shutdown.drained;
         let mut backoff = Backoff::new(RESTART_INTERVALS[0], RESTART_INTERVALS[1]);
         while !stopping.is_cancelled() {
+            let started = Instant::now();
             let exit = self.run_once(&ready, &mut backoff, shutdown).await;
             ready.unready();
             if stopping.is_cancelled() {
@@ -160,6 +169,7 @@ impl Server {
                 stopping.run_until_cancelled(rebuilding).await;
                 continue;
             }
+            self.crash_loop.exited(started.elapsed());
             let wait = backoff.next_wait();
             let exit = describe(exit);
             // Dapr's integration suite looks for this line.
@@ -177,6 +187,7 @@ impl Server {
     ) -> io::Result<ExitStatus> {
         let stopping = &shutdown.drained;
         data_dir::settle_recovery(&self.data)?;
+        data_dir::check_log(&self.data)?;
         if data_dir::has_different_members(&self.data, &self.members)
             && !data_dir::is_empty(&self.data)?
         {
@@ -221,6 +232,9 @@ impl Server {
         tokio::select! {
             status = child.wait() => return status,
             Err(error) = reporting => return Err(error),
+            never = last_quorum::record(&self.client, &self.data), if self.topology.is_some() => {
+                match never {}
+            }
             () = self.rebuilds.requested() => return stop(child).await,
             () = shutdown.drained.cancelled() => {}
         }

@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 
 use tonic::{Request, Response, Status};
-use trilby_proto::replicas::v1::{
-    InspectRequest, InspectResponse, JoinRequest, JoinResponse, ListPeersRequest,
-    ListPeersResponse,
-    replicas_server::{Replicas, ReplicasServer},
+use trilby_proto::{
+    backup::v1::ReplicaReport,
+    replicas::v1::{
+        InspectRequest, JoinRequest, JoinResponse, ListPeersRequest, ListPeersResponse,
+        replicas_server::{Replicas, ReplicasServer},
+    },
 };
 
 use super::{Recovery, Topology};
@@ -94,9 +96,9 @@ impl Replicas for ReplicasApi {
     async fn inspect(
         &self,
         request: Request<InspectRequest>,
-    ) -> Result<Response<InspectResponse>, Status> {
+    ) -> Result<Response<ReplicaReport>, Status> {
         self.topology.security.authorize_replica(&request)?;
-        self.recovery.inspect().await.map(Response::new)
+        Ok(Response::new(self.recovery.inspect().await))
     }
 }
 

@@ -1,6 +1,8 @@
 //! Rebuilds the cluster from one replica after a majority of the replicas has lost its data.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+mod plan;
+
+use std::{sync::Arc, time::Duration};
 
 use async_stream::try_stream;
 use futures::{StreamExt, future::join_all, stream::BoxStream};
@@ -8,25 +10,27 @@ use tokio::{
     sync::{Mutex, OwnedMutexGuard, oneshot, watch},
     time::{Instant, sleep, timeout},
 };
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 use trilby_proto::{
-    backup::v1::{RecoverRequest, RecoveryPlan, RecoveryProgress, recoveries_server::Recoveries},
-    replicas::v1::{InspectRequest, InspectResponse},
+    backup::v1::{
+        ExportResponse, RecoverRequest, RecoveryPlan, RecoveryProgress, ReplicaReport,
+        recoveries_server::Recoveries, replica_report::State,
+    },
+    replicas::v1::InspectRequest,
 };
 use trilby_runtime::{Process, chain};
-use trilby_scheduler_core::recovery::{self, Condition, Refusal};
+use trilby_scheduler_core::recovery::Refusal;
 
 use super::Topology;
-use crate::{
-    etcd::{Client, Members, Peer, Rebuilds, data_dir},
-    flags::Flags,
-};
+use crate::etcd::{Client, Members, Peer, Rebuilds, Server, Volume};
 
 /// How long a replica waits for its etcd before it reports that there is no quorum. An election takes
 /// less time.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
-/// The timeout of a request to another replica.
-const PEER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for connecting to another replica.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for the report of one replica. A replica without a quorum reads its whole database.
+const INSPECT_TIMEOUT: Duration = Duration::from_mins(10);
 /// How long the other replicas may take to copy the data and become voting members.
 const JOIN_TIMEOUT: Duration = Duration::from_mins(15);
 /// Interval between progress reports.
@@ -38,49 +42,56 @@ pub(crate) struct Recovery {
     process: Process,
     topology: Topology,
     etcd: Client,
-    data_dir: PathBuf,
+    volume: Volume,
     /// The lock is held from the plan until the rebuilt cluster has a quorum.
     rebuilds: Arc<Mutex<Arc<Rebuilds>>>,
-}
-
-fn condition(inspected: &Result<InspectResponse, Status>) -> Condition {
-    match inspected {
-        Err(status) if status.code() == Code::Aborted => Condition::Recovering,
-        Err(_) => Condition::Unreachable,
-        Ok(response) if response.has_quorum => Condition::HasQuorum,
-        Ok(response) if response.has_data => Condition::HasData {
-            revision: response.revision,
-        },
-        Ok(_) => Condition::Empty,
-    }
 }
 
 // === impl Recovery ===
 
 impl Recovery {
-    /// Creates the service. `etcd` is the client for this replica's etcd member.
-    pub(crate) fn new(
-        process: &Process,
-        etcd: Client,
-        topology: Topology,
-        rebuilds: Arc<Rebuilds>,
-        flags: &Flags,
-    ) -> Self {
+    /// Creates the service. `server` is the supervisor of this replica's etcd member.
+    pub(crate) fn new(process: &Process, server: &Server, topology: Topology) -> Self {
         Self {
             process: process.clone(),
             topology,
-            etcd,
-            data_dir: data_dir::path(flags),
-            rebuilds: Arc::new(Mutex::new(rebuilds)),
+            etcd: server.client(),
+            volume: server.volume(),
+            rebuilds: Arc::new(Mutex::new(server.rebuilds())),
         }
     }
 
-    /// Returns the state of this replica for another replica's plan.
+    /// Streams the jobs on the volume of this replica, whose ID must be `id`.
     ///
     /// # Errors
-    /// Fails with `ABORTED` while this replica is recovering, so that no other replica does the same.
-    pub(super) async fn inspect(&self) -> Result<InspectResponse, Status> {
-        drop(self.lock()?);
+    /// Fails with `FAILED_PRECONDITION` if this replica has another ID, has a quorum or has no
+    /// data.
+    pub(crate) async fn export(
+        &self,
+        id: &str,
+    ) -> Result<BoxStream<'static, Result<ExportResponse, Status>>, Status> {
+        let own = &self.topology.own.name;
+        let refusal = if id != own {
+            format!("this host runs {own}; run this command on the host of {id}")
+        } else if self.volume.is_new()? {
+            format!("{id} has no data; `trilby scheduler recover --dry-run` lists all replicas")
+        } else if self.has_quorum().await {
+            format!("{id} has a quorum; omit --from")
+        } else {
+            return Ok(self.volume.export());
+        };
+        Err(Status::failed_precondition(refusal))
+    }
+
+    /// Returns the state of this replica for another replica's plan. A replica that is recovering
+    /// reports only that, so that no other replica does the same.
+    pub(super) async fn inspect(&self) -> ReplicaReport {
+        if self.lock().is_err() {
+            return ReplicaReport {
+                state: State::Recovering.into(),
+                ..ReplicaReport::default()
+            };
+        }
         self.inspect_member().await
     }
 
@@ -90,50 +101,42 @@ impl Recovery {
         locked.map_err(|_| Status::aborted(running()))
     }
 
-    async fn inspect_member(&self) -> Result<InspectResponse, Status> {
-        if data_dir::is_new(&self.data_dir)? {
-            return Ok(InspectResponse::default());
-        }
-        let (agreed, own) = tokio::join!(
-            timeout(QUORUM_TIMEOUT, self.etcd.revision()),
-            timeout(QUORUM_TIMEOUT, self.etcd.member_revision())
-        );
-        Ok(InspectResponse {
-            has_data: true,
-            has_quorum: matches!(agreed, Ok(Ok(_))),
-            revision: own.ok().and_then(Result::ok),
-        })
+    async fn has_quorum(&self) -> bool {
+        let revision = timeout(QUORUM_TIMEOUT, self.etcd.revision()).await;
+        matches!(revision, Ok(Ok(_)))
+    }
+
+    async fn inspect_member(&self) -> ReplicaReport {
+        let own = &self.topology.own;
+        self.volume.inspect(own, self.has_quorum()).await
     }
 
     async fn make_plan(&self, request: &RecoverRequest) -> Result<RecoveryPlan, Status> {
-        let peers = self.topology.peers();
-        let replicas = peers.map(async |peer| (&*peer.name, self.condition_of(peer).await));
-        let mut replicas = join_all(replicas).await;
-        replicas.sort_by_key(|(id, _)| *id);
-        let chosen = Some(&*request.survivor).filter(|chosen| !chosen.is_empty());
-        let survivor = recovery::survivor(&replicas, &request.lost, chosen);
-        let survivor = survivor.map_err(|why| Status::failed_precondition(why.to_string()))?;
-        let Some(survivor) = survivor else {
-            return Ok(RecoveryPlan::default());
-        };
-        replicas.retain(|(id, condition)| *id != survivor && *condition != Condition::Unreachable);
-        Ok(RecoveryPlan {
-            survivor: survivor.to_owned(),
-            is_survivor: survivor == self.topology.own.name,
-            joining: replicas.iter().map(|(id, _)| (*id).to_owned()).collect(),
-        })
+        let reports = self.topology.peers().map(|peer| self.report_of(peer));
+        let mut reports = join_all(reports).await;
+        reports.sort_by(|left, right| left.id.cmp(&right.id));
+        plan::decide(reports, request, &self.topology.own.name)
     }
 
-    async fn condition_of(&self, peer: &Peer) -> Condition {
-        let inspected = timeout(PEER_TIMEOUT, async {
+    async fn report_of(&self, peer: &Peer) -> ReplicaReport {
+        let timed_out = |_| Status::deadline_exceeded("timed out");
+        let report = timeout(INSPECT_TIMEOUT, async {
             if peer.name == self.topology.own.name {
-                return self.inspect_member().await;
+                return Ok(self.inspect_member().await);
             }
-            let mut replica = self.topology.connect(&peer.host).await?;
+            let replica = timeout(CONNECT_TIMEOUT, self.topology.connect(&peer.host)).await;
+            let mut replica = replica.map_err(timed_out)??;
             Ok(replica.inspect(InspectRequest {}).await?.into_inner())
         });
-        let inspected = inspected.await;
-        inspected.map_or(Condition::Unreachable, |inspected| condition(&inspected))
+        let report = report.await.map_err(timed_out).flatten();
+        ReplicaReport {
+            id: peer.name.clone(),
+            ..report.unwrap_or_else(|status| ReplicaReport {
+                state: State::Unreachable.into(),
+                error: status.message().to_owned(),
+                ..ReplicaReport::default()
+            })
+        }
     }
 
     /// Starts the rebuild, and reports its progress until the new cluster has a quorum.
@@ -183,7 +186,8 @@ impl Recovery {
                 if Instant::now() > deadline {
                     Err(Status::deadline_exceeded(
                         "the cluster was rebuilt, but not all replicas have joined it yet; they \
-                         keep trying, and their logs show the cause",
+                         keep trying, and their logs show the cause; replace the volume of a \
+                         replica that does not join",
                     ))?;
                 }
                 sleep(INTERVAL).await;
@@ -209,6 +213,9 @@ impl Recoveries for Recovery {
     async fn recover(&self, request: Request<RecoverRequest>) -> Result<Response<Reports>, Status> {
         let rebuilds = self.lock()?;
         let plan = self.make_plan(request.get_ref()).await?;
+        if !plan.refusal.is_empty() {
+            return Err(Status::failed_precondition(plan.refusal));
+        }
         if !plan.is_survivor {
             return Err(Status::aborted("the state of the replicas has changed"));
         }

@@ -3,6 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
 use rustix::process::Signal;
 use tokio::time::sleep;
 use trilby_testbed::{Node, signal};
@@ -89,12 +90,11 @@ pub(super) async fn recover(cluster: &Cluster<'_>) -> Result<()> {
     println!("Recovery");
     let survivor = follower().await?;
     let disaster = cluster.history.now();
+    let oldest = Timestamp::now() - Duration::from_mins(1);
+    let accept = format!("--accept-data-as-of={oldest}");
     replace_all_but(cluster, survivor)?;
-    let plan = async || {
-        cluster
-            .trilby(survivor, &["recover", "--dry-run"], None)
-            .await
-    };
+    let dry_run = ["recover", &accept, "--dry-run"];
+    let plan = async || cluster.trilby(survivor, &dry_run, None).await;
     cluster.wait(cluster.deadline(), plan).await?;
     report::time(
         "from the loss until `recover` was run",
@@ -102,7 +102,9 @@ pub(super) async fn recover(cluster: &Cluster<'_>) -> Result<()> {
     );
 
     let start = cluster.history.now();
-    let recovered = cluster.trilby(survivor, &["recover"], None).await?;
+    let recovered = cluster
+        .trilby(survivor, &["recover", &accept], None)
+        .await?;
     ensure!(recovered["hadQuorum"] == false, "the quorum was not lost");
     report::time("duration of `recover`", cluster.elapsed(start));
     cluster.settle(cluster.deadline()).await?;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_cluster::{output, until};
-use trilby_e2e::{Apps, Install, Kube, disks, steps};
+use trilby_e2e::{Apps, Install, Kube, disks, recovery, steps};
 
 use crate::cluster::{
     rotation::restarts,
@@ -138,8 +138,14 @@ impl<'a> Guide<'a> {
     fn recover(&self) {
         self.withhold_volumes();
         self.follow("Replace the lost volumes", &[]);
-        self.wait_for("Would rebuild");
-        self.follow("Rebuild the scheduler", &[]);
+        let refusal = self.wait_for(recovery::ACCEPT);
+        self.follow(
+            "Inspect the replicas",
+            &[("--dry-run", "--dry-run || true")],
+        );
+        self.follow("Restore instead of rebuilding", &[]);
+        let time = recovery::time_to_accept(&refusal).unwrap();
+        self.follow("Rebuild the scheduler", &[("2027-01-15T08:40:05Z", time)]);
         self.install.ready().unwrap();
         assert_ne!(events(self.install, "EtcdClusterRebuilt"), "");
     }
@@ -178,8 +184,9 @@ impl<'a> Guide<'a> {
         }
     }
 
-    /// Provides volumes to the new pods, until a dry run of `recover` prints `text`.
-    fn wait_for(&self, text: &str) {
+    /// Provides volumes to the new pods, until a dry run of `recover` prints `text`. Returns its
+    /// output.
+    fn wait_for(&self, text: &str) -> String {
         let mut printed = String::new();
         let result = until(text, DEADLINE, || {
             disks::provision(&self.control_plane, self.install.workspace)?;
@@ -188,6 +195,7 @@ impl<'a> Guide<'a> {
             Ok(printed.contains(text).then_some(()))
         });
         result.unwrap_or_else(|error| panic!("{error:#}: {printed}"));
+        printed
     }
 
     /// Returns the names of the scheduled backups.

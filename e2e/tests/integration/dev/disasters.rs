@@ -5,10 +5,11 @@ use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 use trilby_cluster::{Postgres, until};
+use trilby_e2e::recovery::{ACCEPT, time_to_accept};
 
 use super::{
     APP_STARTED, SLIM, due,
-    machine::{DEADLINE, call_at, run_isolated},
+    machine::{DEADLINE, Host, call_at, run_isolated},
     post,
     three::{NAMES, ThreeHosts, address, post_at},
     until_third_is_ready, wait_for_event,
@@ -18,6 +19,15 @@ const STORED_JOB: &str = "/v1.0-alpha1/jobs/stored";
 
 fn later() -> Value {
     json!({"dueTime": "1h", "data": "x"})
+}
+
+/// Waits until `recover` on the first host only lacks the administrator's choice.
+fn wait_for_refusal(host: &Host) -> String {
+    let refused = || {
+        let error = host.manage_jobs("vm1/data", &["recover"]).unwrap_err();
+        Ok(Some(format!("{error:#}")).filter(|refusal| refusal.contains(ACCEPT)))
+    };
+    until("the empty hosts respond", DEADLINE, refused).unwrap()
 }
 
 fn wait_until_readable(host: &str) {
@@ -110,13 +120,9 @@ fn one_of_three_hosts_is_enough_to_recover() {
         fs::remove_dir_all(host.home().join(NAMES[lost]).join("data/etcd")).unwrap();
         three.boot(lost);
     }
-    let recover = |args| host.manage_jobs("vm1/data", args);
-    let can_rebuild = || {
-        let plan = recover(&["recover", "--dry-run"]).ok();
-        Ok(plan.filter(|plan| plan.contains("Would rebuild")))
-    };
-    until("the empty hosts respond", DEADLINE, can_rebuild).unwrap();
-    let printed = recover(&["recover"]).unwrap();
+    let refusal = wait_for_refusal(&host);
+    let accept = format!("{ACCEPT}{}", time_to_accept(&refusal).unwrap());
+    let printed = host.manage_jobs("vm1/data", &["recover", &accept]).unwrap();
     assert!(printed.contains("Replicas: vm1, vm2, vm3"), "{printed}");
     wait_until_readable(&address(2));
     post_at(1, "/v1.0-alpha1/jobs/recovered", &due());

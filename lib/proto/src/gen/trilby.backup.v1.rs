@@ -12,8 +12,13 @@ pub struct Job {
     #[prost(bytes = "vec", tag = "3")]
     pub progress: ::prost::alloc::vec::Vec<u8>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportRequest {
+    /// If set, the called replica must have this ID and no quorum, and exports the jobs on its volume.
+    /// Only the admin endpoint accepts this field.
+    #[prost(string, optional, tag = "1")]
+    pub replica: ::core::option::Option<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ExportResponse {
     #[prost(message, repeated, tag = "1")]
@@ -24,6 +29,10 @@ pub struct ExportResponse {
     /// Text that identifies the control plane. It is set only in the first response.
     #[prost(string, tag = "3")]
     pub installation: ::prost::alloc::string::String,
+    /// Set if the jobs are read from a volume: the time of the replica's last quorum in Unix seconds,
+    /// or 0 if it is unknown.
+    #[prost(int64, optional, tag = "4")]
+    pub time: ::core::option::Option<i64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Restore {
@@ -137,10 +146,120 @@ pub struct RecoverRequest {
     /// The IDs of unreachable replicas whose data is known to be destroyed.
     #[prost(string, repeated, tag = "2")]
     pub lost: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The time of the oldest data that the administrator accepts, in Unix seconds.
+    #[prost(int64, optional, tag = "3")]
+    pub accepted_time: ::core::option::Option<i64>,
+    /// The time at which the newest scheduled backup began, in Unix seconds.
+    #[prost(int64, optional, tag = "4")]
+    pub backup_time: ::core::option::Option<i64>,
 }
+/// What one replica reports about its etcd member and its volume.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplicaReport {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(enumeration = "replica_report::State", tag = "2")]
+    pub state: i32,
+    /// The cause of the states UNREACHABLE and CORRUPT.
+    #[prost(string, tag = "3")]
+    pub error: ::prost::alloc::string::String,
+    /// A time until which the replica has received all changes, in Unix seconds. The replica records
+    /// this time every few seconds while it has a quorum.
+    #[prost(int64, optional, tag = "4")]
+    pub last_quorum: ::core::option::Option<i64>,
+    /// Set in the states NO_QUORUM and ETCD_FAILS.
+    #[prost(message, optional, tag = "5")]
+    pub database: ::core::option::Option<DatabaseSummary>,
+    /// The free space on the volume.
+    #[prost(uint64, tag = "6")]
+    pub free_bytes: u64,
+    /// The free space that a rebuild from this replica needs.
+    #[prost(uint64, tag = "7")]
+    pub needed_bytes: u64,
+}
+/// Nested message and enum types in `ReplicaReport`.
+pub mod replica_report {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum State {
+        Unreachable = 0,
+        HasQuorum = 1,
+        /// The database is readable and etcd runs, but has no quorum.
+        NoQuorum = 2,
+        /// The database is readable, but etcd exits repeatedly.
+        EtcdFails = 3,
+        /// The database is not readable.
+        Corrupt = 4,
+        /// etcd wrote to the database while it was read.
+        Changing = 5,
+        Empty = 6,
+        Recovering = 7,
+    }
+    impl State {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unreachable => "UNREACHABLE",
+                Self::HasQuorum => "HAS_QUORUM",
+                Self::NoQuorum => "NO_QUORUM",
+                Self::EtcdFails => "ETCD_FAILS",
+                Self::Corrupt => "CORRUPT",
+                Self::Changing => "CHANGING",
+                Self::Empty => "EMPTY",
+                Self::Recovering => "RECOVERING",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "UNREACHABLE" => Some(Self::Unreachable),
+                "HAS_QUORUM" => Some(Self::HasQuorum),
+                "NO_QUORUM" => Some(Self::NoQuorum),
+                "ETCD_FAILS" => Some(Self::EtcdFails),
+                "CORRUPT" => Some(Self::Corrupt),
+                "CHANGING" => Some(Self::Changing),
+                "EMPTY" => Some(Self::Empty),
+                "RECOVERING" => Some(Self::Recovering),
+                _ => None,
+            }
+        }
+    }
+}
+/// The contents of the database of a replica that has no quorum.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DatabaseSummary {
+    #[prost(int64, tag = "1")]
+    pub revision: i64,
+    /// True if the replica had not become a voting member yet.
+    #[prost(bool, tag = "2")]
+    pub is_learner: bool,
+    /// The names of the voting members in the cluster.
+    #[prost(string, repeated, tag = "3")]
+    pub voters: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "4")]
+    pub jobs: u64,
+    /// The number of deliveries that are overdue according to this database. Counting stops at 10
+    /// million.
+    #[prost(uint64, tag = "5")]
+    pub due_deliveries: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecoveryPlan {
-    /// The ID of the replica whose data is kept. Empty if the cluster has a quorum.
+    /// The ID of the replica whose data is kept. Empty if the cluster has a quorum, or if no replica
+    /// can be chosen.
     #[prost(string, tag = "1")]
     pub survivor: ::prost::alloc::string::String,
     /// True if the called replica is the survivor.
@@ -149,6 +268,15 @@ pub struct RecoveryPlan {
     /// The IDs of the running replicas that will copy the survivor's data.
     #[prost(string, repeated, tag = "3")]
     pub joining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The IDs of the running replicas that cannot join until their volumes are replaced.
+    #[prost(string, repeated, tag = "4")]
+    pub damaged: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// All configured replicas, sorted by ID.
+    #[prost(message, repeated, tag = "5")]
+    pub replicas: ::prost::alloc::vec::Vec<ReplicaReport>,
+    /// The reason why `Recover` would refuse, and the remedy. Empty if it would not refuse.
+    #[prost(string, tag = "6")]
+    pub refusal: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecoveryProgress {
@@ -1275,7 +1403,7 @@ pub mod recoveries_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns what `Recover` would do. Fails with FAILED_PRECONDITION if a recovery is not safe.
+        /// Inspects all replicas, and returns what `Recover` would do or why it would refuse.
         pub async fn plan(
             &mut self,
             request: impl tonic::IntoRequest<super::RecoverRequest>,
@@ -1298,7 +1426,8 @@ pub mod recoveries_client {
             self.inner.unary(req, path, codec).await
         }
         /// Makes the called replica the only member of the cluster, and waits for the others to join. That
-        /// replica must be the survivor. The recovery continues if the caller disconnects.
+        /// replica must be the survivor. The recovery continues if the caller disconnects. Fails with
+        /// FAILED_PRECONDITION if the plan has a refusal.
         pub async fn recover(
             &mut self,
             request: impl tonic::IntoRequest<super::RecoverRequest>,
@@ -1338,7 +1467,7 @@ pub mod recoveries_server {
     /// Generated trait containing gRPC methods that should be implemented for use with RecoveriesServer.
     #[async_trait]
     pub trait Recoveries: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns what `Recover` would do. Fails with FAILED_PRECONDITION if a recovery is not safe.
+        /// Inspects all replicas, and returns what `Recover` would do or why it would refuse.
         async fn plan(
             &self,
             request: tonic::Request<super::RecoverRequest>,
@@ -1350,7 +1479,8 @@ pub mod recoveries_server {
             + std::marker::Send
             + 'static;
         /// Makes the called replica the only member of the cluster, and waits for the others to join. That
-        /// replica must be the survivor. The recovery continues if the caller disconnects.
+        /// replica must be the survivor. The recovery continues if the caller disconnects. Fails with
+        /// FAILED_PRECONDITION if the plan has a refusal.
         async fn recover(
             &self,
             request: tonic::Request<super::RecoverRequest>,

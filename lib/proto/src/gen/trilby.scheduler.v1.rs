@@ -28,19 +28,6 @@ pub struct ListPeersResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InspectRequest {}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InspectResponse {
-    /// True if the responder's volume holds the data of an etcd member.
-    #[prost(bool, tag = "1")]
-    pub has_data: bool,
-    /// True if the responder's etcd member is part of a quorum.
-    #[prost(bool, tag = "2")]
-    pub has_quorum: bool,
-    /// The latest revision in the responder's data. Absent if its etcd does not respond, which is the
-    /// case if etcd has not had a quorum since it started.
-    #[prost(int64, optional, tag = "3")]
-    pub revision: ::core::option::Option<i64>,
-}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetShareRequest {
     #[prost(string, tag = "1")]
@@ -230,7 +217,7 @@ pub mod replicas_client {
             &mut self,
             request: impl tonic::IntoRequest<super::InspectRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::InspectResponse>,
+            tonic::Response<super::super::super::backup::v1::ReplicaReport>,
             tonic::Status,
         > {
             self.inner
@@ -282,7 +269,10 @@ pub mod replicas_server {
         async fn inspect(
             &self,
             request: tonic::Request<super::InspectRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::super::super::backup::v1::ReplicaReport>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct ReplicasServer<T> {
@@ -453,7 +443,7 @@ pub mod replicas_server {
                     struct InspectSvc<T: Replicas>(pub Arc<T>);
                     impl<T: Replicas> tonic::server::UnaryService<super::InspectRequest>
                     for InspectSvc<T> {
-                        type Response = super::InspectResponse;
+                        type Response = super::super::super::backup::v1::ReplicaReport;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,

@@ -7,6 +7,7 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, sleep};
 use trilby_diagnostics::Reason;
 use trilby_k8s::PodEvents;
+use trilby_proto::backup::v1::ExportRequest;
 use trilby_runtime::{Backoff, Target, chain, now};
 
 use super::{flags::Flags, metrics::Metrics};
@@ -76,7 +77,15 @@ impl Schedule {
             tracing::warn!("{note}");
             pod_events.publish("BackUp", Reason::BackupVolumeTooSmall, note);
         })?;
-        let counts = save(scheduler, time, None, file, |_| {}).await?;
+        let counts = save(
+            scheduler,
+            ExportRequest::default(),
+            time,
+            None,
+            file,
+            |_| {},
+        )
+        .await?;
         tracing::info!(file = %path.display(), jobs = counts.jobs, "took a backup");
         self.prune();
         Ok(())

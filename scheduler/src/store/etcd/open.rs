@@ -77,14 +77,7 @@ impl Environment<'_> {
         let etcd = server.client();
         let mut opened = Opened::new(self.store(etcd.clone(), Some(self.maintain(&etcd))));
         if let Some(topology) = topology {
-            let rebuilds = server.rebuilds();
-            let recovery = Recovery::new(
-                self.process,
-                etcd.clone(),
-                topology.clone(),
-                rebuilds,
-                flags,
-            );
+            let recovery = Recovery::new(self.process, &server, topology.clone());
             opened.replicas = Some(ReplicasApi::server(etcd, topology, recovery.clone(), flags));
             opened.recovery = Some(recovery);
         }

@@ -29,7 +29,11 @@ async fn admin(port: u16) -> Channel {
 /// Returns all jobs, sorted by name.
 async fn export(port: u16) -> Vec<Job> {
     let mut client = ExportsClient::new(admin(port).await);
-    let responses = client.export(ExportRequest {}).await.unwrap().into_inner();
+    let responses = client
+        .export(ExportRequest::default())
+        .await
+        .unwrap()
+        .into_inner();
     let batches = responses.map_ok(|response| response.jobs);
     let mut jobs: Vec<Job> = batches.try_concat().await.unwrap();
     jobs.sort_by(|one, other| one.name.cmp(&other.name));
