@@ -257,7 +257,10 @@ mod tests {
                 ticks.succeed(&mut delivered);
             }
             let mut skipped = Counter::default();
-            assert_eq!(ticks.skip(&mut skipped, now, max), delivered.count.into());
+            assert_eq!(
+                ticks.skip(&mut skipped, now, max),
+                u64::from(delivered.count)
+            );
             assert_eq!(skipped, delivered);
         }
     }

@@ -69,8 +69,8 @@ fn an_hourly_job_continues_with_the_chosen_ticks(
         ..Choices::default()
     };
     let (decision, plan) = decide(JOB, Some(schedule), None, &choices);
-    assert_eq!(plan.due_ticks, due.into());
-    assert_eq!(plan.skipped_ticks, (24 - due).into());
+    assert_eq!(plan.due_ticks, u64::from(due));
+    assert_eq!(plan.skipped_ticks, u64::from(24 - due));
     let record = record(schedule);
     let counter = progress(&record, &decision.stores.unwrap());
     let ticks = Ticks::new(&Job::decode(&*record).unwrap()).unwrap();
