@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tonic::transport::{Channel, Endpoint};
-use trilby_cluster::{Group, Progress, Tools, free_ports, output};
+use trilby_cluster::{Group, Progress, Tools, free_ports, output, until};
 use trilby_proto::scheduler::v1::{Host, WatchHostsRequest, scheduler_client::SchedulerClient};
 
 /// Timeout for every wait in these tests. It is long enough for a heavily loaded host.
@@ -144,6 +144,16 @@ impl Replica {
         let all = iter::once(id.cast_signed()).chain(children);
         let frozen = Frozen(all.filter_map(Pid::from_raw).collect());
         frozen.send(Signal::STOP);
+        // The other threads keep serving requests until one thread has handled the signal.
+        let is_stopped = |thread: fs::DirEntry| {
+            let status = fs::read_to_string(thread.path().join("status"));
+            status.map_or(true, |status| status.contains("State:\tT"))
+        };
+        until("all threads have stopped", DEADLINE, || {
+            let threads = fs::read_dir(format!("/proc/{id}/task"))?;
+            Ok(threads.flatten().all(is_stopped).then_some(()))
+        })
+        .unwrap();
         frozen
     }
 

@@ -14,10 +14,15 @@ use tonic::{Code, Status};
 use trilby_cluster::{
     Postgres, free_ports,
     postgres::{DATABASE, Options, PASSWORD, ROLE},
+    until,
 };
 use trilby_proto::scheduler::v1::{ListJobsRequest, ScheduleJobRequest};
 
-use crate::{deployment::eventually, replica::Replica, sidecar::metadata};
+use crate::{
+    deployment::eventually,
+    replica::{DEADLINE, Replica},
+    sidecar::metadata,
+};
 
 /// A database, and the files that tell the schedulers how to connect to it.
 pub(super) struct Installation {
@@ -111,9 +116,16 @@ impl Installation {
 
     /// Closes the schedulers' connections, and waits until they are closed.
     pub(super) fn disconnect(&self) {
-        self.sql(&format!(
-            "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = '{ROLE}'"
+        let backends = self.sql(&format!(
+            "SELECT array_agg(pid) FROM pg_stat_activity WHERE usename = '{ROLE}'"
         ));
+        // In PostgreSQL 13, `pg_terminate_backend` cannot wait for the exit.
+        let terminate = format!(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+            WHERE pid = ANY (nullif('{backends}', '')::int[])"
+        );
+        let have_exited = || Ok(self.sql(&terminate).is_empty().then_some(()));
+        until("the connections are closed", DEADLINE, have_exited).unwrap();
     }
 
     /// Starts a replica without waiting for it.
