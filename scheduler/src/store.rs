@@ -158,6 +158,9 @@ pub(crate) trait JobStore: Debug + Send + Sync {
     /// while that restore is unfinished.
     async fn import(&self, restore: &Restore, job: ExportedJob) -> Result<Import, Status>;
 
+    /// Waits until the [`Hosts`] reflect what has happened before this call.
+    async fn confirm_hosts(&self) {}
+
     /// Waits until this replica is cut off, so that the [`Hosts`] may be outdated. A store that
     /// withdraws the hosts in that case never returns. Call this once for each sidecar that follows
     /// the hosts.

@@ -46,6 +46,8 @@ pub enum Decision<'l> {
     Acquire,
     /// Direct sidecars to the leader at this address.
     Follow(&'l str),
+    /// Wait, and direct sidecars to this replica, because the leader seems to have died.
+    StandIn,
     /// Wait for another replica to take the released lease.
     Wait,
     /// Wait, because another process with this replica's address has taken the lease from it.
@@ -60,6 +62,8 @@ pub struct Candidate {
     has_led: bool,
     /// The last lease that was read, and the time at which it was first read.
     seen: Option<(Lease, Duration)>,
+    /// The lease of a leader that seems to have died. Its next renewal proves otherwise.
+    suspected: Option<Lease>,
     /// The time until which this replica leaves a released lease to the others.
     yields_until: Duration,
 }
@@ -74,6 +78,7 @@ impl Candidate {
             address,
             has_led: false,
             seen: None,
+            suspected: None,
             yields_until: Duration::ZERO,
         }
     }
@@ -88,12 +93,18 @@ impl Candidate {
         let is_free = lease.token == self.token || now.saturating_sub(since) >= EXPIRY;
         match lease.address.as_deref().filter(|_| !is_free) {
             None if now < self.yields_until => Decision::Wait,
+            Some(_) if self.suspected.as_ref() == Some(lease) => Decision::StandIn,
             Some(address) if address != self.address => Decision::Follow(address),
             Some(_) if self.has_led => Decision::Conflict,
             // Two processes cannot listen at one address, so a holder with this replica's address
             // is the process that ran before it.
             _ => Decision::Acquire,
         }
+    }
+
+    /// Records that the holder of `lease` seems to have died. The lease must still expire.
+    pub fn suspect(&mut self, lease: &Lease) {
+        self.suspected = Some(lease.clone());
     }
 
     /// Records that this replica has released the lease because sidecars cannot reach it.
@@ -155,6 +166,19 @@ mod tests {
         candidate.reconnected();
         assert_eq!(candidate.decide(2 * EXPIRY, &lease), follow);
         assert_eq!(candidate.decide(3 * EXPIRY, &lease), Decision::Acquire);
+    }
+
+    #[test]
+    fn stands_in_for_a_suspected_leader_until_it_renews_or_its_lease_expires() {
+        let mut candidate = candidate();
+        let mut lease = lease(2, Some("other"));
+        candidate.suspect(&lease);
+        assert_eq!(candidate.decide(Duration::ZERO, &lease), Decision::StandIn);
+        lease.renewals += 1;
+        assert_eq!(candidate.decide(TERM, &lease), Decision::Follow("other"));
+        candidate.suspect(&lease);
+        assert_eq!(candidate.decide(2 * TERM, &lease), Decision::StandIn);
+        assert_eq!(candidate.decide(TERM + EXPIRY, &lease), Decision::Acquire);
     }
 
     #[test]

@@ -21,14 +21,16 @@ pub(super) fn lists(
     mut hosts: Hosts,
     store: Store,
 ) -> impl Stream<Item = Result<WatchHostsResponse, Status>> {
+    let watched = store.clone();
     let lists = stream! {
+        store.confirm_hosts().await;
         let mut sent = None;
         while let Some(changed) = next_hosts(&mut hosts, sent.as_ref()).await {
             yield Ok(list(changed.iter()));
             sent = Some(changed);
         }
     };
-    lists.take_until(async move { store.isolated().await })
+    lists.take_until(async move { watched.isolated().await })
 }
 
 /// Waits for a list of replicas that differs from `sent`. Returns `None` if the replicas do not

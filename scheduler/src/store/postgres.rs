@@ -17,6 +17,7 @@ mod database;
 mod fault;
 mod leadership;
 mod lease;
+mod lookout;
 mod operation;
 mod peers;
 mod pool;
@@ -54,6 +55,7 @@ use self::{
     database::Database,
     fault::Fault,
     leadership::Leadership,
+    lookout::Lookout,
     operation::{Operation, Reply},
     pool::Pool,
     role::{Role, Roles},
@@ -83,6 +85,7 @@ pub(crate) struct PostgresStore {
     member: Member,
     roles: Roles,
     peers: Peers,
+    lookout: Lookout,
     pool: Pool,
     reports: Reports,
     writes: Writes,
@@ -108,6 +111,7 @@ impl PostgresStore {
         let pool = || Pool::new(&database, &roles, POOL_CONNECTIONS);
         let (requests, queued) = mpsc::unbounded_channel();
         Self {
+            lookout: Lookout::new(security.clone()),
             peers: Peers::new(
                 member.address.clone(),
                 security,
@@ -303,6 +307,12 @@ impl JobStore for PostgresStore {
         )
     }
 
+    async fn confirm_hosts(&self) {
+        if self.roles.current() == Role::Standby {
+            tokio::time::sleep(lookout::REACTION_TIME).await;
+        }
+    }
+
     async fn isolated(&self) {
         self.peers.isolation().await;
     }
@@ -313,6 +323,7 @@ impl JobStore for PostgresStore {
             member,
             roles,
             peers,
+            lookout,
             ..
         } = self;
         roles.set(Role::Starting);
@@ -321,7 +332,7 @@ impl JobStore for PostgresStore {
             database,
             requests: &mut requests,
             dispatcher: subscribers.dispatcher.source(),
-            leadership: Leadership::new(member, &subscribers, roles, database, peers),
+            leadership: Leadership::new(member, &subscribers, roles, database, peers, lookout),
             roles,
             pod_events: &member.pod_events,
             is_full: false,
@@ -330,6 +341,7 @@ impl JobStore for PostgresStore {
             () = session.run(&stopping) => {}
             never = self.reports.take_censuses(subscribers.dispatcher.clone()) => match never {},
             never = peers.run(|leader| subscribers.advertise(leader)) => match never {},
+            never = lookout.run(subscribers.hosts.clone(), &member.address) => match never {},
             never = peers.save_watermarks() => match never {},
         }
         if database.is_unsaved().await {

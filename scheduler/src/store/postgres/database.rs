@@ -215,7 +215,9 @@ impl Database {
 
     fn check(&self, known: &Watermark, lease: Option<&Lease>) -> Result<(), Fault> {
         match known.loss(lease, self.0.settings.accepted_loss) {
-            None | Some(Loss::Failover(_)) => Ok(()),
+            None => Ok(()),
+            // Replicas keep running during a failover, but are stopped for a restore of the server.
+            Some(Loss::Failover(_)) if self.was_used() => Ok(()),
             Some(loss) => Err(Fault::new(
                 Cause::Outdated(known.last_write),
                 describe(known, lease, loss),

@@ -34,6 +34,7 @@ pub(super) enum Cause {
     OtherCopy,
     /// The database lacks writes. The number is the value of the flag that accepts their loss.
     Outdated(i64),
+    Synchronizing,
     Watermark,
     Other,
 }
@@ -114,6 +115,10 @@ impl Cause {
             Self::Outdated(_) => (
                 "the database lacks acknowledged jobs",
                 "point the URL to the previous database, or to a copy that has all of its writes",
+            ),
+            Self::Synchronizing => (
+                "logical replication is still copying the database",
+                "wait until it has finished, or point the URL to the previous database",
             ),
             Self::Watermark => (
                 "the record of the previous database is unreadable",

@@ -14,6 +14,7 @@ use super::{
     database::Database,
     fault::{Cause, Fault},
     lease::{self, Fence, Record},
+    lookout::Lookout,
     peers::Peers,
     pool::Pool,
     reads::{Reads, Step},
@@ -40,6 +41,7 @@ pub(super) struct Leadership<'l> {
     roles: &'l Roles,
     database: &'l Database,
     peers: &'l Peers,
+    lookout: &'l Lookout,
     candidate: Candidate,
     term: Option<Term>,
     /// True if this replica has changed a job since its last renewal.
@@ -65,6 +67,7 @@ impl<'l> Leadership<'l> {
         roles: &'l Roles,
         database: &'l Database,
         peers: &'l Peers,
+        lookout: &'l Lookout,
     ) -> Self {
         Self {
             candidate: Candidate::new(peers.token(), member.address.clone()),
@@ -73,6 +76,7 @@ impl<'l> Leadership<'l> {
             roles,
             database,
             peers,
+            lookout,
             term: None,
             has_written: false,
             rejected_since: None,
@@ -93,6 +97,13 @@ impl<'l> Leadership<'l> {
     /// Makes the next renewal raise the watermark.
     pub(super) fn record_write(&mut self) {
         self.has_written = true;
+    }
+
+    /// Returns true if the lease does not show that jobs are being written. A copy from any time
+    /// since the last recorded write would then pass for complete until the next renewal.
+    pub(super) fn must_renew(&self) -> bool {
+        let lease = self.term.as_ref().map(|term| &term.record.lease);
+        self.has_written && lease.is_some_and(|lease| lease.last_write < lease.renewals)
     }
 
     /// Waits for the next step of a read that the dispatcher has requested. Returns `None` on a
@@ -196,15 +207,19 @@ impl<'l> Leadership<'l> {
         if let Some(holder) = &lease.address {
             self.peers.learn(holder);
         }
+        let lost = self.lookout.take_lost();
+        if lost.is_some() && lost == lease.address {
+            self.candidate.suspect(&lease);
+        }
         match self.candidate.decide(self.peers.now(), &lease) {
             Decision::Acquire => return self.acquire(connection, &lease).await,
             Decision::Follow(leader) => {
-                self.subscribers.advertise(leader);
-                self.roles.set(Role::Standby);
+                self.stand_by(leader);
                 if self.peers.can_replace(leader) {
                     lease::dispute(connection, &lease).await?;
                 }
             }
+            Decision::StandIn => self.stand_by(&self.member.address),
             Decision::Wait => {}
             Decision::Conflict => {
                 self.fail(&Fault::new(Cause::SharedDatabase, &self.member.address));
@@ -331,6 +346,12 @@ impl<'l> Leadership<'l> {
             dispatcher.send_now(Event::QuorumLost);
             self.peers.lead_until(None);
         }
+    }
+
+    /// Waits as a standby, and directs sidecars to `address`.
+    fn stand_by(&self, address: &str) {
+        self.subscribers.advertise(address);
+        self.roles.set(Role::Standby);
     }
 
     fn step_down(&mut self) {

@@ -126,7 +126,8 @@ impl Pool {
         idle.pop()
     }
 
-    fn report(&self, fault: &Fault) {
+    /// Reports a statement that has failed.
+    pub(super) fn report(&self, fault: &Fault) {
         if fault.is_rejection() {
             self.0.roles.reject(fault);
         } else {

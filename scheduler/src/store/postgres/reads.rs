@@ -95,6 +95,7 @@ impl Reads {
                     Read::Queues(_) => queues(&rows),
                     Read::Page(request) => fetch(connection, request, &rows).await,
                 };
+                let result = result.inspect_err(|fault| self.pool.report(fault));
                 self.finish(read, result).await
             }
         }
@@ -155,7 +156,7 @@ async fn scan(pool: Pool, read: Read) -> (Read, Vec<Row>) {
     }
 }
 
-/// Reads the jobs that a scan has found by their names, which skips no dead rows of other jobs.
+/// Reads the jobs that a scan has found. Their exact positions skip all dead rows.
 async fn fetch(
     connection: &Connection,
     request: &PageRequest,
@@ -166,8 +167,15 @@ async fn fetch(
     let names: Vec<&[u8]> = names.collect::<Result<_, _>>()?;
     let revisions = found.iter().map(|row| row.try_get("revision"));
     let revisions: Vec<i64> = revisions.collect::<Result<_, _>>()?;
-    let parameters: Parameters = &[(&names, Type::BYTEA_ARRAY), (&revisions, Type::INT8_ARRAY)];
-    let statement = "SELECT * FROM trilby.versions($1, $2)";
+    let dues = found.iter().map(|row| row.try_get("due"));
+    let dues: Vec<i64> = dues.collect::<Result<_, _>>()?;
+    let parameters: Parameters = &[
+        (&request.queue.as_str().as_bytes(), Type::BYTEA),
+        (&dues, Type::INT8_ARRAY),
+        (&revisions, Type::INT8_ARRAY),
+        (&names, Type::BYTEA_ARRAY),
+    ];
+    let statement = "SELECT * FROM trilby.jobs_at($1, $2, $3, $4)";
     let jobs = connection
         .query_within(FETCH, statement, parameters)
         .await?;

@@ -32,12 +32,17 @@ const PROBE_PRIVILEGES: &str = "
     DELETE FROM trilby.jobs WHERE false;
     UPDATE trilby.lease SET epoch = epoch WHERE false";
 
+/// Finds tables that logical replication is still copying. The lease may arrive before the jobs.
+const UNSYNCHRONIZED: &str = "
+    SELECT FROM pg_subscription_rel JOIN pg_class ON pg_class.oid = srrelid
+    WHERE relnamespace = 'trilby'::regnamespace AND srsubstate NOT IN ('s', 'r')";
+
 /// Applies the missing migrations. If the database has no schema, `check_empty` decides whether it
 /// gets one.
 ///
 /// # Errors
-/// Fails if the schema belongs to an incompatible release, or if the role lacks a privilege. The
-/// connection is then unusable.
+/// Fails if the schema belongs to an incompatible release, is still being copied, or if the role
+/// lacks a privilege. The connection is then unusable.
 pub(super) async fn prepare(
     connection: &Connection,
     check_empty: impl FnOnce() -> Result<(), Fault>,
@@ -54,6 +59,16 @@ pub(super) async fn prepare(
         }
     }
     connection.execute(PROBE_PRIVILEGES).await?;
+    if !connection
+        .query_in_transaction(UNSYNCHRONIZED)
+        .await?
+        .is_empty()
+    {
+        return Err(Fault::new(
+            Cause::Synchronizing,
+            "pg_subscription_rel lists its tables",
+        ));
+    }
     connection.execute("COMMIT").await
 }
 
@@ -110,18 +125,34 @@ mod tests {
 
     use super::*;
 
+    const FILL: &str = "INSERT INTO trilby.jobs
+        SELECT 0, n, 0, 0, 0, int4send(n), 'queue', NULL, '' FROM generate_series(1, 2000) n";
+
+    #[test]
+    fn a_deferred_page_looks_up_only_a_moved_job_by_name() {
+        let postgres = Postgres::start(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+        postgres
+            .sql(&format!("CREATE SCHEMA trilby; {}", MIGRATIONS.concat()))
+            .unwrap();
+        postgres.sql(FILL).unwrap();
+        let scans = postgres.sql(
+            "SELECT count(*) || ' ' || pg_stat_get_xact_numscans('trilby.jobs_pkey'::regclass)
+             FROM trilby.jobs_at('queue', '{0, 0, -1}', '{1, 2, 3}',
+               ARRAY[int4send(1), int4send(2), int4send(3)])",
+        );
+        assert_eq!(scans.unwrap(), "3 1");
+    }
+
     #[test]
     fn writes_find_their_job_by_name_after_an_empty_table_was_analyzed() {
         let postgres = Postgres::start(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
-        let fill = "INSERT INTO trilby.jobs
-            SELECT 0, n, 0, 0, 0, int4send(n), 'queue', NULL, '' FROM generate_series(1, 2000) n";
         let schema = format!("CREATE SCHEMA trilby; {}", MIGRATIONS.concat());
         for statement in [
             &schema,
-            fill,
+            FILL,
             "DELETE FROM trilby.jobs",
             "VACUUM ANALYZE",
-            fill,
+            FILL,
         ] {
             postgres.sql(statement).unwrap();
         }

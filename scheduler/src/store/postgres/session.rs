@@ -99,6 +99,9 @@ impl Session<'_> {
                 }
                 Some(batch) = batch::next(self.requests), if is_usable => {
                     self.commit(&connection, batch).await?;
+                    if self.leadership.must_renew() {
+                        lease_check = Instant::now();
+                    }
                 }
             }
         }

@@ -62,6 +62,14 @@ async fn wait_for_renewal(database: &Installation) {
     .await;
 }
 
+async fn stop(scheduler: &mut Scheduler) {
+    scheduler.terminate();
+    eventually("the replica exits", async || {
+        scheduler.replica.has_exited().then_some(())
+    })
+    .await;
+}
+
 /// Waits until a replica refuses its database, and returns the line of the log.
 async fn assert_refuses(scheduler: &Scheduler, cause: &str) -> String {
     let line = scheduler.wait_for_log(cause).await;
@@ -146,11 +154,7 @@ async fn after_a_restart_a_loss_is_refused_until_the_flag_names_it(
     let count_tables = || database.postgres.sql_in("copy", tables).unwrap();
     let tables_before = count_tables();
     scheduler.schedule(later("lost")).await.unwrap();
-    scheduler.terminate();
-    eventually("the replica exits", async || {
-        scheduler.replica.has_exited().then_some(())
-    })
-    .await;
+    stop(&mut scheduler).await;
 
     database.set_url(&other);
     scheduler.replica.restart();
@@ -250,4 +254,37 @@ async fn deletes_by_prefix_work_in_a_logical_replica() {
         .await
         .unwrap();
     assert_eq!(scheduler.names().await, BTreeSet::new());
+}
+
+#[tokio::test]
+async fn a_late_renewal_from_logical_replication_does_not_undo_a_term() {
+    let database = Installation::new();
+    let _scheduler = database.start().await;
+    database.sql("SET session_replication_role = replica; UPDATE trilby.lease SET epoch = 0");
+    assert_eq!(database.epoch(), 1);
+}
+
+#[tokio::test]
+async fn a_database_that_logical_replication_is_still_copying_is_refused() {
+    let database = Installation::new();
+    let scheduler = database.start().await;
+    database.sql("INSERT INTO pg_subscription_rel VALUES (1, 'trilby.jobs'::regclass, 'd')");
+    database.disconnect();
+    assert_refuses(&scheduler, "still copying the database").await;
+    database.sql("UPDATE pg_subscription_rel SET srsubstate = 'r'");
+    scheduler.wait_for_health(200).await;
+}
+
+/// The copy is in the same place, and lacks as little as a promoted standby might.
+#[tokio::test]
+async fn a_server_that_was_restored_while_the_scheduler_was_down_is_refused() {
+    let database = Installation::new();
+    let watermark = NamedTempFile::new().unwrap();
+    let flag = format!("--postgres-watermark-file={}", watermark.path().display());
+    let mut scheduler = database.launch_with(&[&flag]);
+    scheduler.schedule_eventually(later("lost")).await;
+    stop(&mut scheduler).await;
+    database.sql("UPDATE trilby.lease SET renewals = 1, last_write = 0");
+    scheduler.replica.restart();
+    assert_refuses(&scheduler, REFUSED).await;
 }

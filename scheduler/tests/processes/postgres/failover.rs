@@ -97,13 +97,21 @@ async fn the_standby_delivers_only_what_the_leader_left(#[case] stop: fn(&mut Sc
     leader.wait_for_leader(&standby).await;
 }
 
+/// daprd does not switch replicas while a call waits for a dead one, so it must learn early where to
+/// send new calls.
 #[tokio::test]
-async fn a_leader_that_restarts_in_place_keeps_its_sidecars() {
+async fn the_standby_stands_in_for_a_dead_leader_without_its_lease() {
     let database = Installation::new();
     let (mut leader, standby) = leader_and_standby(&database).await;
+    leader.replica.kill();
+    standby.wait_for_leader(&standby).await;
+    let status = standby.schedule(job("refused")).await.unwrap_err();
+    assert_eq!(status.code(), Code::Cancelled, "{status}");
+
+    // The leader returns before its lease has expired.
     leader.replica.restart();
-    leader.schedule_eventually(job("new")).await;
     standby.wait_for_leader(&leader).await;
+    leader.schedule_eventually(job("new")).await;
 }
 
 #[tokio::test]

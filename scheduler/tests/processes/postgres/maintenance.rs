@@ -15,7 +15,7 @@ use crate::{
     sidecar::{Jobs, job, later, metadata},
 };
 
-/// A reason why the progress of the job `stuck` cannot be stored.
+/// A reason why the progress of a job cannot be stored.
 #[derive(Clone, Copy, Debug)]
 enum Obstacle {
     Lock,
@@ -24,16 +24,21 @@ enum Obstacle {
 }
 
 #[rstest]
-#[case::locked_row(Obstacle::Lock)]
-#[case::full_disk(Obstacle::Trigger("RAISE disk_full"))]
-#[case::slow_statement(Obstacle::Trigger("PERFORM pg_sleep(60)"))]
+#[case::locked_row(Obstacle::Lock, 5)]
+#[case::full_disk(Obstacle::Trigger("RAISE disk_full"), 5)]
+#[case::slow_statement(Obstacle::Trigger("PERFORM pg_sleep(60)"), 1)]
 #[tokio::test]
-async fn a_job_that_cannot_be_written_holds_up_no_other(#[case] obstacle: Obstacle) {
+async fn a_job_that_cannot_be_written_holds_up_no_other(
+    #[case] obstacle: Obstacle,
+    #[case] stuck_jobs: usize,
+) {
     let database = Installation::new();
     let scheduler = database.start().await;
-    let mut stuck = job("stuck");
-    stuck.job.as_mut().unwrap().schedule = Some("@every 1s".into());
-    scheduler.schedule(stuck).await.unwrap();
+    for number in 0..stuck_jobs {
+        let mut stuck = job(&format!("stuck-{number}"));
+        stuck.job.as_mut().unwrap().schedule = Some("@every 1s".into());
+        scheduler.schedule(stuck).await.unwrap();
+    }
     let statements = match obstacle {
         Obstacle::Lock => "DELETE FROM trilby.jobs".to_owned(),
         Obstacle::Trigger(statement) => format!(
@@ -47,19 +52,23 @@ async fn a_job_that_cannot_be_written_holds_up_no_other(#[case] obstacle: Obstac
     let transaction = database.begin(&statements);
 
     let mut jobs = Jobs::open(&scheduler).await;
-    assert_eq!(jobs.succeed().await, "stuck");
+    // Each write gets its own transaction, so five could occupy all of the writer's slots.
+    for _ in 0..stuck_jobs {
+        assert!(jobs.succeed().await.starts_with("stuck"));
+        sleep(Duration::from_millis(100)).await;
+    }
     for number in 0..20 {
         let name = number.to_string();
         scheduler.schedule(job(&name)).await.unwrap();
         assert_eq!(jobs.succeed().await, name);
         sleep(Duration::from_millis(100)).await;
     }
-    let is_finished = async || (scheduler.names().await.len() == 1).then_some(());
+    let is_finished = async || (scheduler.names().await.len() == stuck_jobs).then_some(());
     eventually("the other jobs are deleted", is_finished).await;
 
     drop(transaction);
     database.sql("DROP FUNCTION IF EXISTS obstruct CASCADE");
-    assert_eq!(jobs.succeed().await, "stuck");
+    assert!(jobs.succeed().await.starts_with("stuck"));
     assert_eq!(database.epoch(), 1);
 }
 

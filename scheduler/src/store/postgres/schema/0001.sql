@@ -54,6 +54,12 @@ CREATE TABLE trilby.lease (
 );
 INSERT INTO trilby.lease DEFAULT VALUES;
 
+-- After a move by logical replication, a late renewal from the old server must not undo a new term.
+CREATE FUNCTION trilby.skip_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+CREATE TRIGGER keep_newer_term BEFORE UPDATE ON trilby.lease
+FOR EACH ROW WHEN (NEW.epoch < OLD.epoch) EXECUTE FUNCTION trilby.skip_row();
+ALTER TABLE trilby.lease ENABLE REPLICA TRIGGER keep_newer_term;
+
 CREATE TABLE trilby.restore (
   singleton boolean PRIMARY KEY DEFAULT true CHECK (singleton),
   changes   bigint NOT NULL DEFAULT 0, -- tells the leader to read its jobs again
@@ -267,11 +273,15 @@ BEGIN
   WHERE j.name >= first_name AND j.name < end_name ORDER BY j.name LIMIT max_jobs;
 END $$;
 
--- Returns these versions of jobs if they are still stored, in the order of the arguments.
-CREATE FUNCTION trilby.versions(names bytea[], revisions bigint[])
+-- Returns the jobs at these positions of a queue. A job that has moved since is found by its name,
+-- which visits each of its dead rows.
+CREATE FUNCTION trilby.jobs_at(id bytea, dues bigint[], revisions bigint[], names bytea[])
 RETURNS SETOF trilby.jobs LANGUAGE sql STABLE AS $$
-  SELECT job.* FROM unnest(names, revisions) AS wanted (name, revision), LATERAL (
-    SELECT * FROM trilby.jobs j WHERE j.name = wanted.name AND j.revision + 0 = wanted.revision LIMIT 1
+  SELECT job.* FROM unnest(dues, revisions, names) AS wanted (due, revision, name), LATERAL (
+    SELECT * FROM trilby.jobs j WHERE j.queue = id AND j.due = wanted.due AND j.revision = wanted.revision
+    UNION ALL
+    SELECT * FROM trilby.jobs j WHERE j.name = wanted.name AND j.revision + 0 = wanted.revision
+    LIMIT 1
   ) job;
 $$;
 
@@ -379,7 +389,7 @@ DO $$
 DECLARE
   routine regproc;
 BEGIN
-  FOREACH routine IN ARRAY '{trilby.write, trilby.names, trilby.versions, trilby.list, trilby.page,
+  FOREACH routine IN ARRAY '{trilby.write, trilby.names, trilby.jobs_at, trilby.list, trilby.page,
     trilby.queues, trilby.backlog, trilby.census, trilby.search}'::regproc[]
   LOOP
     EXECUTE format(
