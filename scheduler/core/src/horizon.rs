@@ -8,6 +8,9 @@
 //!   accepts it. The frontier then moves back to that job.
 //! - If the frontier is near and the queue has room, the next [`Page`] is read, and the frontier
 //!   moves to the end of that page.
+//! - While many jobs of a queue are in flight, its pages are *paced*. If the sidecars complete jobs
+//!   faster than that pace, a backlog therefore stays in the store instead of moving into daprd. If
+//!   the jobs only take long, more and more of them run at once.
 //! - A consumer without streams has no queues. They are read when its first stream opens.
 //!
 //! The store must report writes and reads in the order in which it has executed them. It must also
@@ -43,6 +46,9 @@ const KEEP_AHEAD: SignedDuration = SignedDuration::from_secs(30);
 /// A page is read when the frontier is due within this time. The difference from [`KEEP_AHEAD`]
 /// lets one page cover many jobs.
 const READ_AHEAD: SignedDuration = SignedDuration::from_secs(15);
+/// The time for each job of a paced page and each stream. daprd opens three streams, so it receives
+/// about 330 jobs per second, which even a small sidecar can complete.
+const PACE: SignedDuration = SignedDuration::from_millis(9);
 /// Maximum number of reads that the store has neither executed nor deferred.
 const MAX_READS: usize = 8;
 /// Maximum number of consumers in one [`Read::Queues`].
@@ -138,6 +144,9 @@ impl Horizon {
     pub(crate) fn advance(&mut self, now: Timestamp, page: &Page) -> Evicted {
         if let Some(queue) = self.queues.get_mut(&page.queue) {
             queue.finish_read(page);
+            let streams = self.streams.get(page.queue.consumer()).unwrap_or(&1);
+            let jobs_per_stream = i32::try_from(page.jobs.len() / streams).unwrap_or(0);
+            queue.paced_until = now + PACE * jobs_per_stream;
         }
         self.settle(now, &page.queue)
     }
@@ -200,6 +209,12 @@ impl Horizon {
         self.set_stage(now, name, Stage::Queued)
     }
 
+    /// Returns the time of the next page, unless the store must first take another read.
+    pub(crate) fn deadline(&self) -> Option<Timestamp> {
+        let (time, _) = self.pages.first()?;
+        (self.limits.is_some() && self.waiting_reads < MAX_READS).then_some(*time)
+    }
+
     /// Returns the next read that the store must execute, if there is one.
     pub(crate) fn next_read(&mut self, now: Timestamp) -> Option<Read> {
         let limits = self.limits.filter(|_| self.waiting_reads < MAX_READS)?;
@@ -246,7 +261,8 @@ impl Horizon {
             queue.frontier = None;
         }
         let previous = queue.read_at;
-        queue.read_at = queue.next_read(now, limits.fill_to(self.unsent), max_sent);
+        let max_unpaced = limits.unpaced_per_stream * streams;
+        queue.read_at = queue.next_read(now, limits.fill_to(self.unsent), max_sent, max_unpaced);
         if queue.read_at != previous {
             if let Some(previous) = previous {
                 self.pages.remove(&(previous, id.clone()));

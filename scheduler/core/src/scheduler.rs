@@ -112,6 +112,7 @@ impl Scheduler {
     /// Returns how long the caller may wait for an event before it calls [`Scheduler::fire_due`].
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
         let due = self.engine.deadline().filter(|_| self.is_leased(now));
+        let due = due.into_iter().chain(self.horizon.deadline()).min();
         let wait = due.map_or(MAX_WAIT, |due| now.duration_until(due).min(MAX_WAIT));
         wait.try_into().unwrap_or_default()
     }

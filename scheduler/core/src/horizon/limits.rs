@@ -24,6 +24,8 @@ pub struct Limits {
     /// The sent jobs of one queue, for each stream that accepts them. More sidecars can therefore
     /// run more jobs at once.
     pub sent_per_stream: Size,
+    /// The number of sent jobs of one queue, for each stream, from which its pages are paced.
+    pub unpaced_per_stream: usize,
 }
 
 // === impl Size ===
@@ -73,6 +75,7 @@ impl Default for Limits {
             total: size(20_000, 32 * MIB),
             small_queue: size(100, 256 * KIB),
             sent_per_stream: size(5_000, 32 * MIB),
+            unpaced_per_stream: 300,
         }
     }
 }

@@ -40,6 +40,8 @@ pub(super) struct Queue {
     evicted_from: Option<Position>,
     /// The time at which the next page is to be read.
     pub(super) read_at: Option<Timestamp>,
+    /// The earliest time of the next page while many jobs are in flight.
+    pub(super) paced_until: Timestamp,
     /// The name and size of each job in [`Stage::Queued`].
     queued: BTreeMap<Position, (Arc<str>, usize)>,
     unsent: Size,
@@ -116,13 +118,19 @@ impl Queue {
         now: Timestamp,
         max_unsent: Size,
         max_sent: Size,
+        max_unpaced: usize,
     ) -> Option<Timestamp> {
         let has_room = !self.unsent.reaches(max_unsent.half()) && !self.sent.reaches(max_sent);
         let frontier = self.frontier.filter(|_| has_room && !self.is_reading)?;
         let needed = frontier.due_time().checked_sub(READ_AHEAD);
         // Queues take turns in the order in which they became ready, however old their backlog is.
         let ready = self.read_at.map_or(now, |time| time.min(now));
-        Some(needed.map_or(ready, |needed| needed.max(ready)))
+        let time = needed.map_or(ready, |needed| needed.max(ready));
+        Some(if self.sent.jobs < max_unpaced {
+            time
+        } else {
+            time.max(self.paced_until)
+        })
     }
 
     pub(super) fn is_unused(&self) -> bool {

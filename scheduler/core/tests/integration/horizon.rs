@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use prost_types::Any;
 use trilby_scheduler_core::{
     Event, JobMetadata, Outcome, Spec, StreamId,
+    horizon::Limits,
     record::{Constant, FailurePolicy, Policy},
 };
 
@@ -84,6 +85,41 @@ fn more_streams_can_run_more_jobs_at_once() {
         leader.wait(0);
     }
     assert!((30..40).contains(&leader.sent.len()));
+}
+
+/// Returns a leader with the real limits, whose one sidecar has begun to receive a large backlog.
+fn with_a_large_backlog() -> Leader {
+    let mut leader = Leader::new();
+    leader.handle(Event::Elected(Limits::default()));
+    for number in 0..8_000 {
+        leader.put(&number.to_string(), job("app"));
+    }
+    for _ in 0..3 {
+        leader.open(subscription("app", &[]));
+    }
+    leader.wait(0);
+    leader
+}
+
+#[test]
+fn a_backlog_does_not_pile_up_in_a_sidecar_that_completes_jobs() {
+    let mut leader = with_a_large_backlog();
+    for _ in 0..8 {
+        assert!((500..=2_000).contains(&leader.sent.len()));
+        for _ in 0..500 {
+            leader.acknowledge(Outcome::Success);
+        }
+        leader.wait(1);
+    }
+}
+
+#[test]
+fn a_backlog_of_long_jobs_is_started_without_waiting_for_their_results() {
+    let mut leader = with_a_large_backlog();
+    for _ in 0..7 {
+        leader.wait(3);
+    }
+    assert_eq!(leader.sent.len(), 8_000);
 }
 
 #[test]

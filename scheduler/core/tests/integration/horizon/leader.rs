@@ -23,6 +23,7 @@ pub(super) const LIMITS: Limits = Limits {
     total: size(12, 8_000),
     small_queue: size(2, 1_000),
     sent_per_stream: size(3, 4_000),
+    unpaced_per_stream: 3,
 };
 
 pub(super) struct Leader {
@@ -127,7 +128,7 @@ impl Leader {
     /// Advances the clock, and lets the store answer until the scheduler has no more requests.
     pub(super) fn wait(&mut self, seconds: i64) {
         self.now += SignedDuration::from_secs(seconds);
-        for _ in 0..1_000 {
+        for _ in 0..10_000 {
             self.fire();
             if !(self.read() || self.finish_deferred() || self.write() || self.report()) {
                 return;
