@@ -116,6 +116,8 @@ dapr_placement:
   tolerations: ["array",[]]
   topologySpreadConstraints: ["array",[]]
 dapr_rbac:
+  admissionPolicies:
+    enabled: ["boolean",true]
   component: ["other","rbac"]
   global: ["other",null]
   secretReader:
@@ -134,8 +136,6 @@ dapr_rbac:
       annotations: ["object",{}]
     sharedInstances:
       annotations: ["object",{}]
-  admissionPolicies:
-    enabled: ["boolean",true]
 dapr_rollouts:
   affinity: ["object",{}]
   alerts:
@@ -229,6 +229,7 @@ dapr_scheduler:
     etcdGRPCPeerPort: ["integer",2380]
     protocol: ["other","TCP"]
   postgres:
+    acceptDataLoss: ["integer",0]
     caKey: ["other","ca.crt"]
     caSecretName: ["other",""]
     secretName: ["other",""]
