@@ -7,6 +7,7 @@
 mod deadline;
 mod exports;
 mod origin;
+mod pause;
 mod restores;
 
 use anyhow::Result;
@@ -21,7 +22,7 @@ use trilby_scheduler_backup::{MAX_MESSAGE_BYTES, admin};
 
 use self::restores::Restorer;
 pub(crate) use self::{
-    exports::Exporter, origin::installation, restores::report_unfinished_restores,
+    exports::Exporter, origin::installation, pause::Pause, restores::report_unfinished_restores,
 };
 use crate::{etcd::socket, flags::Flags, replicas::Recovery, store::Store};
 
@@ -36,7 +37,8 @@ pub(crate) async fn start(
     exporter: Exporter,
     recovery: Option<Recovery>,
 ) -> Result<()> {
-    let restores = RestoresServer::new(Restorer::new(store.clone(), installation(flags)));
+    let restorer = Restorer::new(store.clone(), installation(flags), exporter.pause.clone());
+    let restores = RestoresServer::new(restorer);
     let mut routes = Routes::new(restores.max_decoding_message_size(MAX_MESSAGE_BYTES))
         .add_service(ExportsServer::new(exporter.with_recovery(recovery.clone())));
     if let Some(recovery) = recovery {

@@ -15,7 +15,7 @@ use trilby_scheduler_core::{Usage, Write};
 
 use crate::{
     address,
-    admin::{self, Exporter},
+    admin::{self, Exporter, Pause},
     api::{Api, Budgets},
     backlog::{self, BacklogApi, Collector},
     dispatcher::{Dispatcher, DispatcherHandle},
@@ -29,7 +29,7 @@ use crate::{
     store::{
         Hosts, Member, Opened, Store, Subscribers,
         etcd::{self, Environment},
-        postgres::{self, PostgresStore},
+        postgres::{self, Peers, PostgresStore},
     },
     writer::Writer,
 };
@@ -148,8 +148,7 @@ impl Scheduler {
         }
         let hosts = self.join(&store, &dispatcher, &stops);
         self.follow_namespaces(&store);
-        let installation = admin::installation(&self.flags);
-        let exporter = Exporter::new(store.clone(), self.usage.clone(), installation);
+        let exporter = self.exporter(&store, &hosts, opened.peers.clone());
         admin::start(
             &self.process,
             &self.flags,
@@ -251,6 +250,17 @@ impl Scheduler {
             Ok(())
         });
         hosts
+    }
+
+    fn exporter(&self, store: &Store, hosts: &Hosts, peers: Option<Peers>) -> Exporter {
+        let pause = Pause {
+            is_paused: self.flags.paused,
+            hosts: hosts.clone(),
+            peers,
+            security: self.security.clone(),
+        };
+        let installation = admin::installation(&self.flags);
+        Exporter::new(store.clone(), self.usage.clone(), installation, pause)
     }
 
     fn api(&self, store: Store, dispatcher: DispatcherHandle, hosts: Hosts) -> Api {

@@ -54,7 +54,8 @@ const HEALTH_CHECKS: [(&str, &str); 3] = [
     ),
     (
         "scheduler-etcd-embed",
-        "the job store (is the disk full, is a majority of hosts down, or is port 2380 blocked?)",
+        "the job store (is the disk full, is a majority of hosts down, or is port 2380 blocked? \
+         `trilby scheduler recover --dry-run` shows the state of each host)",
     ),
     (
         "placement-raft-leadership",

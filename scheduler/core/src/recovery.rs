@@ -143,7 +143,7 @@ fn survivor<'s, 'r>(
         return Err(Refusal::Unknown(unknown.to_owned()));
     }
     if !ids(replicas, &[Condition::HasQuorum]).is_empty() {
-        return Ok(None);
+        return check_single_cluster(replicas).map(|()| None);
     }
     check_accounted_for(replicas, choices.lost)?;
     let mut voters = having(replicas, &[Condition::Voter]);
@@ -164,6 +164,19 @@ fn survivor<'s, 'r>(
         });
     }
     Ok(Some(survivor))
+}
+
+/// Fails if two replicas have quorums in different clusters. That happens if a replica with an empty
+/// volume has once been started without its peers.
+fn check_single_cluster(replicas: &[Inspection<'_>]) -> Result<(), Refusal> {
+    let running = || having(replicas, &[Condition::HasQuorum]);
+    for replica in running().filter(|replica| !replica.voters.is_empty()) {
+        let is_foreign = |other: &&Inspection<'_>| replica.voters.iter().all(|id| id != other.id);
+        if let Some(other) = running().find(is_foreign) {
+            return Err(Refusal::Split(replica.id.to_owned(), other.id.to_owned()));
+        }
+    }
+    Ok(())
 }
 
 /// Fails if the data of a replica is unknown, and was not declared lost.

@@ -10,7 +10,7 @@ use trilby_proto::backup::v1::{ExportRequest, ExportResponse, exports_server::Ex
 use trilby_scheduler_backup::batches;
 use trilby_scheduler_core::Usage;
 
-use super::deadline::in_time;
+use super::{deadline::in_time, pause::Pause};
 use crate::{
     replicas::Recovery,
     security::Security,
@@ -23,6 +23,7 @@ pub(crate) struct Exporter {
     store: Store,
     usage: Arc<Mutex<Usage>>,
     installation: String,
+    pub(super) pause: Pause,
     /// Set if callers must be authorized by their SPIFFE ID.
     security: Option<Security>,
     /// Set if callers may read this replica's volume while it has no quorum.
@@ -33,11 +34,17 @@ pub(crate) struct Exporter {
 
 impl Exporter {
     /// Creates the service for the admin endpoint, on which every caller is an administrator.
-    pub(crate) fn new(store: Store, usage: Arc<Mutex<Usage>>, installation: String) -> Self {
+    pub(crate) fn new(
+        store: Store,
+        usage: Arc<Mutex<Usage>>,
+        installation: String,
+        pause: Pause,
+    ) -> Self {
         Self {
             store,
             usage,
             installation,
+            pause,
             security: None,
             recovery: None,
         }
@@ -82,6 +89,7 @@ impl Exports for Exporter {
                 });
             return Ok(Response::new(responses.boxed()));
         }
+        self.pause.check().await?;
         let restore = in_time(self.store.restore()).await?;
         if restore.is_some_and(|restore| restore.is_unfinished()) {
             return Err(Status::failed_precondition(

@@ -28,7 +28,7 @@ use trilby_scheduler_core::{
     usage::size,
 };
 
-use super::deadline::in_time;
+use super::{deadline::in_time, pause::Pause};
 use crate::{
     events,
     store::{Import, Store},
@@ -45,6 +45,7 @@ const CHECK_INTERVAL: Duration = Duration::from_mins(10);
 pub(super) struct Restorer {
     store: Store,
     installation: String,
+    pause: Pause,
 }
 
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -124,10 +125,11 @@ fn check_resumable(unfinished: &Restore, source: &str) -> Result<(), Status> {
 // === impl Restorer ===
 
 impl Restorer {
-    pub(super) fn new(store: Store, installation: String) -> Self {
+    pub(super) fn new(store: Store, installation: String, pause: Pause) -> Self {
         Self {
             store,
             installation,
+            pause,
         }
     }
 
@@ -144,6 +146,7 @@ impl Restores for Restorer {
     type ScanStream = BoxStream<'static, Result<ScanResponse, Status>>;
 
     async fn inspect(&self, _: Request<InspectRequest>) -> RpcResult<InspectResponse> {
+        self.pause.check().await?;
         Ok(Response::new(InspectResponse {
             installation: self.installation.clone(),
             restore: in_time(self.store.restore()).await?.map(to_api),

@@ -13,8 +13,8 @@ use tokio::{
 use tonic::{Request, Response, Status};
 use trilby_proto::{
     backup::v1::{
-        ExportResponse, RecoverRequest, RecoveryPlan, RecoveryProgress, ReplicaReport,
-        recoveries_server::Recoveries, replica_report::State,
+        DatabaseSummary, ExportResponse, RecoverRequest, RecoveryPlan, RecoveryProgress,
+        ReplicaReport, recoveries_server::Recoveries, replica_report::State,
     },
     replicas::v1::InspectRequest,
 };
@@ -108,7 +108,20 @@ impl Recovery {
 
     async fn inspect_member(&self) -> ReplicaReport {
         let own = &self.topology.own;
-        self.volume.inspect(own, self.has_quorum()).await
+        let mut report = self.volume.inspect(own, self.has_quorum()).await;
+        if report.state() == State::HasQuorum {
+            let listed = self.members().list().await.unwrap_or_default();
+            let voters = listed.into_iter().filter(|member| !member.is_learner);
+            report.database = Some(DatabaseSummary {
+                voters: voters.map(|member| member.name).collect(),
+                ..DatabaseSummary::default()
+            });
+        }
+        report
+    }
+
+    fn members(&self) -> Members {
+        Members::new(self.etcd.clone(), self.topology.events.clone())
     }
 
     async fn make_plan(&self, request: &RecoverRequest) -> Result<RecoveryPlan, Status> {
@@ -167,7 +180,7 @@ impl Recovery {
 
     /// Reports the number of voting members until this replica and those in `joining` are among them.
     fn wait_for_members(&self, mut joining: Vec<String>) -> Reports {
-        let members = Members::new(self.etcd.clone(), self.topology.events.clone());
+        let members = self.members();
         joining.push(self.topology.own.name.clone());
         let deadline = Instant::now() + JOIN_TIMEOUT;
         Box::pin(try_stream! {

@@ -86,7 +86,7 @@ fn table(replicas: &[ReplicaReport]) -> Vec<String> {
 }
 
 fn row(replica: &ReplicaReport) -> [String; COLUMNS.len()] {
-    let database = replica.database.as_ref();
+    let database = read_data(replica);
     let cells = [
         Some(replica.id.clone()),
         Some(state(replica).to_owned()),
@@ -100,7 +100,7 @@ fn row(replica: &ReplicaReport) -> [String; COLUMNS.len()] {
 }
 
 fn to_json(replica: &ReplicaReport) -> Value {
-    let database = replica.database.as_ref();
+    let database = read_data(replica);
     json!({
         "id": replica.id,
         "state": state(replica),
@@ -128,11 +128,8 @@ fn state(replica: &ReplicaReport) -> &'static str {
 }
 
 fn role(replica: &ReplicaReport) -> Option<&'static str> {
-    match &replica.database {
-        Some(database) if database.is_learner => Some("learner"),
-        Some(_) => Some("voter"),
-        None => (replica.state() == State::HasQuorum).then_some("voter"),
-    }
+    let is_learner = replica.database.as_ref()?.is_learner;
+    Some(if is_learner { "learner" } else { "voter" })
 }
 
 fn free_bytes(replica: &ReplicaReport) -> Option<u64> {
@@ -165,4 +162,10 @@ fn newest(backup: &Result<ArchivedBackup>) -> String {
         }
         Err(error) => format!("none found ({error})"),
     }
+}
+
+/// Returns the summary of a replica's data. A replica that has a quorum reports only its voters.
+fn read_data(replica: &ReplicaReport) -> Option<&DatabaseSummary> {
+    let has_quorum = replica.state() == State::HasQuorum;
+    replica.database.as_ref().filter(|_| !has_quorum)
 }

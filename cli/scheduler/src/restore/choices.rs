@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, fs, path::Path};
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use trilby_scheduler_backup::format::Header;
-use trilby_scheduler_core::restore::plan::{self, Choices, Reused};
+use trilby_scheduler_core::{
+    engine::OVERDUE_AFTER,
+    restore::plan::{self, Choices, Reused},
+};
 
 use crate::flags::{MissedTicks, RestoreFlags, WorkflowSteps};
 
@@ -24,6 +27,7 @@ pub(super) fn read(flags: &RestoreFlags, header: &Header, now: Timestamp) -> Res
     Ok(Choices {
         replaces: flags.replace,
         delivered_until: flags.delivered_until,
+        stalled_before: stalled_before(flags, header),
         missed_ticks: match flags.missed_ticks {
             Some(MissedTicks::Skip) => plan::MissedTicks::Skip,
             Some(MissedTicks::Once) => plan::MissedTicks::Once,
@@ -36,6 +40,14 @@ pub(super) fn read(flags: &RestoreFlags, header: &Header, now: Timestamp) -> Res
             Some(path) => Reused::Listed(instances(Path::new(path))?),
         },
     })
+}
+
+/// Returns the due time before which a job of the backup had waited too long to assume that it was
+/// delivered afterward. In the backup of a paused scheduler, all jobs have been waiting.
+fn stalled_before(flags: &RestoreFlags, header: &Header) -> Option<Timestamp> {
+    let until = flags.delivered_until.filter(|_| header.pause.is_empty())?;
+    let waited = until.duration_since(header.time).min(OVERDUE_AFTER);
+    header.time.checked_sub(waited).ok()
 }
 
 /// Reads the first column of a file. An entry in another form would silently match no workflow.

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use trilby_scheduler_core::restore::plan::{Effect, Plan};
 
 use super::situation::Situation;
-use crate::report::{as_of, jobs, quantity, time};
+use crate::report::{as_of, examples, jobs, quantity, time};
 
 /// Fails with all reasons at once, so that the user needs only one more attempt.
 pub(super) fn check(situation: &Situation<'_>, plan: &Plan) -> Result<()> {
@@ -17,7 +17,12 @@ pub(super) fn check(situation: &Situation<'_>, plan: &Plan) -> Result<()> {
         deletions(situation, plan),
     ];
     if !situation.is_move() {
-        let choices = [missed_ticks, workflow_steps, reused_workflow_ids];
+        let choices = [
+            missed_ticks,
+            stalled_jobs,
+            workflow_steps,
+            reused_workflow_ids,
+        ];
         reasons.extend(choices.map(|choice| choice(situation, plan)));
     }
     let reasons: Vec<_> = reasons.into_iter().flatten().collect();
@@ -113,6 +118,21 @@ fn missed_ticks(situation: &Situation<'_>, plan: &Plan) -> Option<String> {
              --missed-ticks=skip     delivers none, and leaves out the overdue one-shot jobs\n  \
              --missed-ticks=all      delivers all. Use it if no job has fired since the backup.",
             quantity(plan.due_ticks, "overdue tick", "overdue ticks")
+        )
+    })
+}
+
+fn stalled_jobs(situation: &Situation<'_>, plan: &Plan) -> Option<String> {
+    (plan.stalled.jobs > 0 && situation.flags.missed_ticks.is_none()).then(|| {
+        format!(
+            "The backup has {} in {} that had been overdue for some time, for example because an \
+             app was down. --delivered-until does not apply to such jobs.\n  \
+             --missed-ticks=all   delivers all of their ticks, which repeats those that apps have \
+             received since\n  \
+             --missed-ticks=once  delivers one tick of each overdue job\n  \
+             --missed-ticks=skip  delivers no tick of any overdue job",
+            jobs(plan.stalled.jobs),
+            examples(&plan.stalled).join(", ")
         )
     })
 }

@@ -27,6 +27,13 @@ pub enum Refusal {
          replica count or peers, or confirm that their data is destroyed with --lost={0}"
     )]
     Unconfigured(String),
+    /// The first replica is in a cluster that does not include the second one.
+    #[error(
+        "{0} and {1} run separate clusters, so each has only some of the jobs; save the jobs of the \
+         cluster that was started last with `trilby scheduler backup` on one of its replicas, \
+         replace its volumes, and add that backup with `trilby scheduler restore --merge`"
+    )]
+    Split(String, String),
     /// This replica is already rebuilding the cluster.
     #[error(
         "a recovery is already running on {0}; wait for it, and run this command again to check"

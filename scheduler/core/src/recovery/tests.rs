@@ -219,3 +219,12 @@ fn damaged_volumes_are_replaced_only_if_another_replica_has_the_jobs(
     let plan = plan(&replicas(&rows), None, &accepting(0));
     assert_eq!((&*plan.joining, &*plan.damaged), (joining, damaged));
 }
+
+#[test]
+fn a_replica_that_has_founded_its_own_cluster_is_not_reported_as_healthy() {
+    let mut replicas = replicas(&[(HasQuorum, 0, None); 3]);
+    assert_eq!(plan(&replicas, None, &Choices::default()).refusal, None);
+    replicas[0].voters = &IDS[..1];
+    let refusal = plan(&replicas, None, &Choices::default()).refusal;
+    assert_eq!(refusal, Some(Refusal::Split("a".into(), "b".into())));
+}

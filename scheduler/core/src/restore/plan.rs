@@ -29,6 +29,9 @@ pub struct Choices {
     pub replaces: bool,
     /// The ticks up to this time were delivered, and are skipped.
     pub delivered_until: Option<Timestamp>,
+    /// A job that the backup shows as due before this time was not being delivered, so
+    /// `delivered_until` does not apply to it.
+    pub stalled_before: Option<Timestamp>,
     /// The choice for the other ticks that are due. It does not apply to workflows.
     pub missed_ticks: MissedTicks,
     /// If true, the [steps](super::workflow::Kind::is_step) of workflows are left out.
@@ -146,6 +149,8 @@ pub struct Plan {
     pub due_ticks: u64,
     /// The overdue ticks that are skipped.
     pub skipped_ticks: u64,
+    /// The jobs that were [stalled](Choices::stalled_before), and their namespaces.
+    pub stalled: Group,
     /// The reminders of workflows that are delivered at once.
     pub due_reminders: u64,
     /// The restored steps of workflows, and their instances.
@@ -166,6 +171,7 @@ struct Continuation {
     skipped: u64,
     /// True if all of the job's remaining ticks are skipped.
     has_ended: bool,
+    is_stalled: bool,
 }
 
 /// Returns the progress of an encoded job, given the encoded counter that is stored under its name.
@@ -197,8 +203,11 @@ impl Choices {
         let ticks = Job::decode(job.record).ok();
         let ticks = ticks.and_then(|job| Ticks::new(&job).ok());
         let mut skipped = 0;
+        let mut is_stalled = false;
         if let Some(ticks) = ticks.as_ref().filter(|_| !is_workflow) {
-            if let Some(until) = self.delivered_until {
+            let due = ticks.next(&counter).zip(self.stalled_before);
+            is_stalled = due.is_some_and(|(due, limit)| due < limit);
+            if let Some(until) = self.delivered_until.filter(|_| !is_stalled) {
                 skipped += ticks.skip(&mut counter, until, u64::MAX);
             }
             let unwanted = match self.missed_ticks {
@@ -212,6 +221,7 @@ impl Choices {
             counter,
             due: ticks.as_ref().map_or(0, |ticks| ticks.due(counter, now)),
             skipped,
+            is_stalled,
             has_ended: skipped > 0 && ticks.is_some_and(|ticks| ticks.next(&counter).is_none()),
         }
     }
@@ -277,8 +287,13 @@ impl Plan {
         self.count_job(name, effect, saved.is_some(), exists);
         self.differing += u64::from(exists && wanted.is_some() && !is_covered);
         self.surplus += u64::from(exists && wanted.is_none());
-        if effect != Effect::Kept {
-            self.count_deliveries(effect, next.as_ref(), reminder.as_ref());
+        // A job that `replaces` keeps is as outdated as the backup's, apart from its further ticks.
+        if effect != Effect::Kept || choices.replaces {
+            let kept = stored.zip(wanted).filter(|_| effect == Effect::Kept);
+            let ahead = kept.map_or(0, |(job, next)| {
+                job.ticks.saturating_sub(next.counter.count)
+            });
+            self.count_deliveries(name, effect, next.as_ref(), ahead, reminder.as_ref());
         }
 
         let changes = effect != Effect::Kept && !is_covered;
@@ -307,15 +322,20 @@ impl Plan {
 
     fn count_deliveries(
         &mut self,
+        name: &str,
         effect: Effect,
         next: Option<&Continuation>,
+        ticks_ahead: u32,
         reminder: Option<&Reminder>,
     ) {
-        let due = next.map_or(0, |next| next.due);
+        let due = next.map_or(0, |next| next.due.saturating_sub(ticks_ahead.into()));
         let Some(Reminder { instance, kind }) = reminder else {
             let skipped = next.map_or(0, |next| next.skipped);
             self.due_ticks = self.due_ticks.saturating_add(due);
             self.skipped_ticks = self.skipped_ticks.saturating_add(skipped);
+            if next.is_some_and(|next| next.is_stalled) {
+                self.stalled.add(namespace_and_target(name).0);
+            }
             return;
         };
         if matches!(effect, Effect::LeftOut | Effect::Deleted) {

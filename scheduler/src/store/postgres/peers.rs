@@ -85,6 +85,11 @@ impl Peers {
         }))
     }
 
+    /// Returns the addresses of the other replicas that this replica knows.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.0.known.lock().addresses()
+    }
+
     pub(super) fn token(&self) -> i64 {
         self.0.token
     }
@@ -205,7 +210,7 @@ impl Peers {
     }
 
     fn probe_all(&self) -> FuturesUnordered<impl Future<Output = Option<Standing>>> {
-        let addresses = self.0.known.lock().addresses();
+        let addresses = self.addresses();
         addresses
             .into_iter()
             .map(|address| self.probe_one(address))

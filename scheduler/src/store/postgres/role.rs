@@ -1,7 +1,6 @@
 //! What this replica can currently do with the database. Every change is reported to operators.
 
 use std::{
-    mem::discriminant,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -48,6 +47,7 @@ pub(super) struct Roles {
     ready: Target,
     is_available: Gauge,
     is_leader: Gauge,
+    last_fault: Arc<Mutex<String>>,
     terms: Counter,
     rejections: Counter,
     /// The time of the last report of a rejected statement.
@@ -80,6 +80,7 @@ impl Roles {
             ready,
             is_available: Gauge::default(),
             is_leader: Gauge::default(),
+            last_fault: Arc::default(),
             terms: Counter::default(),
             rejections: Counter::default(),
             rejection_reported: Arc::default(),
@@ -145,9 +146,12 @@ impl Roles {
     /// Reports a fault. A lasting fault is logged once, and its Event is repeated.
     pub(super) fn fail(&self, fault: &Fault) {
         let role = Role::Unavailable(fault.cause);
-        let previous = self.current().cause();
-        let is_new = previous.as_ref().map(discriminant) != Some(discriminant(&fault.cause));
-        events::database_unavailable(&self.pod_events, &fault.to_string(), is_new);
+        let text = fault.to_string();
+        let has_changed = std::mem::replace(&mut *self.last_fault.lock(), text.clone()) != text;
+        // Two outdated databases can lack different things.
+        let is_new =
+            self.current() != role || (has_changed && matches!(fault.cause, Cause::Outdated(_)));
+        events::database_unavailable(&self.pod_events, &text, is_new);
         self.outages.fetch_add(1, Ordering::Relaxed);
         self.set(role);
     }

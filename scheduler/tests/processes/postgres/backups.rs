@@ -137,3 +137,18 @@ async fn a_paused_scheduler_serves_backups_and_restores_but_no_sidecar() {
     scheduler.replica.restart_without("--paused");
     assert_eq!(Jobs::open(&scheduler).await.succeed().await, "due");
 }
+
+#[tokio::test]
+async fn a_paused_replica_refuses_a_backup_while_another_one_serves_sidecars() {
+    let database = Installation::new();
+    let leader = database.start().await;
+    let paused = database.launch_with(&["--paused"]);
+    paused.wait_for_health(200).await;
+    let mut client = ExportsClient::new(admin(paused.admin_port).await);
+    let status = client.export(ExportRequest::default()).await.unwrap_err();
+    assert_eq!(status.code(), Code::FailedPrecondition, "{status}");
+    assert!(status.message().contains(&leader.address()), "{status}");
+
+    drop(leader);
+    client.export(ExportRequest::default()).await.unwrap();
+}

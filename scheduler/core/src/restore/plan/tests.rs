@@ -175,3 +175,39 @@ fn a_group_keeps_few_names() {
     group.add("another");
     assert!(group.has_more && group.examples.len() == MAX_EXAMPLES);
 }
+
+#[rstest]
+#[case::as_in_the_backup(0, 24)]
+#[case::ahead_of_the_backup(20, 4)]
+fn the_ticks_of_a_job_that_a_replacement_keeps_are_due_too(#[case] ticks: u32, #[case] due: u64) {
+    let choices = Choices {
+        replaces: true,
+        ..Choices::default()
+    };
+    let (decision, plan) = decide(
+        JOB,
+        Some("@hourly"),
+        Some(existing(VERSION, ticks)),
+        &choices,
+    );
+    assert_eq!(decision.effect, Effect::Kept);
+    assert_eq!(plan.due_ticks, due);
+}
+
+#[rstest]
+#[case::overdue_in_the_backup("1h", Effect::Restored, 1)]
+#[case::due_after_the_backup("3h", Effect::LeftOut, 0)]
+fn a_job_that_was_not_being_delivered_does_not_count_as_delivered(
+    #[case] due_time: &str,
+    #[case] effect: Effect,
+    #[case] stalled: u64,
+) {
+    let choices = Choices {
+        delivered_until: Some(hour(21)),
+        stalled_before: Some(hour(2)),
+        ..Choices::default()
+    };
+    let (decision, plan) = decide(JOB, Some(due_time), None, &choices);
+    assert_eq!(decision.effect, effect);
+    assert_eq!(plan.stalled.jobs, stalled);
+}
