@@ -37,8 +37,8 @@ pub(crate) async fn start(
     exporter: Exporter,
     recovery: Option<Recovery>,
 ) -> Result<()> {
-    let restorer = Restorer::new(store.clone(), installation(flags), exporter.pause.clone());
-    let restores = RestoresServer::new(restorer);
+    let service = Restorer::new(store.clone(), installation(flags), exporter.pause.clone());
+    let restores = RestoresServer::new(service);
     let mut routes = Routes::new(restores.max_decoding_message_size(MAX_MESSAGE_BYTES))
         .add_service(ExportsServer::new(exporter.with_recovery(recovery.clone())));
     if let Some(recovery) = recovery {

@@ -20,7 +20,7 @@ use crate::flags::Flags;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The label `app` of the scheduler's pods.
 const SCHEDULER: &str = "dapr-scheduler-server";
-/// The ConfigMap that the chart keeps for as long as the scheduler is paused.
+/// The `ConfigMap` that the chart keeps for as long as the scheduler is paused.
 const PAUSE: &str = "dapr-scheduler-pause";
 
 /// The control plane that a command applies to.

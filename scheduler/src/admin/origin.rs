@@ -35,7 +35,7 @@ pub(crate) fn installation(flags: &Flags) -> String {
 }
 
 /// Keeps an ID next to the admin socket from the first paused start until the next normal start. In
-/// Kubernetes, the chart keeps a ConfigMap instead.
+/// Kubernetes, the chart keeps a `ConfigMap` instead.
 pub(super) fn record_pause(socket: &Path, is_paused: bool) -> Result<()> {
     let path = pause_file(socket);
     let update = || -> io::Result<()> {

@@ -97,8 +97,8 @@ impl Volume {
                     time: Some(time.as_second()),
                     ..ExportResponse::default()
                 };
-                let received = timeout(KEEPALIVE_INTERVAL, receiver.recv()).await;
-                next = received.unwrap_or(Some(Vec::new()));
+                let batch = timeout(KEEPALIVE_INTERVAL, receiver.recv()).await;
+                next = batch.unwrap_or(Some(Vec::new()));
             }
             let read = reading.await.map_err(io::Error::from)?;
             read.map_err(|error| Status::data_loss(error.to_string()))?;

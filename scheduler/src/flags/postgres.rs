@@ -27,7 +27,7 @@ pub(crate) struct PostgresFlags {
         requires = "url_file"
     )]
     watermark_file: Option<PathBuf>,
-    /// Record the newest write in this existing ConfigMap instead of a file (kubernetes mode only)
+    /// Record the newest write in this existing `ConfigMap` instead of a file (kubernetes mode only)
     #[arg(
         long = "postgres-watermark-config-map",
         value_name = "NAME",
@@ -61,7 +61,7 @@ impl PostgresFlags {
         let storage = match (&self.watermark_file, &self.watermark_config_map, client) {
             (Some(file), ..) => WatermarkStorage::File(file.clone()),
             (_, Some(name), Some(client)) => WatermarkStorage::ConfigMap(
-                Api::namespaced(client.clone(), namespace),
+                Box::new(Api::namespaced(client.clone(), namespace)),
                 name.clone(),
             ),
             _ => WatermarkStorage::Memory,

@@ -41,7 +41,7 @@ async fn schedule(scheduler: &Scheduler, name: &str, overwrite: bool) -> Result<
     let address = format!("http://127.0.0.1:{}", scheduler.ports[0]);
     let mut client = SchedulerClient::connect(address).await.unwrap();
     let target = api::job_target_metadata::Type::Job(api::TargetJob {});
-    let scheduled = client.schedule_job(api::ScheduleJobRequest {
+    let response = client.schedule_job(api::ScheduleJobRequest {
         name: name.to_owned(),
         job: Some(api::Job {
             due_time: Some("1h".into()),
@@ -57,7 +57,7 @@ async fn schedule(scheduler: &Scheduler, name: &str, overwrite: bool) -> Result<
         }),
         overwrite,
     });
-    scheduled.await.map(drop).map_err(|status| status.code())
+    response.await.map(drop).map_err(|status| status.code())
 }
 
 fn names(scheduler: &Scheduler) -> Vec<String> {

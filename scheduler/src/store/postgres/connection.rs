@@ -174,8 +174,8 @@ impl Connection {
             self.client.batch_execute("COMMIT"),
         );
         let deadline = MIN_DEADLINE.max(timeouts.statement + RESPONSE_TIME);
-        let (begun, rows, committed) = within(deadline, transaction).await?;
-        match (begun, rows, committed) {
+        let (started, rows, committed) = within(deadline, transaction).await?;
+        match (started, rows, committed) {
             (Ok(()), rows, Ok(())) => Ok(rows?),
             (Err(error), ..) | (_, Err(error), _) | (.., Err(error)) => {
                 Err(Fault::from(error).of_connection())

@@ -158,7 +158,8 @@ impl Session<'_> {
     fn record(&mut self, operation: &Operation, reply: &Reply) {
         match reply {
             Reply::Failed(fault) if fault.cause == Cause::Full => {
-                if !std::mem::replace(&mut self.is_full, true) {
+                let was_full = std::mem::replace(&mut self.is_full, true);
+                if !was_full {
                     events::store_full(self.pod_events, &fault.to_string());
                 }
             }

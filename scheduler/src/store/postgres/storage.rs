@@ -18,7 +18,7 @@ use tokio::{fs, io::AsyncWriteExt, time::timeout};
 use trilby_k8s::is_conflict;
 use trilby_scheduler_core::election::Watermark;
 
-/// The key in the ConfigMap.
+/// The key in the `ConfigMap`.
 const KEY: &str = "watermark.json";
 
 /// The place that keeps the watermark.
@@ -28,8 +28,8 @@ pub(crate) enum WatermarkStorage {
     Memory,
     /// A file of this replica. It may be missing or empty.
     File(PathBuf),
-    /// An existing ConfigMap that all replicas share.
-    ConfigMap(Api<ConfigMap>, String),
+    /// An existing `ConfigMap` that all replicas share.
+    ConfigMap(Box<Api<ConfigMap>>, String),
 }
 
 /// The contents of a [`WatermarkStorage`].
@@ -38,7 +38,7 @@ pub(super) struct Stored {
     pub(super) watermark: Watermark,
     /// The address of the replica that has last tried to take the lease.
     pub(super) leader: Option<String>,
-    /// The `resourceVersion` of the ConfigMap.
+    /// The `resourceVersion` of the `ConfigMap`.
     #[serde(skip)]
     version: Option<String>,
 }

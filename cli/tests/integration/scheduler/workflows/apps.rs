@@ -137,7 +137,7 @@ impl Apps {
     }
 
     /// Repeats a call to the sidecar of `shop` until it succeeds.
-    fn call<T>(&self, call: impl AsyncFn(&mut Client) -> Result<T, Status>) -> T {
+    fn call<T>(&self, mut call: impl AsyncFnMut(&mut Client) -> Result<T, Status>) -> T {
         let mut client = self.shop.as_ref().unwrap().client.clone();
         let mut last = None;
         let result = until("the sidecar responds", DEADLINE, || {

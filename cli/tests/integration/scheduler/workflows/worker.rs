@@ -38,10 +38,11 @@ pub(super) async fn work(
 ) -> Result<(), Status> {
     let items = client.get_work_items(GetWorkItemsRequest::default());
     let mut items = items.await?.into_inner();
+    let mut answers = tokio::task::JoinSet::new();
     while let Some(item) = items.message().await? {
         if let Some(request) = item.request {
             let token = item.completion_token;
-            tokio::spawn(answer(client.clone(), request, token, stalled.clone()));
+            answers.spawn(answer(client.clone(), request, token, stalled.clone()));
         }
     }
     Ok(())
