@@ -167,7 +167,7 @@ pub struct ReplicaReport {
     /// this time every few seconds while it has a quorum.
     #[prost(int64, optional, tag = "4")]
     pub last_quorum: ::core::option::Option<i64>,
-    /// Set in the states NO_QUORUM and ETCD_FAILS.
+    /// Set in the states NO_QUORUM and ETCD_FAILS. In the state HAS_QUORUM, it has only the voters.
     #[prost(message, optional, tag = "5")]
     pub database: ::core::option::Option<DatabaseSummary>,
     /// The free space on the volume.
