@@ -12,7 +12,7 @@ use crate::{leader_lease::LeaderLease, namespaces::Namespaces, role::Role};
 pub(crate) const RECONNECT_TIME: Duration = Duration::from_secs(4);
 
 /// The shared state that the election updates when this replica's role changes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ElectionHandle {
     pub(crate) role: watch::Sender<Role>,
     pub(crate) lease: LeaderLease,

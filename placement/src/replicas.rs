@@ -15,8 +15,11 @@
 //!   from when it sent the message. After a follower hears from a leader, the follower refuses to
 //!   vote for the duration of [`VOTE_HOLDOFF`]. The holdoff is longer than the timeout, so two
 //!   leaders never serve at the same time.
-//! - After a replica starts, it also refuses to vote for the duration of [`VOTE_HOLDOFF`], because
-//!   it does not remember its earlier votes.
+//! - After a replica starts, it neither votes nor follows a leader for the duration of
+//!   [`VOTE_HOLDOFF`], because it does not remember which leader it has acknowledged.
+//!
+//! Replicas that have restarted can elect a leader that lacks committed entries. A replica that
+//! still has such entries discards its log and starts again, as after a restart.
 
 mod error;
 mod leader_loop;
@@ -54,7 +57,9 @@ use self::{
 };
 use crate::{
     election::ElectionHandle,
+    namespaces::lost_leadership,
     own_address::{OwnAddressError, resolve},
+    role::Role,
     security::Tls,
 };
 
@@ -96,19 +101,41 @@ impl Replicas {
         election: ElectionHandle,
         stopping: CancellationToken,
     ) -> Result<(), ReplicasError> {
+        loop {
+            self.run_node(election.clone(), &stopping).await?;
+            if stopping.is_cancelled() {
+                return Ok(());
+            }
+            tracing::warn!("the leader lacks entries of this replica's log; discarding the log");
+            election.lease.revoke();
+            election.namespaces.stop(&lost_leadership());
+            election.role.send_replace(Role::Candidate);
+        }
+    }
+
+    /// Runs a Raft node with an empty log until `stopping` is canceled. Returns earlier if the log
+    /// has diverged from the leader's.
+    async fn run_node(
+        &self,
+        election: ElectionHandle,
+        stopping: &CancellationToken,
+    ) -> Result<(), ReplicasError> {
         let Some(listener) = stopping.run_until_cancelled(self.listen()).await else {
             return Ok(());
         };
         let listener = listener?;
         let state_machine = StateMachine::default();
-        let raft = self.start(state_machine.clone()).await?;
+        let (raft, log) = self.start(state_machine.clone()).await?;
+        let diverged = CancellationToken::new();
         let contact = LeaderContact::default();
-        let migration = self.migration;
+        let migration = self.migration.clone();
         let mut tasks = JoinSet::new();
         let holdoff_end = Instant::now() + VOTE_HOLDOFF;
-        let own = self.tls.map(|tls| tls.own);
+        let own = self.tls.as_ref().map(|tls| tls.own.clone());
         let server = PeerServer {
             raft: raft.clone(),
+            log,
+            diverged: diverged.clone(),
             own,
             contact: contact.clone(),
             migration: migration.clone(),
@@ -121,14 +148,20 @@ impl Replicas {
         tasks.spawn(migration.clone().run(holdoff_end));
         let mut leader_loop =
             LeaderLoop::new(raft.clone(), election, state_machine, contact, migration);
-        let result = stopping.run_until_cancelled(leader_loop.run()).await;
-        leader_loop.transfer_leadership().await;
+        let result = tokio::select! {
+            result = leader_loop.run() => result,
+            () = stopping.cancelled() => Ok(()),
+            () = diverged.cancelled() => Ok(()),
+        };
+        if !diverged.is_cancelled() {
+            leader_loop.transfer_leadership().await;
+        }
         // Close the port now, so that peers get a connection error instead of a timeout.
         tasks.shutdown().await;
         if let Err(error) = raft.shutdown().await {
             tracing::debug!(%error, "failed to shut down Raft node");
         }
-        result.unwrap_or(Ok(()))
+        result
     }
 
     async fn listen(&self) -> Result<Listener, OwnAddressError> {
@@ -138,17 +171,19 @@ impl Replicas {
         listener.map_err(|source| OwnAddressError::Listen { address, source })
     }
 
-    async fn start(&self, state_machine: StateMachine) -> Result<RaftNode, ReplicasError> {
+    async fn start(&self, state_machine: StateMachine) -> Result<(RaftNode, Log), ReplicasError> {
         let own = self.peers.own().to_owned();
         let config = Arc::clone(&self.config);
+        let log = Log::new(self.peers.ids().map(ToOwned::to_owned).collect());
         let clients = PeerClients {
             tls: self.tls.as_ref().map(|tls| tls.client.clone()),
             migration: self.migration.clone(),
             health: self.health.clone(),
+            log: log.clone(),
         };
-        let log = Log::new(self.peers.ids().map(ToOwned::to_owned).collect());
-        let raft = Raft::new(own, config, clients, log, state_machine).await;
-        raft.map_err(|error| ReplicasError::Broken(error.to_string()))
+        let raft = Raft::new(own, config, clients, log.clone(), state_machine).await;
+        let raft = raft.map_err(|error| ReplicasError::Broken(error.to_string()))?;
+        Ok((raft, log))
     }
 }
 
@@ -210,11 +245,25 @@ async fn monitor_raft(raft: RaftNode, monitor: LoopMonitor) -> Infallible {
 
 #[cfg(test)]
 mod tests {
-    use openraft::async_runtime::WatchReceiver;
-    use tokio::{sync::watch, time::timeout};
+    use std::ops::RangeInclusive;
 
-    use super::*;
-    use crate::{LeaderLease, Namespaces, Role, shared::test_config};
+    use futures::{SinkExt, StreamExt};
+    use openraft::{
+        LogId, Vote,
+        async_runtime::WatchReceiver,
+        entry::RaftEntry,
+        raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
+        vote::RaftLeaderId,
+    };
+    use rstest::rstest;
+    use tokio::{net::TcpStream, sync::watch, time::timeout};
+
+    use super::{
+        message::{Reply, Request},
+        types::{History, Types},
+        *,
+    };
+    use crate::{LeaderLease, Namespaces, shared::test_config};
 
     /// Waits until there is exactly one leader and it is not `former`. Returns the leader's index.
     async fn sole_leader(roles: &[watch::Receiver<Role>], former: Option<usize>) -> usize {
@@ -232,31 +281,129 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn a_leader_with_a_stalled_loop_is_replaced() {
-        let ids = ["a", "b", "c"];
-        let entries =
-            ids.map(|id| format!("{id}=127.0.0.1:{}", trilby_faults::uptime::free_port()));
-        let healths = ids.map(|_| Health::default());
-        let mut tasks = JoinSet::new();
-        let roles = [0, 1, 2].map(|replica| {
-            let peers = Peers::parse(ids[replica], entries.iter().map(String::as_str)).unwrap();
-            let replicas = Replicas::new(peers, 0, None, healths[replica].clone()).unwrap();
-            let (role, receiver) = watch::channel(Role::Candidate);
+    /// Three replicas on loopback, which start one by one.
+    struct Cluster {
+        entries: [String; 3],
+    }
+
+    struct Replica {
+        role: watch::Receiver<Role>,
+        health: Health,
+        _task: JoinSet<Result<(), ReplicasError>>,
+    }
+
+    const IDS: [&str; 3] = ["a", "b", "c"];
+
+    impl Cluster {
+        fn new() -> Self {
+            let entry = |id| format!("{id}=127.0.0.1:{}", trilby_faults::uptime::free_port());
+            Self {
+                entries: IDS.map(entry),
+            }
+        }
+
+        fn start(&self, id: &str) -> Replica {
+            let peers = Peers::parse(id, self.entries.iter().map(String::as_str)).unwrap();
+            let health = Health::default();
+            let replicas = Replicas::new(peers, 0, None, health.clone()).unwrap();
+            let (sender, role) = watch::channel(Role::Candidate);
             let lease = LeaderLease::none();
             let election = ElectionHandle {
-                role,
+                role: sender,
                 namespaces: Namespaces::new(test_config(lease.clone())).0,
                 lease,
                 steps_down: true,
             };
-            tasks.spawn(replicas.run(election, CancellationToken::new()));
-            receiver
-        });
+            let mut task = JoinSet::new();
+            task.spawn(replicas.run(election, CancellationToken::new()));
+            Replica {
+                role,
+                health,
+                _task: task,
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_leader_with_a_stalled_loop_is_replaced() {
+        let cluster = Cluster::new();
+        let replicas = IDS.map(|id| cluster.start(id));
+        let roles = replicas.each_ref().map(|replica| replica.role.clone());
         let leader = sole_leader(&roles, None).await;
-        let _stalled = healths[leader].monitor("test").iteration();
+        let _stalled = replicas[leader].health.monitor("test").iteration();
         let next = sole_leader(&roles, Some(leader)).await;
-        assert!(healths[next].is_live());
+        assert!(replicas[next].health.is_live());
+    }
+
+    /// Sends an append request to replica `b`, and repeats it until Raft has handled it.
+    async fn append(
+        cluster: &Cluster,
+        history: History,
+        request: AppendEntriesRequest<Types>,
+    ) -> StreamAppendResult<Types> {
+        let (_, address) = cluster.entries[1].split_once('=').unwrap();
+        let request = message::write(&Request::Append(history, request)).unwrap();
+        let send = async || {
+            let mut peer = message::framed(TcpStream::connect(address).await.ok()?);
+            peer.send(request.clone()).await.ok()?;
+            message::read(&peer.next().await?.ok()?).ok()
+        };
+        let handled = async {
+            loop {
+                match send().await {
+                    Some(Reply::Append(result)) => return result,
+                    _ => sleep(HEARTBEAT_INTERVAL).await,
+                }
+            }
+        };
+        timeout(Duration::from_mins(1), handled).await.unwrap()
+    }
+
+    /// Returns the request with which the leader of term 1 replicates and commits `indexes`.
+    fn entries_of(leader: &str, indexes: RangeInclusive<u64>) -> AppendEntriesRequest<Types> {
+        let id = |index| match index {
+            0 => LogId::new(RaftLeaderId::new(0, String::new()), 0),
+            _ => LogId::new(RaftLeaderId::new(1, leader.to_owned()), index),
+        };
+        AppendEntriesRequest {
+            vote: Vote::new_committed(1, leader.to_owned()),
+            prev_log_id: Some(id(indexes.start() - 1)),
+            leader_commit: Some(id(*indexes.end())),
+            entries: indexes.map(id).map(RaftEntry::new_blank).collect(),
+        }
+    }
+
+    /// Another leader may still count the replica's acknowledgment from before its restart.
+    #[tokio::test]
+    async fn a_started_replica_follows_no_leader_until_the_holdoff_has_passed() {
+        let cluster = Cluster::new();
+        let started = Instant::now();
+        let _replica = cluster.start("b");
+        let appended = append(&cluster, History::random(), entries_of("a", 1..=1)).await;
+        assert!(appended.is_ok() && started.elapsed() >= VOTE_HOLDOFF);
+    }
+
+    #[rstest]
+    #[case::another_leader("c")]
+    #[case::the_same_leader_in_the_same_term("a")]
+    #[tokio::test]
+    async fn a_survivor_takes_the_log_of_a_restarted_majority(#[case] leader: &str) {
+        let cluster = Cluster::new();
+        let _survivor = cluster.start("b");
+        let before = History::random();
+        append(&cluster, before, entries_of("a", 1..=3))
+            .await
+            .unwrap();
+
+        let after = History::random();
+        let gap = append(&cluster, after, entries_of(leader, 3..=4)).await;
+        assert!(
+            matches!(gap, Err(StreamAppendError::Conflict(_))),
+            "{gap:?}"
+        );
+        append(&cluster, after, entries_of(leader, 1..=4))
+            .await
+            .unwrap();
     }
 
     /// Checks that an isolated replica does not start a new Raft term. With a higher term, the
@@ -266,7 +413,7 @@ mod tests {
         let entries = ["a=127.0.0.1:1", "b=127.0.0.1:2", "c=127.0.0.1:3"];
         let peers = Peers::parse("c", entries).unwrap();
         let replicas = Replicas::new(peers, 0, None, Health::default()).unwrap();
-        let raft = replicas.start(StateMachine::default()).await.unwrap();
+        let (raft, _) = replicas.start(StateMachine::default()).await.unwrap();
         let elections = enable_elections(raft.clone(), Instant::now());
         let _ = timeout(VOTE_HOLDOFF * 10, elections).await;
         assert!(raft.is_initialized().await.unwrap());

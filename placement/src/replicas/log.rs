@@ -17,18 +17,24 @@ use openraft::{
 };
 use parking_lot::Mutex;
 
-use super::types::Types;
+use super::types::{History, Types};
 
 /// The in-memory Raft log. Clones share the same log.
 #[derive(Clone, Debug)]
 pub(super) struct Log(Arc<Mutex<State>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
+    history: History,
     vote: Option<VoteOf<Types>>,
+    committed: Option<LogIdOf<Types>>,
     entries: BTreeMap<u64, EntryOf<Types>>,
     purged: Option<LogIdOf<Types>>,
 }
+
+/// A replica has committed entries that the current leader lacks.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Diverged;
 
 // === impl Log ===
 
@@ -44,9 +50,45 @@ impl Log {
         let membership = Membership::new_with_defaults(vec![members], []);
         let entries = BTreeMap::from([(0, RaftEntry::new_membership(first, membership))]);
         Self(Arc::new(Mutex::new(State {
+            history: History::random(),
+            vote: None,
+            committed: None,
             entries,
-            ..State::default()
+            purged: None,
         })))
+    }
+
+    /// Returns the history to which the entries belong.
+    pub(super) fn history(&self) -> History {
+        self.0.lock().history
+    }
+
+    /// Checks that this log can follow the leader with `vote`, whose log belongs to `history` and
+    /// contains `ids`. A log without entries of any leader joins that history.
+    ///
+    /// Raft assumes that a leader has all committed entries, and never checks it. The assumption
+    /// fails if the replicas that elected the leader have lost entries in a restart.
+    ///
+    /// # Errors
+    /// Fails if the leader's log contradicts this one in a way that Raft cannot repair.
+    pub(super) fn follow(
+        &self,
+        vote: &VoteOf<Types>,
+        history: History,
+        ids: impl IntoIterator<Item = LogIdOf<Types>>,
+    ) -> Result<(), Diverged> {
+        let mut state = self.0.lock();
+        if state.vote.as_ref().is_some_and(|own| own > vote) {
+            // Raft rejects the sender.
+            return Ok(());
+        }
+        if state.last().is_none_or(|last| last.index == 0) {
+            state.history = history;
+        }
+        if state.history != history || ids.into_iter().any(|id| state.contradicts(&id)) {
+            return Err(Diverged);
+        }
+        Ok(())
     }
 }
 
@@ -73,10 +115,9 @@ impl RaftLogStorage<Types> for Log {
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
         let state = self.0.lock();
-        let last = state.entries.values().next_back().map(RaftEntry::log_id);
         Ok(LogState {
             last_purged_log_id: state.purged.clone(),
-            last_log_id: last.or_else(|| state.purged.clone()),
+            last_log_id: state.last(),
         })
     }
 
@@ -86,6 +127,11 @@ impl RaftLogStorage<Types> for Log {
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> Result<(), io::Error> {
         self.0.lock().vote = Some(vote.clone());
+        Ok(())
+    }
+
+    async fn save_committed(&mut self, id: Option<LogIdOf<Types>>) -> Result<(), io::Error> {
+        self.0.lock().committed = id;
         Ok(())
     }
 
@@ -111,5 +157,97 @@ impl RaftLogStorage<Types> for Log {
         state.entries = state.entries.split_off(&(upto.index + 1));
         state.purged = Some(upto);
         Ok(())
+    }
+}
+
+// === impl State ===
+
+impl State {
+    fn last(&self) -> Option<LogIdOf<Types>> {
+        let last = self.entries.values().next_back().map(RaftEntry::log_id);
+        last.or_else(|| self.purged.clone())
+    }
+
+    /// Returns true if another entry than `id` is committed at its index.
+    fn contradicts(&self, id: &LogIdOf<Types>) -> bool {
+        let Some(committed) = &self.committed else {
+            return false;
+        };
+        if id.index > committed.index {
+            return false;
+        }
+        match self.entries.get(&id.index) {
+            Some(entry) => entry.log_id() != *id,
+            None => id > committed,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::Vote;
+
+    use super::*;
+
+    fn id(term: u64, index: u64) -> LogIdOf<Types> {
+        LogId::new(RaftLeaderId::new(term, "a".to_owned()), index)
+    }
+
+    fn leader(term: u64) -> VoteOf<Types> {
+        Vote::new_committed(term, "a".to_owned())
+    }
+
+    /// Returns a log with the entries 1 to 3 of term 2, of which the first two are committed.
+    fn log() -> Log {
+        let log = Log::new(BTreeSet::from(["a".to_owned()]));
+        let entries = (1..=3).map(|index| (index, RaftEntry::new_blank(id(2, index))));
+        let mut state = log.0.lock();
+        state.entries.extend(entries);
+        state.committed = Some(id(2, 2));
+        state.vote = Some(leader(2));
+        drop(state);
+        log
+    }
+
+    #[test]
+    fn an_empty_log_joins_the_history_of_the_leader() {
+        let log = Log::new(BTreeSet::from(["a".to_owned()]));
+        let history = History::random();
+        assert_eq!(log.follow(&leader(1), history, [id(1, 5)]), Ok(()));
+        assert_eq!(log.history(), history);
+    }
+
+    #[test]
+    fn a_restarted_leader_that_repeats_its_term_has_diverged() {
+        let followed = log().follow(&leader(2), History::random(), [id(2, 1)]);
+        assert_eq!(followed, Err(Diverged));
+    }
+
+    #[test]
+    fn a_leader_may_replace_only_uncommitted_entries() {
+        let log = log();
+        let follow = |ids| log.follow(&leader(3), log.history(), ids);
+        assert_eq!(follow([id(2, 2), id(3, 3)]), Ok(()));
+        assert_eq!(follow([id(2, 1), id(3, 2)]), Err(Diverged));
+    }
+
+    #[tokio::test]
+    async fn a_leader_may_not_replace_purged_entries() {
+        let mut log = log();
+        log.purge(id(2, 2)).await.unwrap();
+        let follow = |id| log.follow(&leader(3), log.history(), [id]);
+        assert_eq!(follow(id(2, 1)), Ok(()));
+        assert_eq!(follow(id(3, 1)), Err(Diverged));
+    }
+
+    #[test]
+    fn a_former_leader_cannot_make_a_replica_discard_its_log() {
+        let log = log();
+        let history = log.history();
+        assert_eq!(
+            log.follow(&leader(1), History::random(), [id(1, 1)]),
+            Ok(())
+        );
+        assert_eq!(log.history(), history);
     }
 }

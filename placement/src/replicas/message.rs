@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 use trilby_placement_core::Roster;
 
-use super::types::Types;
+use super::types::{History, Types};
 
 /// The maximum size of a message, in bytes. If a client uses another protocol, its first bytes are
 /// read as a length above this limit. The connection then fails immediately.
@@ -26,10 +26,11 @@ const MAX_MESSAGE_BYTES: usize = 8 << 20;
 /// A request to a replica.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    Append(AppendEntriesRequest<Types>),
+    Append(History, AppendEntriesRequest<Types>),
     Vote(VoteRequest<Types>),
     PreVote(VoteRequest<Types>),
     Snapshot {
+        history: History,
         vote: VoteOf<Types>,
         meta: SnapshotMetaOf<Types>,
         roster: Roster,
@@ -58,7 +59,7 @@ impl Request {
     /// accepts the request. Returns `None` for other requests.
     pub(super) fn last_log_id(&self) -> Option<LogIdOf<Types>> {
         match self {
-            Self::Append(request) => request.last_log_id(),
+            Self::Append(_, request) => request.last_log_id(),
             _ => None,
         }
     }

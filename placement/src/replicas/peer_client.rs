@@ -20,6 +20,7 @@ use trilby_placement_core::{Peers, Roster};
 use trilby_runtime::Health;
 
 use super::{
+    log::Log,
     message::{self, MessageStream, Reply, Request},
     migration::{DaprConnection, Migration},
     timing::HEARTBEAT_INTERVAL,
@@ -32,6 +33,7 @@ pub(super) struct PeerClients {
     pub(super) tls: Option<Arc<ClientConfig>>,
     pub(super) migration: Migration,
     pub(super) health: Health,
+    pub(super) log: Log,
 }
 
 /// The Raft client for one replica. It connects on the first request, and reconnects after a
@@ -135,7 +137,7 @@ impl PeerClient {
         let socket = trilby_identity::dial(&address, self.clients.tls.as_ref()).await?;
         let is_dapr = directory.is_dapr(&self.target);
         Ok(match request {
-            Request::Append(_) if is_dapr => Connection::Dapr(DaprConnection::new(socket)),
+            Request::Append(..) if is_dapr => Connection::Dapr(DaprConnection::new(socket)),
             _ => Connection::Trilby(message::framed(socket)),
         })
     }
@@ -174,7 +176,8 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendResult<Types>, RPCError<Types>> {
-        match self.request(Request::Append(request), &option).await? {
+        let request = Request::Append(self.clients.log.history(), request);
+        match self.request(request, &option).await? {
             Reply::Append(reply) => Ok(reply.map_err(Into::into)),
             other => Err(unexpected(&other).into()),
         }
@@ -210,6 +213,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let request = Request::Snapshot {
+            history: self.clients.log.history(),
             vote,
             meta: snapshot.meta,
             roster: snapshot.snapshot,

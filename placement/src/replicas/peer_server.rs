@@ -5,6 +5,7 @@ use std::{convert::Infallible, io, sync::Arc, time::Duration};
 use futures::{SinkExt, StreamExt};
 use openraft::{
     Snapshot,
+    entry::RaftEntry,
     raft::{AppendEntriesRequest, AppendError, VoteRequest},
 };
 use parking_lot::Mutex;
@@ -14,12 +15,14 @@ use tokio::{
     task::JoinSet,
     time::{Instant, timeout},
 };
+use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 use tracing::Instrument;
 use trilby_identity::{Connection, Listener};
 use trilby_identity_core::SpiffeId;
 
 use super::{
+    log::{Diverged, Log},
     message::{self, Reply, Request},
     migration::{Migration, begins_request},
     state_machine::RaftNode,
@@ -31,11 +34,14 @@ use super::{
 #[derive(Clone)]
 pub(super) struct PeerServer {
     pub(super) raft: RaftNode,
+    pub(super) log: Log,
+    /// The server cancels this token if the log has diverged from the leader's.
+    pub(super) diverged: CancellationToken,
     /// The SPIFFE ID that clients must present, or `None` without TLS.
     pub(super) own: Option<SpiffeId>,
     pub(super) contact: LeaderContact,
     pub(super) migration: Migration,
-    /// The end of the startup period during which this replica refuses to vote.
+    /// The end of the startup period during which this replica refuses all requests.
     pub(super) holdoff_end: Instant,
 }
 
@@ -106,20 +112,26 @@ impl PeerServer {
     }
 
     async fn handle_request(&self, request: Request) -> Reply {
+        if Instant::now() < self.holdoff_end {
+            return Reply::Failed("this replica has just started".into());
+        }
+        if self.check_leader(&request).is_err() {
+            self.diverged.cancel();
+        }
         let raft = &self.raft;
         match request {
-            Request::Append(request) => self.append(request).await,
-            Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_)
-                if Instant::now() < self.holdoff_end =>
-            {
-                Reply::Failed("this replica has just started and does not vote yet".into())
+            _ if self.diverged.is_cancelled() => {
+                Reply::Failed("this replica is discarding its log".into())
             }
+            Request::Append(_, request) => self.append(request).await,
             Request::PreVote(request) if self.is_better_candidate(&request) => {
                 Reply::Failed("this replica will take over from the Dapr leader".into())
             }
             Request::Vote(request) => reply(raft.vote(request).await, Reply::Vote),
             Request::PreVote(request) => reply(raft.pre_vote(request).await, Reply::Vote),
-            Request::Snapshot { vote, meta, roster } => {
+            Request::Snapshot {
+                vote, meta, roster, ..
+            } => {
                 let snapshot = Snapshot {
                     meta,
                     snapshot: roster,
@@ -132,6 +144,24 @@ impl PeerServer {
             Request::Transfer(request) => {
                 reply(raft.handle_transfer_leader(request).await, Reply::Transfer)
             }
+        }
+    }
+
+    fn check_leader(&self, request: &Request) -> Result<(), Diverged> {
+        match request {
+            Request::Append(history, request) => {
+                let entries = request.entries.iter().map(RaftEntry::log_id);
+                let ids = entries.chain(request.prev_log_id.clone());
+                let ids = ids.chain(request.leader_commit.clone());
+                self.log.follow(&request.vote, *history, ids)
+            }
+            Request::Snapshot {
+                history,
+                vote,
+                meta,
+                ..
+            } => self.log.follow(vote, *history, meta.last_log_id.clone()),
+            Request::Vote(_) | Request::PreVote(_) | Request::Transfer(_) => Ok(()),
         }
     }
 

@@ -19,6 +19,17 @@ openraft::declare_raft_types!(
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Changes(pub(super) Vec<Change>);
 
+/// Identifies a log and its copies. A majority that has restarted begins a new history, in which
+/// terms and indexes repeat with other entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct History(u64);
+
+impl History {
+    pub(super) fn random() -> Self {
+        Self(rand::random())
+    }
+}
+
 impl fmt::Display for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} changes", self.0.len())

@@ -145,6 +145,8 @@ impl Replicas {
 
     /// Starts a replica in place of a removed one, and waits until it is ready.
     pub(crate) async fn add(&self, replica: usize, implementation: Implementation) {
+        // The first use builds Dapr's program, which must not count toward the timeout.
+        implementation.program();
         self.replicas[replica].running.lock().implementation = Some(implementation);
         let port = self.replicas[replica].ports.health;
         let ready = async {
