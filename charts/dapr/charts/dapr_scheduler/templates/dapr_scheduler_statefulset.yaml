@@ -79,8 +79,8 @@ spec:
             - --backlog-port=50008
             {{- end }}
             {{- /* The port listens on loopback, so only port forwarding reaches it. */}}
-            {{- /* A forwarded port already reaches the embedded etcd, but not an external one. */}}
-            {{- if or .Values.etcdEmbed .Values.backups.enabled .Values.paused }}
+            {{- /* A forwarded port already reaches the embedded etcd, but no external store. */}}
+            {{- if or (and $usesEtcd .Values.etcdEmbed) .Values.backups.enabled .Values.paused }}
             - --admin-port=50009
             {{- end }}
             {{- if .Values.backups.enabled }}

@@ -73,7 +73,7 @@ fn a_release_without_a_scheduler_takes_no_backups() {
 
 /// Otherwise, the permission to forward ports would give access to jobs that it does not give on Dapr.
 #[test]
-fn with_an_external_etcd_the_admin_port_is_open_only_on_request() {
+fn with_an_external_store_the_admin_port_is_open_only_on_request() {
     let has_admin_port = |values: &[&str]| {
         let objects = objects(values);
         let scheduler = named(&objects, "StatefulSet", SCHEDULER).to_string();
@@ -86,6 +86,9 @@ fn with_an_external_etcd_the_admin_port_is_open_only_on_request() {
     assert!(has_admin_port(&[external, endpoints, ENABLED]));
     let paused = "dapr_scheduler.paused=true";
     assert!(has_admin_port(&[external, endpoints, paused]));
+    let postgres = "dapr_scheduler.postgres.secretName=jobs";
+    assert!(!has_admin_port(&[postgres]));
+    assert!(has_admin_port(&[postgres, paused]));
 }
 
 /// `trilby scheduler` identifies a pause by this object, so it must not exist between two pauses.
