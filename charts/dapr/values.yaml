@@ -777,15 +777,13 @@ dapr_scheduler:
   # unlimited.
   etcdSpaceQuota: 9.2E
   tenantLimits:
-    # Enforce the limits below, for clusters whose namespaces do not trust each other. If false, the
-    # scheduler only reports each namespace's usage. See docs/reference/scheduler-limits.md.
+    # Enforce the space quota and tighter memory limits, for clusters whose namespaces do not trust
+    # each other. If false, the scheduler only reports each namespace's usage. See
+    # docs/reference/scheduler-limits.md.
     enabled: false
     # Total size of the jobs and reminders in one namespace above which new work is rejected.
     # Running workflows can use twice as much. 0 removes the limit.
     spaceQuota: 1Gi
-    # Bytes per second that one namespace can write to the scheduler, not counting running
-    # workflows and the first KiB of each job. 0 removes the limit.
-    writeRate: 2Mi
   backlog:
     # Serve each app's number of due jobs and workflow steps on port 50008, for KEDA. Like the
     # metrics port, this port has no authentication, and `global.networkPolicy` opens it only to the

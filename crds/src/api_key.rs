@@ -3,6 +3,7 @@
 mod building_block;
 mod spec;
 mod status;
+mod targets;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 pub use building_block::BuildingBlock;
 pub use spec::{ApiKeySpec, Limits, NEVER, Permission, Receive, ReceiveProtocol};
 pub use status::{ApiKeyStatus, CAN_RECEIVE, EXPOSED, READY};
+pub use targets::{AppTarget, Targets};
 
 use crate::resource::{self, resource};
 use crate::shared_instance::GROUP;

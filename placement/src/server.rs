@@ -9,13 +9,19 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 use trilby_config::listen::ListenAddressError;
 use trilby_identity::Listener;
-use trilby_net::CallLimit;
+use trilby_net::{CallLimit, http2::Windows};
 
 use crate::{flags::Keepalive, rpc::Rpc};
 
 /// The maximum number of concurrent streams per app. Each sidecar has one stream, or two while it
 /// reconnects.
 const MAX_STREAMS_PER_APP: usize = 10_000;
+/// A sidecar sends its reports and acknowledgments on one stream.
+const WINDOWS: Windows = Windows {
+    stream_bytes: 16 * 1024,
+    streams: 1_000,
+    message_streams: 1,
+};
 
 /// How long connections may take to close during shutdown. Without this limit, a client that stops
 /// reading would delay the shutdown.
@@ -70,7 +76,7 @@ pub async fn serve<C>(
 where
     C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
 {
-    let server = trilby_net::grpc(CallLimit::new(MAX_STREAMS_PER_APP, Duration::ZERO))
+    let server = trilby_net::grpc(CallLimit::new(MAX_STREAMS_PER_APP, Duration::ZERO), WINDOWS)
         .http2_keepalive_interval(Some(keepalive.time))
         .http2_keepalive_timeout(Some(keepalive.timeout))
         .serve_with_incoming_shutdown(rpc, incoming, stopping.clone().cancelled_owned());

@@ -195,7 +195,9 @@ mod tests {
     async fn a_replica_of_daprs_scheduler_makes_the_request_fail() {
         let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
         let address = incoming.local_addr().unwrap().to_string();
-        let without_backlogs = tonic::transport::Server::builder().add_routes(Routes::default());
+        let without_backlogs = trilby_net::http2::Windows::CLIENT
+            .grpc_server()
+            .add_routes(Routes::default());
         tokio::spawn(without_backlogs.serve_with_incoming(incoming));
         let (status, message) = request(&server(&[OWN, &address]), 1).await.unwrap_err();
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);

@@ -17,21 +17,15 @@ pub struct LimitFlags {
     /// Total size of a namespace's jobs, in bytes, above which --tenant-limits rejects new work
     #[arg(long, default_value = "1Gi")]
     namespace_space_quota: Quantity,
-    /// Bytes per second that a namespace may write with --tenant-limits, not counting running
-    /// workflows and the first KiB of each job
-    #[arg(long, default_value = "2Mi")]
-    namespace_write_rate: Quantity,
 }
 
 /// The limits of each namespace.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// If false, `space` and `write_rate` are only reported.
+    /// If false, `space` is only reported.
     pub(crate) are_enforced: bool,
     /// Total size of the jobs in bytes, or `u64::MAX` for no limit.
     pub(crate) space: u64,
-    /// Bytes per second, summed over all replicas, or `u64::MAX` for no limit.
-    pub(crate) write_rate: u64,
     pub(crate) memory: MemoryBounds,
 }
 
@@ -45,22 +39,21 @@ pub(crate) struct MemoryBounds {
     pub(crate) subscriptions: usize,
     /// Total size of the jobs that are being written to a namespace's streams.
     pub(crate) deliveries: usize,
-    /// HTTP/2 flow control window of a connection. h2 closes a connection that has more than one
-    /// small unread frame per 512 bytes of this window, and each acknowledgment is such a frame.
-    pub(crate) connection_window: u32,
     /// Average size of etcd's Raft log entries ([`trilby_scheduler_core::maintenance::padding`]).
     pub(crate) log_entry: usize,
+    /// Number of empty log entries that are appended concurrently. Large jobs wait for these entries,
+    /// so this times `log_entry` is the size of the large jobs that pass in one commit of etcd.
+    pub(crate) padding_concurrency: usize,
 }
 
 // === impl LimitFlags ===
 
 impl LimitFlags {
     /// Returns the command-line arguments that set these limits.
-    pub fn arguments(&self) -> [String; 3] {
+    pub fn arguments(&self) -> [String; 2] {
         [
             format!("--tenant-limits={}", self.tenant_limits),
             format!("--namespace-space-quota={}", self.namespace_space_quota),
-            format!("--namespace-write-rate={}", self.namespace_write_rate),
         ]
     }
 
@@ -68,7 +61,6 @@ impl LimitFlags {
         Limits {
             are_enforced: self.tenant_limits,
             space: bytes(self.namespace_space_quota),
-            write_rate: bytes(self.namespace_write_rate),
             memory: if self.tenant_limits {
                 MemoryBounds::TIGHT
             } else {
@@ -85,16 +77,16 @@ impl MemoryBounds {
         requests: 2 * GIB,
         subscriptions: GIB,
         deliveries: 256 * MIB,
-        // The windows of a sidecar's three streams hold fewer acknowledgments than this allows.
-        connection_window: 64 << 20,
         log_entry: 128 * KIB,
+        padding_concurrency: 64,
     };
     const TIGHT: Self = Self {
         requests: 64 * MIB,
         subscriptions: 64 * MIB,
         deliveries: 32 * MIB,
-        connection_window: 1 << 20,
         log_entry: 8 * KIB,
+        // With more, large jobs delayed the writes of other namespaces by over 2 seconds.
+        padding_concurrency: 8,
     };
 }
 

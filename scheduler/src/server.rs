@@ -10,7 +10,7 @@ use trilby_identity::{
     Listener,
     tls::{self, Clients},
 };
-use trilby_net::CallLimit;
+use trilby_net::{CallLimit, http2::Windows};
 use trilby_proto::{
     backup::v1::exports_server::ExportsServer,
     replicas::v1::{
@@ -38,9 +38,13 @@ const MAX_CALLS: usize = 60_000;
 /// quickly redelivered to another sidecar.
 const PING_INTERVAL: Duration = Duration::from_secs(3);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
-/// HTTP/2 flow control window per stream, in bytes. If it were smaller, uploading a job of several
-/// megabytes would be slow.
-const STREAM_WINDOW: u32 = 256 * 1024;
+/// A sidecar acknowledges jobs on up to three streams. If the window of a stream were smaller,
+/// uploading a job of several megabytes would be slow.
+const WINDOWS: Windows = Windows {
+    stream_bytes: 256 * 1024,
+    streams: 1_000,
+    message_streams: 3,
+};
 /// Maximum time to drain connections at shutdown. Without this limit, a client that stops reading
 /// would delay the shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,11 +90,9 @@ pub(crate) async fn serve(
     let limit = CallLimit::new(MAX_CALLS, QUEUE_TIMEOUT).with_request_bytes(memory.requests);
     let api = SchedulerServer::new(services.api);
     let is_paused = services.is_paused;
-    let server = trilby_net::grpc(limit)
+    let server = trilby_net::grpc(limit, WINDOWS)
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(memory.connection_window)
         .add_optional_service((!is_paused).then(|| api.clone()))
         .add_optional_service(is_paused.then(|| InterceptedService::new(api, reject_while_paused)))
         .add_service(BacklogsServer::new(services.backlogs))

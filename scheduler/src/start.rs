@@ -266,7 +266,7 @@ impl Scheduler {
     fn api(&self, store: Store, dispatcher: DispatcherHandle, hosts: Hosts) -> Api {
         Api::new(
             store,
-            self.budgets(hosts.clone()),
+            self.budgets(),
             dispatcher,
             hosts,
             self.security.is_some(),
@@ -276,7 +276,7 @@ impl Scheduler {
     }
 
     /// Returns the admission state for requests, and starts to report each namespace's usage.
-    fn budgets(&self, hosts: Hosts) -> Budgets {
+    fn budgets(&self) -> Budgets {
         let limits = self.flags.limits.limits();
         let collector = NamespaceUsage {
             usage: self.usage.clone(),
@@ -289,7 +289,6 @@ impl Scheduler {
             limits,
             has_mtls,
             self.usage.clone(),
-            hosts,
             self.pod_events.clone(),
         )
     }

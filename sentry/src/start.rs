@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use kube::Client;
 use trilby_identity::{Identity, Listener, tls::Clients};
 use trilby_identity_core::SpiffeId;
-use trilby_net::CallLimit;
+use trilby_net::{CallLimit, http2::Windows};
 use trilby_proto::sentry::v1::ca_server::CaServer;
 use trilby_runtime::{FileWatch, Process};
 use trilby_sentry_core::{
@@ -28,6 +28,12 @@ const RESOLV_CONF: &str = "/etc/resolv.conf";
 /// and one client must not starve the others. Excess requests are queued instead of rejected,
 /// because all sidecars of a node may share one address.
 const MAX_CONCURRENT_CALLS: usize = 32;
+/// Each call has one request. Clients are anonymous, so a connection holds only 64 KiB of them.
+const WINDOWS: Windows = Windows {
+    stream_bytes: 16 * 1024,
+    streams: 128,
+    message_streams: 0,
+};
 /// Timeout of a signing request, including the time in the queue. Sidecars retry after a timeout.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a signing request, including the CSR and the token, in bytes.
@@ -255,7 +261,7 @@ impl Context {
         let listener = listener.with_context(|| format!("failed to listen on port {port}"))?;
         tracing::info!(port, "listening for certificate signing requests");
         let stopping = self.process.stopping();
-        let server = trilby_net::grpc(CallLimit::new(MAX_CONCURRENT_CALLS, CALL_TIMEOUT))
+        let server = trilby_net::grpc(CallLimit::new(MAX_CONCURRENT_CALLS, CALL_TIMEOUT), WINDOWS)
             .timeout(CALL_TIMEOUT)
             .add_service(CaServer::new(signer).max_decoding_message_size(MAX_REQUEST_BYTES))
             .serve_with_incoming_shutdown(listener.incoming(), stopping.cancelled_owned());

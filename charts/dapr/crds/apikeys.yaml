@@ -55,8 +55,8 @@ spec:
             properties:
               actorTypes:
                 description: |-
-                  The actor types that the key may host, and whose state, timers and reminders it may use. To
-                  host actors, the key also needs `receive`. A key can call actors of any type without this.
+                  The actor types that the key may host and call, and whose state, timers and reminders it may
+                  use. To host actors, the key also needs `receive`.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -69,11 +69,11 @@ spec:
                 x-kubernetes-list-type: set
               allow:
                 description: |-
-                  Additional permissions. `OwnApp` allows the invocation of the key's own app, `OtherNamespaces`
-                  of apps in other namespaces, and `Urls` of any URL. `CrossAppWorkflows` lets workflows run
-                  activities and child workflows in other apps. `KubernetesSecrets` allows the use of the
-                  built-in secret store `kubernetes`. `StateQueries` allows queries, which cover the data of all
-                  apps in a state store.
+                  Additional permissions. A target needs `OwnApp` if it is the key's own app, and
+                  `OtherNamespaces` if it is in another namespace. `Urls` allows the invocation of any URL.
+                  `CrossAppWorkflows` lets workflows run activities and child workflows in the targets, and
+                  allows reruns. `KubernetesSecrets` allows the use of the built-in secret store `kubernetes`.
+                  `StateQueries` allows queries, which cover the data of all apps in a state store.
                 items:
                   enum:
                   - Urls
@@ -138,7 +138,9 @@ spec:
                       rule: self != 0
                   requestsPerSecond:
                     default: 100
-                    description: Maximum number of requests per second, from 1 to 100000. A stream counts as one request.
+                    description: |-
+                      Maximum number of requests per second, from 1 to 100000. A stream counts as one request.
+                      Workflow activities are counted separately, and are delayed instead of refused.
                     format: int32
                     maximum: 100000.0
                     minimum: 0.0
@@ -160,6 +162,61 @@ spec:
                     - h2c
                     - grpc
                     type: string
+                type: object
+              targets:
+                description: The apps and actor types that the key may call. If absent, the key may call none.
+                properties:
+                  actorTypes:
+                    description: The actor types whose methods the key may call, in addition to those that it may host.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: actor types that start with dapr.internal belong to daprd; a key can run workflows without them
+                        rule: '!self.startsWith(''dapr.internal'')'
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-list-type: set
+                  apps:
+                    description: |-
+                      The apps and `HTTPEndpoint`s that the key may invoke. With the permission
+                      `CrossAppWorkflows`, its workflows may also run activities and child workflows in these apps.
+                    items:
+                      description: An app that a key may invoke.
+                      properties:
+                        id:
+                          description: |-
+                            An app ID, the name of an `HTTPEndpoint`, or an app ID and a namespace as in
+                            `billing.finance`.
+                          maxLength: 253
+                          type: string
+                          x-kubernetes-validations:
+                          - message: id must be an app ID such as billing, or an app ID and a namespace such as billing.finance; list each app, because wildcards are not supported
+                            rule: self.matches('^[A-Za-z0-9_-]+([.][a-z0-9-]+)?$')
+                        pathPrefixes:
+                          description: |-
+                            The paths that the key may invoke. `/invoices` matches `/invoices` and `/invoices/7`, but not
+                            `/invoices-old`. If absent, the key may invoke every path, including the routes of the app's
+                            subscriptions and input bindings.
+                          items:
+                            maxLength: 200
+                            type: string
+                            x-kubernetes-validations:
+                            - message: a path prefix must start with / and have no wildcard, query or percent encoding; /invoices also matches the paths below it
+                              rule: self.matches('^/[^*?#%]*$')
+                          maxItems: 20
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: set
+                      required:
+                      - id
+                      type: object
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - id
+                    x-kubernetes-list-type: map
                 type: object
             required:
             - appId

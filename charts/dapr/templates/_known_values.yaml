@@ -253,7 +253,6 @@ dapr_scheduler:
   tenantLimits:
     enabled: ["boolean",false]
     spaceQuota: ["other","1Gi"]
-    writeRate: ["other","2Mi"]
   tolerations: ["array",[]]
   topologySpreadConstraints: ["array",[]]
   workers: ["integer",2048]

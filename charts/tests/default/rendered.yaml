@@ -1540,7 +1540,6 @@ spec:
             - --shutdown-delay-duration=3s
             - --tenant-limits=false
             - --namespace-space-quota=1Gi
-            - --namespace-write-rate=2Mi
             - --tls-enabled
             - --trust-domain=cluster.local
             - --trust-anchors-file=/var/run/secrets/dapr.io/tls/ca.crt

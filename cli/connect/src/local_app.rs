@@ -18,12 +18,11 @@ use http::{
 };
 use hyper::{
     body::{Body as _, Incoming},
-    server::conn::http2::Builder,
     service::service_fn,
 };
 use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
-    rt::{TokioExecutor, TokioIo, TokioTimer},
+    rt::TokioIo,
 };
 use tokio::{
     io::DuplexStream,
@@ -31,6 +30,7 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
+use trilby_net::http2::Windows;
 use trilby_runtime::chain;
 use trilby_tunnel::ClientState;
 
@@ -43,8 +43,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for idle connections to the app. It is below the keep-alive timeouts of common servers,
 /// so that a call is never sent just as the server closes the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Maximum number of concurrent calls per tunnel. Further calls wait in the proxy.
-const MAX_STREAMS: u32 = 1_024;
+/// The windows for the requests in a tunnel, and for the app's responses. Calls beyond the number of
+/// streams wait in the proxy.
+const WINDOWS: Windows = Windows::streaming(512 << 10, 1_024);
 
 /// The local process that receives the app's calls. Clones share their state.
 #[derive(Clone)]
@@ -124,10 +125,8 @@ impl LocalApp {
             let app = app.clone();
             async move { Ok::<_, Infallible>(app.call(request, http2).await) }
         });
-        let mut builder = Builder::new(TokioExecutor::new());
-        builder
-            .auto_date_header(false)
-            .max_concurrent_streams(MAX_STREAMS);
+        let mut builder = WINDOWS.server().http2_only();
+        builder.http2().auto_date_header(false);
         // An error means that the tunnel closed, which the caller reports.
         let _ = builder
             .serve_connection(TokioIo::new(stream), service)
@@ -192,8 +191,8 @@ fn client(http2: bool) -> Client<HttpConnector, Incoming> {
     let mut tcp = HttpConnector::new();
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-    Client::builder(TokioExecutor::new())
-        .pool_timer(TokioTimer::new())
+    WINDOWS
+        .client()
         .pool_idle_timeout(IDLE_TIMEOUT)
         .http2_only(http2)
         .build(tcp)

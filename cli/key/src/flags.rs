@@ -1,12 +1,14 @@
 //! The arguments of `trilby key`.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::{
     Args, Subcommand, ValueEnum,
     builder::{PossibleValuesParser, TypedValueParser},
 };
 use trilby_cli_support::KubeconfigFlags;
 use trilby_crds::api_key::{
-    ApiKeySpec, BuildingBlock, Limits, Permission, Receive, ReceiveProtocol,
+    ApiKeySpec, AppTarget, BuildingBlock, Limits, Permission, Receive, ReceiveProtocol, Targets,
 };
 
 /// The arguments of `trilby key`.
@@ -68,6 +70,13 @@ pub(crate) struct Create {
     /// Limit the key to these comma-separated building blocks [default: all]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = one_of(BuildingBlock::ALL, BuildingBlock::as_str))]
     building_blocks: Option<Vec<BuildingBlock>>,
+    /// Allow the key to invoke these comma-separated apps; billing/invoices allows only the paths
+    /// below /invoices [default: none]
+    #[arg(long, value_name = "APP[/PREFIX]", value_delimiter = ',')]
+    invoke: Vec<String>,
+    /// Allow the key to call actors of these comma-separated types [default: none]
+    #[arg(long, value_name = "TYPES", value_delimiter = ',')]
+    call_actors: Vec<String>,
     /// Allow the key to host these comma-separated actor types [default: none]
     #[arg(long, value_name = "TYPES", value_delimiter = ',')]
     actor_types: Vec<String>,
@@ -96,11 +105,32 @@ impl Create {
                 concurrent: self.concurrent,
             },
             building_blocks: self.building_blocks.clone().map(FromIterator::from_iter),
+            targets: Targets {
+                apps: app_targets(&self.invoke),
+                actor_types: self.call_actors.iter().cloned().collect(),
+            },
             actor_types: self.actor_types.iter().cloned().collect(),
             allow: self.allow.iter().copied().collect(),
             receive: self.receive.map(|protocol| Receive { protocol }),
         }
     }
+}
+
+/// Groups values of `--invoke` by app. An app without a prefix has all paths.
+fn app_targets(values: &[String]) -> Vec<AppTarget> {
+    let mut apps = BTreeMap::<&str, BTreeSet<String>>::new();
+    for value in values {
+        let (id, prefix) = value.split_once('/').unwrap_or((value, ""));
+        apps.entry(id).or_default().insert(format!("/{prefix}"));
+    }
+    let target = |(id, mut path_prefixes): (&str, BTreeSet<String>)| {
+        if path_prefixes.contains("/") {
+            path_prefixes.clear();
+        }
+        let id = id.to_owned();
+        AppTarget { id, path_prefixes }
+    };
+    apps.into_iter().map(target).collect()
 }
 
 /// Returns a parser for the values in `all`, which are written as `name` returns them.
@@ -114,4 +144,19 @@ fn one_of<T: Copy + Send + Sync + 'static, const N: usize>(
             .ok_or("unknown value")
     };
     PossibleValuesParser::new(all.map(name)).try_map(find)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn groups_the_prefixes_of_an_app() {
+        let values = ["billing/a", "cart.shop/a", "billing/b/c", "cart.shop"].map(str::to_owned);
+        let expected =
+            json!([{"id": "billing", "pathPrefixes": ["/a", "/b/c"]}, {"id": "cart.shop"}]);
+        assert_eq!(json!(app_targets(&values)), expected);
+    }
 }

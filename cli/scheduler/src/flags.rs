@@ -123,6 +123,10 @@ pub(crate) struct RestoreFlags {
     /// Restore into a paused scheduler although the backup is older than the pause
     #[arg(long)]
     pub(crate) from_before_pause: bool,
+    /// Resume an interrupted restore although apps were running meanwhile. Jobs of the backup that
+    /// they have deleted or finished come back
+    #[arg(long)]
+    pub(crate) resume: bool,
     /// Restore the backup although the last restore has already restored it
     #[arg(long)]
     pub(crate) again: bool,

@@ -7,11 +7,11 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::{Api, ResourceExt, api::ListParams};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use trilby_cli_support::{forward_port, is_ready};
 use trilby_scheduler_backup::admin;
 
@@ -100,11 +100,7 @@ impl Target {
 
 /// Returns `None` while the pause is still being rolled out, because the other replicas fire jobs.
 async fn pause_of_pods(pods: &Api<Pod>) -> Result<Option<String>> {
-    let is_paused = |pod: &Pod| {
-        let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-        let mut args = containers.flat_map(|container| container.args.iter().flatten());
-        args.any(|arg| arg == "--paused")
-    };
+    let is_paused = |pod: &Pod| has_flag(pod, "--paused");
     if !running(pods, SCHEDULER).await?.iter().all(is_paused) {
         return Ok(None);
     }
@@ -113,6 +109,13 @@ async fn pause_of_pods(pods: &Api<Pod>) -> Result<Option<String>> {
     let pause = config_maps.get_opt(PAUSE).await;
     let pause = pause.with_context(|| format!("failed to read ConfigMap {namespace}/{PAUSE}"))?;
     Ok(pause.and_then(|pause| pause.uid()))
+}
+
+/// Returns true if a container of the pod has this flag, with or without a value.
+fn has_flag(pod: &Pod, flag: &str) -> bool {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let mut args = containers.flat_map(|container| container.args.iter().flatten());
+    args.any(|arg| arg.split('=').next() == Some(flag))
 }
 
 /// Returns the running pods with the label `app`.
@@ -133,6 +136,12 @@ async fn connect_to_app(pods: &Api<Pod>, app: &str, remedy: &str) -> Result<Chan
     let pod = running.iter().max_by_key(|pod| is_ready(pod));
     let pod =
         pod.with_context(|| format!("no pod of {app} is running in {namespace}; {remedy}"))?;
+    ensure!(
+        app != SCHEDULER || has_flag(pod, "--admin-port"),
+        "the scheduler in {namespace} has no port for this command; with PostgreSQL or an external \
+         etcd, set the Helm value dapr_scheduler.backups.enabled=true, or dapr_scheduler.paused=true \
+         to also stop all jobs"
+    );
     connect_to_pod(pods, &pod.name_any()).await
 }
 
@@ -144,14 +153,14 @@ async fn connect_to_pod(pods: &Api<Pod>, pod: &str) -> Result<Channel> {
         let stream = stream.take().map(TokioIo::new);
         async move { stream.context("the forwarded port was closed") }
     });
-    let channel = Endpoint::from_static("http://localhost");
+    let channel = trilby_net::http2::endpoint("http://localhost")?;
     let channel = channel.connect_with_connector(connector).await;
     channel.with_context(|| format!("failed to connect to pod {pod}"))
 }
 
 async fn connect_to_server(data_dir: &Path) -> Result<Channel> {
     let socket = std::path::absolute(admin::socket(data_dir))?;
-    let endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()))?;
+    let endpoint = trilby_net::http2::endpoint(format!("unix://{}", socket.display()))?;
     let channel = endpoint.connect_timeout(CONNECT_TIMEOUT).connect().await;
     channel.with_context(|| {
         format!(

@@ -6,7 +6,10 @@ use k8s_openapi::jiff::SignedDuration;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::BuildingBlock;
+use super::{
+    BuildingBlock,
+    targets::{Targets, actor_types},
+};
 use crate::shared_instance::app_id;
 
 /// Value of `spec.expiresAfter` for a key that does not expire.
@@ -37,16 +40,19 @@ pub struct ApiKeySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "building_blocks")]
     pub building_blocks: Option<BTreeSet<BuildingBlock>>,
-    /// The actor types that the key may host, and whose state, timers and reminders it may use. To
-    /// host actors, the key also needs `receive`. A key can call actors of any type without this.
+    /// The apps and actor types that the key may call. If absent, the key may call none.
+    #[serde(skip_serializing_if = "Targets::is_empty")]
+    pub targets: Targets,
+    /// The actor types that the key may host and call, and whose state, timers and reminders it may
+    /// use. To host actors, the key also needs `receive`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(schema_with = "actor_types")]
     pub actor_types: BTreeSet<String>,
-    /// Additional permissions. `OwnApp` allows the invocation of the key's own app, `OtherNamespaces`
-    /// of apps in other namespaces, and `Urls` of any URL. `CrossAppWorkflows` lets workflows run
-    /// activities and child workflows in other apps. `KubernetesSecrets` allows the use of the
-    /// built-in secret store `kubernetes`. `StateQueries` allows queries, which cover the data of all
-    /// apps in a state store.
+    /// Additional permissions. A target needs `OwnApp` if it is the key's own app, and
+    /// `OtherNamespaces` if it is in another namespace. `Urls` allows the invocation of any URL.
+    /// `CrossAppWorkflows` lets workflows run activities and child workflows in the targets, and
+    /// allows reruns. `KubernetesSecrets` allows the use of the built-in secret store `kubernetes`.
+    /// `StateQueries` allows queries, which cover the data of all apps in a state store.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(schema_with = "permissions")]
     pub allow: BTreeSet<Permission>,
@@ -61,6 +67,7 @@ pub struct ApiKeySpec {
 #[serde(rename_all = "camelCase", default)]
 pub struct Limits {
     /// Maximum number of requests per second, from 1 to 100000. A stream counts as one request.
+    /// Workflow activities are counted separately, and are delayed instead of refused.
     #[schemars(schema_with = "requests_per_second")]
     pub requests_per_second: u32,
     /// Maximum number of concurrent requests and streams, from 1 to 1000.
@@ -79,7 +86,7 @@ pub enum Permission {
     KubernetesSecrets,
     /// Invoke the key's own app. Access control lists do not apply to these calls.
     OwnApp,
-    /// Run activities and child workflows in other apps.
+    /// Run activities and child workflows in other apps, and rerun workflows.
     CrossAppWorkflows,
     /// Query state stores. A query covers the data of all apps that share the store.
     StateQueries,
@@ -215,19 +222,6 @@ fn set_of(values: &[&str]) -> Schema {
     json_schema!({
         "type": "array",
         "items": {"type": "string", "enum": values},
-        "x-kubernetes-list-type": "set",
-    })
-}
-
-fn actor_types(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "array",
-        "maxItems": 100,
-        "items": {"type": "string", "minLength": 1, "maxLength": 253, "x-kubernetes-validations": [{
-            "rule": "!self.startsWith('dapr.internal')",
-            "message": "actor types that start with dapr.internal belong to daprd; a key can run \
-                 workflows without them",
-        }]},
         "x-kubernetes-list-type": "set",
     })
 }

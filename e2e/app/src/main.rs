@@ -1,6 +1,11 @@
 //! Sample Dapr app for the demo and tests. It uses state, pub/sub, service invocation, actors and
 //! workflows.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the app uses HTTP/2 as any app would, without Trilby's libraries"
+)]
+
 mod app;
 mod callback;
 mod flags;

@@ -11,10 +11,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use http::{Request, header::ACCEPT};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Incoming;
-use hyper_util::{
-    client::legacy::{Client as Http, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use hyper_util::client::legacy::{Client as Http, connect::HttpConnector};
 use k8s_openapi::api::{
     apps::v1::Deployment,
     core::v1::{Pod, Service},
@@ -224,7 +221,7 @@ impl Console {
         .await?;
         Ok(Self {
             running,
-            http: Http::builder(TokioExecutor::new()).build_http(),
+            http: trilby_net::http2::Windows::CLIENT.client().build_http(),
             url: printed_url()?.context("the console's log contains no URL")?,
         })
     }

@@ -8,7 +8,7 @@ use rustls::{ClientConfig, pki_types::ServerName};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use trilby_identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
 use trilby_identity_core::{SpiffeId, TrustBundle, TrustDomain};
 
@@ -104,7 +104,7 @@ impl Dialer {
             let dialer = dialer.clone();
             async move { dialer.dial().await }
         });
-        Endpoint::from_static(url)
+        trilby_net::http2::endpoint(url)?
             .connect_with_connector(dial)
             .await
     }

@@ -21,8 +21,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
-    rt::{TokioExecutor, TokioIo},
-    server::conn::auto::Builder,
+    rt::TokioIo,
 };
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -30,6 +29,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep},
 };
 use trilby_cluster::free_ports;
+use trilby_net::http2::Windows;
 
 use crate::usage;
 
@@ -42,9 +42,8 @@ const LOCAL: Ipv4Addr = Ipv4Addr::LOCALHOST;
 const RATE: u32 = 1_000;
 /// Number of unmeasured calls before each measurement.
 const WARM_UP_CALLS: usize = 200;
-/// Number of times that each route is measured. The measurement with the lowest median is reported,
-/// because other activity on the host can only add latency.
-const ROUNDS: usize = 3;
+/// Number of rounds of a comparison for each second of `--load-seconds`.
+const ROUNDS_PER_SECOND: u64 = 6;
 
 /// One route to the app: direct, or through one of the proxy's listeners.
 struct Route {
@@ -52,8 +51,8 @@ struct Route {
     address: SocketAddr,
 }
 
-/// Measures the latency of each route to the app, and prints a table. Each measurement lasts
-/// `seconds` seconds.
+/// Measures the latency of each route to the app, and prints a table. The length of each measurement is
+/// proportional to `seconds`.
 pub(crate) async fn run(workspace: &Path, seconds: u64) -> Result<()> {
     let app = TcpListener::bind("127.0.0.1:0").await?;
     let app_address = app.local_addr()?;
@@ -73,66 +72,79 @@ pub(crate) async fn run(workspace: &Path, seconds: u64) -> Result<()> {
 }
 
 /// Prints the latency of each route, and how much it adds to the first route.
+///
+/// The routes take turns call by call, so that a change in the host's speed affects all of them. The
+/// added latency is the mean difference between the medians of a round, with a 95% confidence interval.
 async fn compare(routes: &[Route], seconds: u64) -> Result<()> {
     println!(
         "{:<22}{:>9}{:>9}{:>9}{:>9}  microseconds",
         "", "median", "p90", "p99", "added"
     );
     for (http2, version) in [(false, "HTTP/1.1"), (true, "HTTP/2")] {
-        let mut direct = None;
-        for route in routes {
-            let [median, p90, p99] = best(route, http2, seconds).await?;
-            let direct = *direct.get_or_insert(median);
+        let mut turns = vec![Vec::new(); routes.len()];
+        for _ in 0..ROUNDS_PER_SECOND * seconds {
+            let round = measure(routes, http2, 1).await?;
+            for (turns, latencies) in turns.iter_mut().zip(round) {
+                turns.push(latencies);
+            }
+        }
+        for (route, own) in routes.iter().zip(&turns) {
+            let [median, p90, p99] = percentiles(&own.concat());
+            let (added, margin) = mean_difference(own, &turns[0]);
             let name = format!("{version} {}", route.name);
-            println!(
-                "{name:<22}{median:>9}{p90:>9}{p99:>9}{:>9}",
-                median.saturating_sub(direct)
-            );
+            println!("{name:<22}{median:>9.0}{p90:>9.0}{p99:>9.0}{added:>9.0} ± {margin:.0}");
         }
     }
     Ok(())
 }
 
-/// Measures a route several times and selects the run with the lowest median latency. Returns that
-/// run's p50, p90 and p99 latency, in microseconds.
-async fn best(route: &Route, http2: bool, seconds: u64) -> Result<[u128; 3]> {
-    let mut rounds = Vec::with_capacity(ROUNDS);
-    for _ in 0..ROUNDS {
-        let mut latencies = measure(route.address, http2, seconds).await?;
-        latencies.sort_unstable();
-        let percentile = |percent: usize| {
-            latencies
-                .get(latencies.len() * percent / 100)
-                .map_or(0, Duration::as_micros)
-        };
-        rounds.push([percentile(50), percentile(90), percentile(99)]);
-    }
-    rounds.into_iter().min().context("no round was measured")
+/// Returns the p50, p90 and p99 latency, in microseconds.
+fn percentiles(latencies: &[Duration]) -> [f64; 3] {
+    let mut sorted = latencies.to_vec();
+    sorted.sort_unstable();
+    [50, 90, 99].map(|percent| {
+        let latency = sorted.get(sorted.len() * percent / 100);
+        latency.map_or(0.0, |latency| latency.as_secs_f64() * 1e6)
+    })
 }
 
-/// Sends calls at a fixed rate without waiting for earlier responses, and returns the latency of
-/// each call.
-async fn measure(address: SocketAddr, http2: bool, seconds: u64) -> Result<Vec<Duration>> {
+/// Returns the mean difference between the medians of paired turns, and twice its standard error.
+fn mean_difference(turns: &[Vec<Duration>], baseline: &[Vec<Duration>]) -> (f64, f64) {
+    let pairs = turns.iter().zip(baseline);
+    let differences = pairs.map(|(turn, base)| percentiles(turn)[0] - percentiles(base)[0]);
+    let count: f64 = turns.iter().map(|_| 1.0).sum();
+    let mean = differences.clone().sum::<f64>() / count;
+    let squares: f64 = differences.map(|value| (value - mean).powi(2)).sum();
+    (mean, 2.0 * (squares / (count * (count - 1.0))).sqrt())
+}
+
+/// Sends calls to the routes in turn, at a fixed total rate and without waiting for earlier responses.
+/// Returns the latencies of each route.
+async fn measure(routes: &[Route], http2: bool, seconds: u64) -> Result<Vec<Vec<Duration>>> {
     let client = client(http2);
-    for _ in 0..WARM_UP_CALLS {
-        call(client.clone(), address).await?;
+    let mut turns = routes.iter().enumerate().cycle();
+    for (_, route) in turns.by_ref().take(WARM_UP_CALLS) {
+        call(client.clone(), route.address).await?;
     }
     let mut ticks = interval(Duration::from_secs(1) / RATE);
     let mut calls = JoinSet::new();
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for _ in 0..u64::from(RATE) * seconds {
+    for (_, (index, route)) in (0..u64::from(RATE) * seconds).zip(turns) {
         ticks.tick().await;
-        calls.spawn(call(client.clone(), address));
+        let latency = call(client.clone(), route.address);
+        calls.spawn(async move { (index, latency.await) });
     }
-    calls.join_all().await.into_iter().collect()
+    let mut latencies = vec![Vec::new(); routes.len()];
+    for (index, latency) in calls.join_all().await {
+        latencies[index].push(latency?);
+    }
+    Ok(latencies)
 }
 
 fn client(http2: bool) -> Caller {
     let mut connector = HttpConnector::new();
     connector.set_nodelay(true);
-    Client::builder(TokioExecutor::new())
-        .http2_only(http2)
-        .build(connector)
+    Windows::CLIENT.client().http2_only(http2).build(connector)
 }
 
 async fn call(client: Caller, address: SocketAddr) -> Result<Duration> {
@@ -158,7 +170,7 @@ async fn serve(listener: TcpListener) -> Result<()> {
         let (stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
         connections.spawn(async move {
-            let builder = Builder::new(TokioExecutor::new());
+            let builder = Windows::CLIENT.server();
             let served = builder.serve_connection(TokioIo::new(stream), service_fn(respond));
             served.await.map_err(|error| eprintln!("{error}"))
         });

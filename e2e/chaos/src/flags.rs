@@ -33,7 +33,7 @@ const WAL_SETTING: &str = "max_wal_size = 256MB";
 #[derive(Debug, Parser)]
 #[command(name = "chaos")]
 pub(crate) struct Flags {
-    /// Inject faults or run attacks for this many minutes [default: 20, or 5 with --hostile-tenant]
+    /// Inject faults or run attacks for this many minutes [default: 20, or 10 with --hostile-tenant]
     #[arg(long)]
     minutes: Option<f64>,
     /// Inject each selected fault once, however long that takes
@@ -177,7 +177,7 @@ impl Flags {
 
     /// Returns how long the test keeps injecting faults or running attacks.
     pub(crate) fn duration(&self) -> Result<Duration> {
-        let default = if self.hostile_tenant { 5.0 } else { 20.0 };
+        let default = if self.hostile_tenant { 10.0 } else { 20.0 };
         let seconds = self.minutes.unwrap_or(default) * 60.0;
         Duration::try_from_secs_f64(seconds).context("--minutes is out of range")
     }

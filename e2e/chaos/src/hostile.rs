@@ -27,8 +27,8 @@ const MAX_LATENESS: Duration = Duration::from_secs(2);
 /// measures the baseline memory and disk usage.
 const WARM_UP: Duration = Duration::from_secs(5);
 
-/// Runs the hostile-tenant test. Returns true if the attacks did not push the victim's workload or
-/// the scheduler replicas beyond any limit.
+/// Runs the hostile-tenant test. Returns true if the victim lost nothing and was on time, and if the
+/// memory and disk usage of the replicas leveled off.
 pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> Result<bool> {
     let victim = [Node::Sidecar(0)];
     testbed.start(&[Node::Sentry]).await?;
@@ -82,12 +82,12 @@ fn start_attackers(
 }
 
 fn failures(report: &Report) -> Vec<String> {
-    let lateness = report.repeating_lateness;
+    let lateness = report.repeating_lateness.max(report.one_shot_lateness);
     let counts = &report.counts;
     let mut failures = Vec::new();
     if lateness > MAX_LATENESS {
         failures.push(format!(
-            "a one-second job of the victim was {lateness:.2?} late; the limit is {MAX_LATENESS:?}"
+            "a job of the victim was {lateness:.2?} late; the limit is {MAX_LATENESS:?}"
         ));
     }
     // Stopping the workload can cancel one request.

@@ -30,6 +30,7 @@
     reason = "tests fail by panicking, and their tasks need no supervision"
 )]
 
+mod http2;
 mod network;
 mod relay;
 mod resource;
@@ -42,6 +43,7 @@ mod store;
 pub mod uptime;
 mod watch;
 
+pub use http2::RawClient;
 pub use network::{Condition, Network};
 pub use relay::Relay;
 #[cfg(feature = "uptime")]

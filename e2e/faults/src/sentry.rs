@@ -9,11 +9,7 @@ use std::{
     time::Duration,
 };
 
-use hyper_util::{
-    rt::{TokioExecutor, TokioIo},
-    server::conn::auto,
-    service::TowerToHyperService,
-};
+use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use jiff::Timestamp;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, CertifiedIssuer,
@@ -29,6 +25,7 @@ use trilby_identity::{
     tls::{self, Clients},
 };
 use trilby_identity_core::TrustBundle;
+use trilby_net::http2::Windows;
 use trilby_proto::sentry::v1::{
     SignCertificateRequest, SignCertificateResponse,
     ca_server::{Ca, CaServer},
@@ -195,6 +192,13 @@ impl Sentry {
         (sentry, server)
     }
 
+    /// Returns an identity with a certificate for the SPIFFE ID `id`.
+    pub fn identity(&self, id: &str) -> Identity {
+        let identity = Identity::empty();
+        identity.set(self.authority.svid(id));
+        identity
+    }
+
     /// Returns trust anchors that contain only this sentry's CA.
     pub fn anchors(&self) -> TrustAnchors {
         self.authority.anchors()
@@ -214,7 +218,7 @@ impl Sentry {
             return;
         };
         let service = TowerToHyperService::new(CaServer::new(self));
-        let http = auto::Builder::new(TokioExecutor::new());
+        let http = Windows::CLIENT.server();
         let _ = http.serve_connection(TokioIo::new(stream), service).await;
     }
 }

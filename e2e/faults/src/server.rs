@@ -19,10 +19,7 @@ use hyper::{
     body::{Frame, Incoming},
     service::service_fn,
 };
-use hyper_util::{
-    rt::{TokioExecutor, TokioIo},
-    server::conn::auto,
-};
+use hyper_util::rt::TokioIo;
 use kube::{Client, Config};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
@@ -33,6 +30,7 @@ use tokio::{
     time::sleep,
 };
 use tokio_rustls::TlsAcceptor;
+use trilby_net::http2::Windows;
 
 use crate::{
     Connector, Network,
@@ -298,7 +296,7 @@ impl ApiServer {
             let server = self.clone();
             async move { server.handle(request).await }
         });
-        let http = auto::Builder::new(TokioExecutor::new());
+        let http = Windows::CLIENT.server();
         let _ = http.serve_connection(TokioIo::new(stream), service).await;
     }
 

@@ -106,6 +106,35 @@ pub async fn sixty_days<F, Fut, E>(
     }
 }
 
+/// Runs a service in real time, and calls `test` when the service is ready.
+///
+/// # Panics
+/// Panics if the service exits, or if the test takes longer than a minute.
+pub async fn when_ready<F, Fut, E>(service: Service, start: F, test: impl AsyncFnOnce())
+where
+    F: FnOnce(Process) -> Fut,
+    Fut: Future<Output = Result<(), E>> + Send + 'static,
+    E: Into<BoxError>,
+{
+    let (sender, health) = oneshot::channel();
+    let running = supervise(service, |process| {
+        let _ = sender.send(process.health().clone());
+        start(process)
+    });
+    let testing = async {
+        let health = health.await.expect("the service did not start");
+        while !health.is_healthy() {
+            sleep(Duration::from_millis(20)).await;
+        }
+        test().await;
+    };
+    tokio::select! {
+        result = running => panic!("the service exited: {result:?}"),
+        () = sleep(DAY_TIMEOUT) => panic!("the test timed out"),
+        () = testing => {}
+    }
+}
+
 fn is_only_test_in_process() -> bool {
     env::var_os(EXECUTION_MODE).is_some_and(|mode| mode == PROCESS_PER_TEST)
 }

@@ -1,15 +1,15 @@
 //! Fuzzes the restrictions on API keys against a model of how daprd reads a request.
 //!
 //! The input has up to four lines: a path, a `dapr-app-id` header, the decoded credentials of Basic
-//! authentication, and a Protobuf message. If the model finds a URL, another namespace or the
-//! built-in secret store, a key without permissions must be denied.
+//! authentication, and a Protobuf message. The key names one app. If the model finds another target,
+//! a route of daprd or the built-in secret store, the key must be denied.
 
 use std::sync::Arc;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderMap, HeaderValue, Method, Uri};
 use prost::encoding::{DecodeContext, WireType, decode_key, skip_field, string};
-use trilby_crds::api_key::{BuildingBlock, Limits};
+use trilby_crds::api_key::{AppTarget, BuildingBlock, Limits, Targets};
 use trilby_model::shared::key::TokenDigest;
 use trilby_proxy_core::{
     access::Access,
@@ -21,6 +21,7 @@ use trilby_proxy_core::{
 };
 
 const NAMESPACE: &str = "shop";
+const TARGET: &str = "cart";
 
 pub(crate) fn check(input: &[u8]) {
     let mut lines = input.splitn(4, |byte| *byte == b'\n');
@@ -32,7 +33,7 @@ pub(crate) fn check(input: &[u8]) {
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic.parse().unwrap());
     headers.insert("dapr-app-id", header.clone());
-    let grant = &default_grant();
+    let grant = &grant();
     let access = Access {
         app_id: "orders",
         namespace: NAMESPACE,
@@ -49,20 +50,31 @@ pub(crate) fn check(input: &[u8]) {
                 header.unwrap_or_default(),
                 credentials.unwrap_or_default(),
             );
-            assert!(target.as_deref().is_none_or(is_local), "{target:?}");
+            if let Some((app, method)) = target {
+                assert!(is_named(&app), "{app:?}");
+                assert!(!is_daprd_route(&method), "{method}");
+            }
             assert!(!reads_built_in_store(uri.path()));
         }
     }
     check_message(access, message);
 }
 
-fn default_grant() -> Grant {
+fn grant() -> Grant {
+    let app = AppTarget {
+        id: TARGET.to_owned(),
+        ..AppTarget::default()
+    };
     Grant {
         name: "key".into(),
         digest: TokenDigest::of(b""),
         expires_at: None,
         limits: Limits::default(),
         building_blocks: BuildingBlock::ALL.into(),
+        targets: Targets {
+            apps: vec![app],
+            actor_types: [TARGET.to_owned()].into(),
+        },
         actor_types: Arc::default(),
         allow: [].into(),
         receives: false,
@@ -80,36 +92,44 @@ fn check_message(access: Access<'_>, message: &[u8]) {
         .filter(|rule| is_allowed(*rule))
     {
         match rule {
-            Rule::Invocation => assert!(is_local(last_first_field(message).as_bytes())),
+            Rule::Invocation => assert!(is_named(last_first_field(message).as_bytes())),
             Rule::SecretStore => assert_ne!(last_first_field(message), "kubernetes"),
-            Rule::ActorCall => assert!(!last_first_field(message).starts_with("dapr.internal")),
-            _ => assert!(matches!(rule, Rule::Workflow { .. } | Rule::WorkflowResult)),
+            Rule::ActorCall => assert_eq!(last_first_field(message), TARGET),
+            _ => assert!(matches!(
+                rule,
+                Rule::Workflow { .. }
+                    | Rule::WorkflowStart { .. }
+                    | Rule::WorkflowResult
+                    | Rule::Publish
+                    | Rule::BulkPublish
+            )),
         }
     }
 }
 
-/// Returns true if daprd would call an app or an `HTTPEndpoint` in its own namespace.
-fn is_local(target: &[u8]) -> bool {
-    let target = String::from_utf8_lossy(target);
-    let is_url = target.starts_with("http://") || target.starts_with("https://");
-    !is_url
-        && target
-            .split_once('.')
-            .is_none_or(|(_, namespace)| namespace == NAMESPACE)
+fn is_named(target: &[u8]) -> bool {
+    target == TARGET.as_bytes() || target == format!("{TARGET}.{NAMESPACE}").as_bytes()
 }
 
-/// Returns the target that daprd's HTTP server invokes: the header's, or else that of the
+/// Returns true if an app that decodes the path and ignores its case finds a route of daprd.
+fn is_daprd_route(method: &str) -> bool {
+    let sent = resolved(method).join("/");
+    let decoded = unescape(&sent).unwrap_or(sent).to_lowercase();
+    matches!(resolved(&decoded)[..], ["dapr" | "actors" | "job", _, ..])
+}
+
+/// Returns the target and the method that daprd's HTTP server invokes: the header's, or else that of the
 /// credentials, or else that of the path (Dapr: `pkg/api/http/directmessaging.go`).
-fn invocation_target(path: &str, header: &[u8], credentials: &[u8]) -> Option<Vec<u8>> {
+fn invocation_target(path: &str, header: &[u8], credentials: &[u8]) -> Option<(Vec<u8>, String)> {
+    let decoded = unescape(path)?;
     if !header.is_empty() {
-        return Some(header.to_vec());
+        return Some((header.to_vec(), decoded));
     }
     if let [user, password] = credentials.split(|byte| *byte == b':').collect::<Vec<_>>()[..]
         && user.eq_ignore_ascii_case(b"dapr-app-id")
     {
-        return Some(password.to_vec());
+        return Some((password.to_vec(), decoded));
     }
-    let decoded = unescape(path)?;
     let mut segments = decoded.split('/').peekable();
     for expected in ["v1.0", "invoke"] {
         segments
@@ -118,12 +138,9 @@ fn invocation_target(path: &str, header: &[u8], credentials: &[u8]) -> Option<Ve
     }
     while segments.next_if_eq(&"").is_some() {}
     let rest = segments.collect::<Vec<_>>().join("/");
-    let target = &rest[..rest.find("/method/")?];
-    Some(
-        unescape(target)
-            .unwrap_or_else(|| target.to_owned())
-            .into_bytes(),
-    )
+    let (target, method) = rest.split_once("/method/")?;
+    let target = unescape(target).unwrap_or_else(|| target.to_owned());
+    Some((target.into_bytes(), method.to_owned()))
 }
 
 /// Returns true if daprd's router passes the path to the built-in secret store. Go routes the path
@@ -139,8 +156,13 @@ fn reads_built_in_store(path: &str) -> bool {
     } else {
         decoded.replace('%', "%25")
     };
+    matches!(resolved(&routed)[..], ["v1.0", "secrets", store, _] if unescape(store).as_deref() == Some("kubernetes"))
+}
+
+/// Returns the segments of a path after resolving its dot segments.
+fn resolved(path: &str) -> Vec<&str> {
     let mut segments = Vec::new();
-    for segment in routed
+    for segment in path
         .split('/')
         .filter(|segment| !matches!(*segment, "" | "."))
     {
@@ -150,7 +172,7 @@ fn reads_built_in_store(path: &str) -> bool {
             segments.push(segment);
         }
     }
-    matches!(segments[..], ["v1.0", "secrets", store, _] if unescape(store).as_deref() == Some("kubernetes"))
+    segments
 }
 
 /// Decodes percent escapes. As in Go, one invalid escape makes the whole text invalid.

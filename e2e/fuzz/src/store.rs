@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 use futures::stream;
 use tokio::runtime::{Builder, Runtime};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use trilby_identity::Listener;
 use trilby_proto::etcd::{
     DeleteRangeRequest, KeyValue, RangeRequest, ResponseOp, TxnRequest, WatchCreateRequest,
@@ -65,7 +65,11 @@ async fn start() -> Channel {
             .await
             .unwrap();
     });
-    Endpoint::from_shared(url).unwrap().connect().await.unwrap()
+    trilby_net::http2::endpoint(url)
+        .unwrap()
+        .connect()
+        .await
+        .unwrap()
 }
 
 /// Deletes all keys, and returns the current revision.

@@ -7,10 +7,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use anyhow::Result;
 use tokio::time::sleep;
 use tokio_postgres::Client;
-use tonic::{
-    Request, Response, Status,
-    transport::{Server, server::TcpIncoming},
-};
+use tonic::{Request, Response, Status, transport::server::TcpIncoming};
+use trilby_net::http2::Windows;
 use trilby_proto::etcd::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, KeyValue,
     PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
@@ -47,7 +45,9 @@ pub(crate) async fn serve(port: u16, replica: String, database: &Database) -> Re
             Err(_) => sleep(POLL_INTERVAL).await,
         }
     };
-    let server = Server::builder().add_service(KvServer::new(View { client, replica }));
+    let server = Windows::CLIENT
+        .grpc_server()
+        .add_service(KvServer::new(View { client, replica }));
     Ok(server.serve_with_incoming(incoming).await?)
 }
 

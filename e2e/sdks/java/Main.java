@@ -17,21 +17,26 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.Stream;
 import reactor.core.publisher.Mono;
 
 /** Uses Dapr's Java SDK with its default settings. See ecosystem/gateway/sdks.rs for the output. */
 public class Main {
   static final DaprClient client = new DaprClientBuilder().build();
   static final BlockingQueue<String> events = new LinkedBlockingQueue<>();
+  static final AtomicInteger runs = new AtomicInteger();
 
   public static void main(String[] args) throws Exception {
-    new WorkflowRuntimeBuilder().registerWorkflow(Doubling.class).registerActivity(Twice.class).build().start(false);
+    new WorkflowRuntimeBuilder().registerWorkflow(Doubling.class).registerActivity(Twice.class)
+        .registerWorkflow(Counting.class).registerActivity(Count.class).build().start(false);
     new DaprClientBuilder().buildPreviewClient().subscribeToEvents("broker", "java", new Listener(), TypeRef.STRING);
     attempt("state", Main::state);
     attempt("publish", () -> client.publishEvent("broker", "other", "event").thenReturn(true).block());
     attempt("subscription", Main::subscription);
     attempt("invocation", Main::invocation);
     attempt("workflow", Main::workflow);
+    attempt("fan_out", Main::fanOut);
     System.out.println("waiting");
     while (!Files.exists(Path.of(args[0]))) {
       Thread.sleep(200);
@@ -64,6 +69,15 @@ public class Main {
     return workflows.waitForInstanceCompletion(instance, Duration.ofSeconds(45), true).readOutputAs(int.class) == 42;
   }
 
+  static boolean fanOut() throws Exception {
+    DaprWorkflowClient workflows = new DaprWorkflowClient();
+    int total = 0;
+    for (String instance : Stream.generate(() -> workflows.scheduleNewWorkflow(Counting.class, 250)).limit(4).toList()) {
+      total += workflows.waitForInstanceCompletion(instance, Duration.ofSeconds(90), true).readOutputAs(int.class);
+    }
+    return total == 1000 && runs.get() == 1000;
+  }
+
   static void attempt(String name, Callable<Boolean> feature) {
     try {
       System.out.println(name + (feature.call() ? ": ok" : ": failed: wrong or missing result"));
@@ -82,6 +96,23 @@ public class Main {
   public static class Twice implements WorkflowActivity {
     public Object run(WorkflowActivityContext context) {
       return 2 * context.getInput(int.class);
+    }
+  }
+
+  public static class Counting implements Workflow {
+    public WorkflowStub create() {
+      return context -> {
+        var tasks = Stream.generate(() -> context.callActivity(Count.class.getCanonicalName(), 1, Integer.class));
+        var numbers = context.allOf(tasks.limit(context.getInput(int.class)).toList()).await();
+        context.complete(numbers.stream().mapToInt(Integer::intValue).sum());
+      };
+    }
+  }
+
+  public static class Count implements WorkflowActivity {
+    public Object run(WorkflowActivityContext context) {
+      runs.incrementAndGet();
+      return context.getInput(int.class);
     }
   }
 

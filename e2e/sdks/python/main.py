@@ -7,9 +7,10 @@ import time
 
 from dapr.clients import DaprClient
 from dapr.clients.grpc._response import TopicEventResponse
-from dapr.ext.workflow import DaprWorkflowClient, WorkflowRuntime
+from dapr.ext.workflow import DaprWorkflowClient, WorkflowRuntime, when_all
 
 client, runtime, events = DaprClient(), WorkflowRuntime(), queue.Queue()
+runs = []
 topic = f"python-{os.getpid()}"
 
 
@@ -21,6 +22,17 @@ def double(_context, number):
 @runtime.workflow
 def doubling(context, number):
     return (yield context.call_activity(double, input=number))
+
+
+@runtime.activity
+def count(_context, number):
+    runs.append(number)
+    return number
+
+
+@runtime.workflow
+def counting(context, width):
+    return sum((yield when_all([context.call_activity(count, input=1) for _ in range(width)])))
 
 
 def on_event(message):
@@ -52,6 +64,13 @@ def workflow():
     assert workflows.wait_for_workflow_completion(instance, timeout_in_seconds=45).serialized_output == "42"
 
 
+def fan_out():
+    workflows = DaprWorkflowClient()
+    for instance in [workflows.schedule_new_workflow(counting, input=250) for _ in range(4)]:
+        assert workflows.wait_for_workflow_completion(instance, timeout_in_seconds=90).serialized_output == "250"
+    assert len(runs) == 1000, len(runs)
+
+
 def attempt(name, feature):
     try:
         feature()
@@ -62,7 +81,7 @@ def attempt(name, feature):
 
 runtime.start()
 client.subscribe_with_handler("broker", topic, on_event)
-for feature in [state, subscription, invocation, workflow, publish]:
+for feature in [state, subscription, invocation, workflow, fan_out, publish]:
     attempt(feature.__name__, feature)
 events.get(timeout=45)
 print("waiting")

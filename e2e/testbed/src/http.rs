@@ -8,10 +8,11 @@ use http::{Method, Request, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
 use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
-    rt::{TokioExecutor, TokioTimer},
+    rt::TokioTimer,
 };
 use serde_json::Value;
 use tokio::time::timeout;
+use trilby_net::http2::Windows;
 
 /// How long an idle connection stays in the pool. This time is shorter than daprd's idle timeout of
 /// 10 s.
@@ -33,7 +34,7 @@ impl Default for Http {
 impl Http {
     /// Creates a client whose requests fail after `timeout`.
     pub fn with_timeout(timeout: Duration) -> Self {
-        let mut builder = Client::builder(TokioExecutor::new());
+        let mut builder = Windows::CLIENT.client();
         builder.pool_timer(TokioTimer::new());
         let client = builder.pool_idle_timeout(IDLE_TIMEOUT).build_http();
         Self { client, timeout }

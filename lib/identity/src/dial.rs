@@ -9,7 +9,7 @@ use tokio::{
     net::TcpStream,
 };
 use tokio_rustls::TlsConnector;
-use tonic::transport::{Channel, Endpoint, Error};
+use tonic::transport::{Channel, Error};
 
 /// An outbound connection, with or without TLS.
 pub trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
@@ -50,7 +50,7 @@ pub async fn channel(
         let tls = tls.clone();
         async move { dial(&target, tls.as_ref()).await.map(TokioIo::new) }
     });
-    let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
+    let endpoint = trilby_net::http2::endpoint(format!("http://{address}"))?;
     endpoint
         .connect_timeout(connect_timeout)
         .connect_with_connector(dial)

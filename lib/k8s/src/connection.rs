@@ -18,19 +18,14 @@ use hyper_rustls::{
     DefaultServerNameResolver, FixedServerNameResolver, HttpsConnector, ResolveServerName,
 };
 use hyper_timeout::TimeoutConnector;
-use hyper_util::{
-    client::legacy::{
-        self,
-        connect::{Connection, HttpConnector},
-    },
-    rt::{TokioExecutor, TokioTimer},
-};
+use hyper_util::client::legacy::connect::{Connection, HttpConnector};
 use kube::{
     Client, Config,
     client::{Body, ClientBuilder, ConfigExt, retry::RetryPolicy},
 };
 use tokio::time::{Instant, timeout, timeout_at};
 use tower::{Service, ServiceBuilder, retry::RetryLayer, service_fn};
+use trilby_net::http2::Windows;
 use trilby_runtime::BoxError;
 
 use super::{ClientError, Sanitizer};
@@ -53,10 +48,6 @@ const READ_TIMEOUT: Duration = Duration::from_mins(5);
 /// Minimum backoff, maximum backoff and maximum number of retries after status 429, 503 or 504. A
 /// `Retry-After` header overrides the backoff. After the last retry, the caller gets the error.
 const RETRIES: (Duration, Duration, u32) = (Duration::from_millis(200), Duration::from_secs(5), 4);
-/// HTTP/2 flow control window of the connection, in bytes. All watches share one connection, and
-/// each watch also has its own stream window. The connection window is large so that one slow
-/// reader cannot fill it and block the other watches.
-const CONNECTION_WINDOW: u32 = 1 << 30;
 
 /// ALPN protocols of a connection that prefers HTTP/2.
 const HTTP2: &[&str] = &["h2", "http/1.1"];
@@ -95,18 +86,17 @@ where
     C::Future: Send + 'static,
     C::Error: Into<BoxError>,
 {
-    let http = legacy::Client::builder(TokioExecutor::new())
-        .timer(TokioTimer::new())
-        .pool_timer(TokioTimer::new())
+    let http = Windows::CLIENT
+        .client()
         .http2_keep_alive_interval(PING_AFTER)
         .http2_keep_alive_timeout(PING_TIMEOUT)
-        .http2_initial_connection_window_size(CONNECTION_WINDOW)
         .build::<_, Body>(timed(
             tls(&config, connector.clone(), HTTP2)?,
             Some(READ_TIMEOUT),
         ));
     // Port forwarding upgrades a connection, which requires HTTP/1.1. A forwarded port may be idle.
-    let upgrading = legacy::Client::builder(TokioExecutor::new())
+    let upgrading = Windows::CLIENT
+        .client()
         .build::<_, Body>(timed(tls(&config, connector, HTTP1)?, None));
     let (min_backoff, max_backoff, retries) = RETRIES;
     let policy = RetryPolicy::new(min_backoff, max_backoff, retries, true).unwrap_or_default();

@@ -8,13 +8,12 @@ use axum::{
 };
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_rustls::{ConfigBuilderExt as _, HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 use tower::BoxError;
+
+use crate::http2::Windows;
 
 /// An HTTP/1.1 client that uses TLS for `https` URLs. It has no timeouts, so callers must set their
 /// own.
@@ -38,7 +37,7 @@ pub fn https_client(ca: Option<&[u8]>) -> io::Result<HttpsClient> {
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     let connector = connector.https_or_http().enable_http1().wrap_connector(tcp);
-    Ok(Client::builder(TokioExecutor::new()).build(connector))
+    Ok(Windows::CLIENT.client().build(connector))
 }
 
 /// Sends a plaintext HTTP GET and reads a response body of up to `limit` bytes. Callers must set
@@ -48,7 +47,7 @@ pub fn https_client(ca: Option<&[u8]>) -> io::Result<HttpsClient> {
 /// Fails if the URL is invalid, the server is unreachable, or the body is truncated or too large. A
 /// response with an HTTP error status is returned as `Ok`.
 pub async fn http_get(url: &str, limit: usize) -> Result<Response<Bytes>, BoxError> {
-    let client = Client::builder(TokioExecutor::new()).build_http::<Full<Bytes>>();
+    let client = Windows::CLIENT.client().build_http::<Full<Bytes>>();
     read_body(client.get(url.parse()?).await?, limit).await
 }
 

@@ -24,6 +24,7 @@
 mod call_limit;
 mod grpc;
 pub mod http;
+pub mod http2;
 mod https;
 mod json;
 mod listener;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio_util::sync::CancellationToken;
 use trilby_identity::{Identity, Listener, TrustAnchors, tls::Clients};
-use trilby_net::CallLimit;
+use trilby_net::{CallLimit, http2::Windows};
 use trilby_proto::operator::v1::operator_server::OperatorServer;
 use trilby_runtime::Target;
 
@@ -15,6 +15,12 @@ use super::Api;
 /// Maximum number of in-flight calls per app and method. A sidecar has one stream for each of seven
 /// methods, so an app can have this many sidecars, with 140,000 streams.
 const MAX_CALLS_PER_APP: usize = 20_000;
+/// Each call has one small request.
+const WINDOWS: Windows = Windows {
+    stream_bytes: 16 * 1024,
+    streams: 1_000,
+    message_streams: 0,
+};
 
 /// Maximum size of a request, in bytes. Requests contain only names.
 const MAX_REQUEST_BYTES: usize = 16 * 1024;
@@ -41,7 +47,7 @@ pub(crate) async fn serve(
     let listener = listener.with_reconnect_burst();
     ready.ready();
     tracing::info!("serving sidecars");
-    let serving = trilby_net::grpc(CallLimit::new(MAX_CALLS_PER_APP, Duration::ZERO))
+    let serving = trilby_net::grpc(CallLimit::new(MAX_CALLS_PER_APP, Duration::ZERO), WINDOWS)
         .add_service(OperatorServer::new(api).max_decoding_message_size(MAX_REQUEST_BYTES))
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
     let drain_timeout = async {

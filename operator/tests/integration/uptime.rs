@@ -1,12 +1,13 @@
-//! Runs the operator for sixty days of simulated time and checks that its resource usage is stable.
+//! Runs the whole operator: under a burst of calls, and for sixty days of simulated time.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use trilby_faults::{
-    ApiServer, Sentry,
-    uptime::{assert_certified, command_line, free_port, sixty_days},
+    ApiServer, RawClient, Sentry,
+    uptime::{assert_certified, command_line, free_port, sixty_days, when_ready},
 };
+use trilby_identity::{dial, tls};
 use trilby_operator::{Flags, start_with};
 use trilby_runtime::Service;
 
@@ -29,6 +30,14 @@ fn flags(port: u16) -> Flags {
     }
 }
 
+fn service(flags: &Flags) -> Service {
+    Service {
+        name: "operator",
+        flags: flags.process.clone(),
+        routes: axum::Router::new(),
+    }
+}
+
 fn annotations() -> Value {
     json!({"dapr.io/enabled": "true", "dapr.io/app-id": "cart"})
 }
@@ -46,6 +55,29 @@ fn deploy(server: &ApiServer, release: u32) {
         "/apis/dapr.io/v1alpha1/namespaces/shop/components",
         vec![json!({"metadata": {"name": name}, "spec": {"type": "state.redis", "version": "v1"}})],
     );
+}
+
+#[tokio::test]
+async fn full_windows_of_small_messages_do_not_close_the_connection() {
+    trilby_identity::install_crypto_provider();
+    let (sentry, server) = Sentry::in_cluster(SENTRY, DAY).await;
+    let port = free_port();
+    let flags = flags(port);
+    let service = service(&flags);
+    let start = |process| start_with("dapr-system".to_owned(), server.client(), process, flags);
+    when_ready(service, start, async || {
+        let identity = sentry.identity("spiffe://td/ns/shop/cart");
+        let tls = tls::client(
+            Some(&identity),
+            &sentry.anchors(),
+            OPERATOR.parse().unwrap(),
+        );
+        let socket = dial(&format!("127.0.0.1:{port}"), Some(&tls.unwrap())).await;
+        let mut client = RawClient::handshake(socket.unwrap()).await;
+        let path = "/dapr.proto.operator.v1.Operator/ComponentUpdate";
+        assert_eq!(client.fill_windows(path, 0).await, 1_000);
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -66,11 +98,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
     let anchors = sentry.anchors();
     let mut releases = 0..;
     let flags = flags(port);
-    let service = Service {
-        name: "operator",
-        flags: flags.process.clone(),
-        routes: axum::Router::new(),
-    };
+    let service = service(&flags);
     let client = server.client();
     let start = |process| start_with("dapr-system".to_owned(), client, process, flags);
     sixty_days(&server, service, start, async || {

@@ -2,7 +2,6 @@
 
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
-use tonic::transport::Endpoint;
 use trilby_faults::{
     ApiServer, Reaction,
     uptime::{command_line, free_port},
@@ -38,7 +37,7 @@ async fn sidecars_get_tables_while_the_api_server_fails(#[case] reaction: fn() -
         while api.take_requests().is_empty() {
             sleep(TEST_TIMEOUT / 100).await;
         }
-        let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}")).unwrap();
+        let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{port}")).unwrap();
         let mut client = PlacementClient::new(endpoint.connect_lazy());
         let sidecar = Client::open(&mut client, host("cart", &["cart"]));
         sidecar.await.unwrap().settled(&["cart"]).await;

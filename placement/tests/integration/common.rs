@@ -144,7 +144,7 @@ impl Server {
     }
 
     pub(crate) fn endpoint(&self) -> Endpoint {
-        Endpoint::from_shared(format!("http://{}", self.address)).unwrap()
+        trilby_net::http2::endpoint(format!("http://{}", self.address)).unwrap()
     }
 
     pub(crate) async fn connect(&self) -> PlacementClient<Channel> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::{io::AsyncReadExt, net::TcpStream, task::JoinSet, time::timeout};
 use tonic::Code;
+use trilby_faults::RawClient;
 use trilby_proto::placement::v1::{Host, HostOperation, PlacementOrder};
 
 use crate::common::{Client, Server, TEST_TIMEOUT, host, sample};
@@ -215,4 +216,12 @@ async fn rejects_host_with_too_many_actor_types() {
 fn table_size(server: &Server) -> usize {
     let bytes = sample(server, "dapr_placement_table_size_bytes");
     bytes.unwrap().parse().unwrap()
+}
+
+#[tokio::test]
+async fn full_windows_of_small_messages_do_not_close_the_connection() {
+    let server = Server::start(TIMEOUT).await;
+    let mut client = RawClient::handshake(TcpStream::connect(server.address).await.unwrap()).await;
+    let path = "/dapr.proto.placement.v1.Placement/ReportDaprStatus";
+    assert!(client.fill_windows(path, 1).await > 1_000);
 }

@@ -9,7 +9,6 @@ use tokio::{
     sync::oneshot,
     task::JoinSet,
 };
-use tonic::transport::Endpoint;
 use trilby_proto::placement::v1::PlacementOrder;
 
 use crate::common::{Client, Server, host};
@@ -34,7 +33,8 @@ async fn setup() -> Setup {
     let mut staying = server.join(host(STAYING, &["x"])).await;
     staying.unlocked(1).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = Endpoint::from_shared(format!("http://{}", listener.local_addr().unwrap()));
+    let endpoint =
+        trilby_net::http2::endpoint(format!("http://{}", listener.local_addr().unwrap()));
     let (cut, is_cut) = oneshot::channel();
     let mut proxy = JoinSet::new();
     let target = server.address;

@@ -12,7 +12,7 @@ use futures::Stream;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::{service::Routes, transport::server::Connected};
 use trilby_identity::{Connection, Listener};
-use trilby_net::CallLimit;
+use trilby_net::{CallLimit, http2::Windows};
 use trilby_runtime::Process;
 
 use crate::MAX_MESSAGE_BYTES;
@@ -23,8 +23,12 @@ pub const PORT: u16 = 50009;
 /// Maximum number of calls in flight per method. Further calls wait for up to [`CALL_TIMEOUT`].
 const MAX_CALLS: usize = 8;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// HTTP/2 flow control window, in bytes. It holds a typical batch of jobs.
-const WINDOW: u32 = 2 * 1024 * 1024;
+/// Each call has one request. The window of a stream holds a typical batch of jobs.
+const WINDOWS: Windows = Windows {
+    stream_bytes: 2 * 1024 * 1024,
+    streams: 1_000,
+    message_streams: 0,
+};
 
 /// Returns the socket of the endpoint of a `trilby server` that has this data directory.
 pub fn socket(data_dir: &Path) -> PathBuf {
@@ -55,9 +59,7 @@ pub fn serve<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static>(
     routes: Routes,
 ) {
     let limit = CallLimit::new(MAX_CALLS, CALL_TIMEOUT).with_request_bytes(2 * MAX_MESSAGE_BYTES);
-    let served = trilby_net::grpc(limit)
-        .initial_stream_window_size(WINDOW)
-        .initial_connection_window_size(WINDOW)
+    let served = trilby_net::grpc(limit, WINDOWS)
         .add_routes(routes)
         .serve_with_incoming(incoming);
     let stopping = process.stopping();

@@ -7,20 +7,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use trilby_k8s::PodEvents;
 use trilby_net::{Quota, Share};
-use trilby_scheduler_core::{Priority, RateLimiter, Usage, name::namespace_and_target};
+use trilby_scheduler_core::{Priority, Usage, name::namespace_and_target};
 
 use crate::{
     events,
     limits::{Limits, quantity},
-    store::Hosts,
 };
 
-/// Number of bytes per job that do not count toward the write rate. The rate therefore never delays
-/// jobs and reminders that have no large payload.
-const FREE_BYTES: usize = 1024;
-/// Maximum time for which the write rate delays a request. A request that would have to wait longer
-/// is rejected.
-const MAX_DELAY: Duration = Duration::from_secs(5);
 /// Maximum time that a request waits behind other requests from the same namespace. Dapr's
 /// scheduler has no such timeout, so it is longer than clients wait.
 pub(crate) const QUEUE_TIMEOUT: Duration = Duration::from_mins(5);
@@ -55,13 +48,9 @@ pub(crate) struct Budgets {
     limits: Limits,
     has_mtls: bool,
     usage: Arc<Mutex<Usage>>,
-    hosts: Hosts,
     pod_events: PodEvents,
     /// The earliest time at which the next rejected request may be logged.
     next_log: Mutex<Instant>,
-    /// The start of the clock of `write_rate`.
-    epoch: Instant,
-    write_rate: Mutex<RateLimiter>,
     writes: Quota<String>,
     lists: Quota<String>,
     large_lists: Quota<String>,
@@ -79,18 +68,14 @@ impl Budgets {
         limits: Limits,
         has_mtls: bool,
         usage: Arc<Mutex<Usage>>,
-        hosts: Hosts,
         pod_events: PodEvents,
     ) -> Self {
         Self {
             limits,
             has_mtls,
             usage,
-            hosts,
             pod_events,
             next_log: Mutex::new(Instant::now()),
-            epoch: Instant::now(),
-            write_rate: Mutex::default(),
             writes: Quota::new(MAX_WRITES),
             lists: Quota::new(MAX_LISTS),
             large_lists: Quota::new(1),
@@ -113,17 +98,11 @@ impl Budgets {
         let (namespace, _) = namespace_and_target(name);
         if self.limits.are_enforced {
             self.check_space(name, size, priority)?;
-            let delay = self.charge_write(namespace, size, priority)?;
-            if !delay.is_zero() {
-                sleep(delay).await;
-                // Other jobs may have been stored during the delay.
-                self.check_space(name, size, priority)?;
-            }
         }
         queue(&self.writes, namespace, 1 + size / BYTES_PER_WRITE).await
     }
 
-    /// Waits until a job can be deleted. No quota or rate limit applies to deletes.
+    /// Waits until a job can be deleted. No quota applies to deletes.
     pub(super) async fn delete(&self, namespace: &str) -> Result<Permit, Rejection> {
         queue(&self.writes, namespace, 1).await
     }
@@ -173,36 +152,12 @@ impl Budgets {
             return Ok(());
         }
         let (namespace, _) = namespace_and_target(name);
-        let message = limit_message(namespace, "namespace-space-quota", quota);
+        let message = format!(
+            "request rejected: namespace {namespace} has reached the scheduler's limit \
+             --namespace-space-quota={}",
+            quantity(quota)
+        );
         Err(Rejection(Status::resource_exhausted(message)))
-    }
-
-    /// Charges a job to the namespace's write rate, and returns how long the request must wait.
-    ///
-    /// The jobs of running workflows are exempt. daprd stores them while it holds the workflow's
-    /// lock, so a delay can make other calls time out, and their retries can run an activity twice.
-    fn charge_write(
-        &self,
-        namespace: &str,
-        size: usize,
-        priority: Priority,
-    ) -> Result<Duration, Rejection> {
-        let bytes = size.saturating_sub(FREE_BYTES);
-        if bytes == 0 || priority != Priority::NewWork {
-            return Ok(Duration::ZERO);
-        }
-        // daprd spreads its calls evenly, so each replica enforces an equal share of the rate.
-        let replicas = self.hosts.borrow().as_ref().map_or(1, Vec::len).max(1);
-        let rate = self.limits.write_rate;
-        let now = self.epoch.elapsed();
-        let mut limiter = self.write_rate.lock();
-        let delay = limiter.delay(namespace, now);
-        if delay > MAX_DELAY {
-            let message = limit_message(namespace, "namespace-write-rate", rate);
-            return Err(Rejection(Status::unavailable(message)));
-        }
-        limiter.charge(namespace, (bytes * replicas) as u64, rate, now);
-        Ok(delay)
     }
 }
 
@@ -210,13 +165,6 @@ impl Budgets {
 /// any number of namespaces, so all of them share one key.
 pub(super) fn tenant(namespace: &str, has_mtls: bool) -> &str {
     if has_mtls { namespace } else { "*" }
-}
-
-fn limit_message(namespace: &str, flag: &str, limit: u64) -> String {
-    let limit = quantity(limit);
-    format!(
-        "request rejected: namespace {namespace} has reached the scheduler's limit --{flag}={limit}"
-    )
 }
 
 pub(super) async fn queue(
@@ -235,11 +183,9 @@ pub(super) async fn queue(
 
 #[cfg(test)]
 mod tests {
-    use futures::{FutureExt, future::join_all};
+    use futures::FutureExt;
     use rstest::rstest;
-    use tokio::sync::watch;
-    use tonic::Code;
-    use trilby_scheduler_core::Priority::{NewWork, WorkflowStep};
+    use trilby_scheduler_core::Priority::NewWork;
 
     use super::*;
     use crate::Flags;
@@ -247,23 +193,11 @@ mod tests {
     const LARGE: usize = 3 * 1024 * 1024;
     const JOB: &str = "app||evil||a||job";
 
-    /// Returns the budgets of one of three replicas.
     fn budgets(argument: &str, has_mtls: bool) -> Budgets {
         let arguments = ["scheduler", argument].map(Into::into);
         let flags: Flags = trilby_config::args::parse_from(arguments).unwrap();
-        let (_, hosts) = watch::channel(Some(vec![String::new(); 3]));
         let limits = flags.limits.limits();
-        Budgets::new(
-            limits,
-            has_mtls,
-            Arc::default(),
-            hosts,
-            PodEvents::default(),
-        )
-    }
-
-    fn enforced() -> Budgets {
-        budgets("--tenant-limits", true)
+        Budgets::new(limits, has_mtls, Arc::default(), PodEvents::default())
     }
 
     #[tokio::test(start_paused = true)]
@@ -281,50 +215,6 @@ mod tests {
         let admit = |_| budgets.schedule(JOB, LARGE, NewWork).now_or_never();
         let in_progress: Vec<_> = (0..100).map_while(admit).collect();
         assert_eq!(in_progress.len(), 5);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn overwrites_are_limited_to_the_write_rate() {
-        let budgets = enforced();
-        let start = Instant::now();
-        let mut written = 0;
-        while start.elapsed() < Duration::from_mins(5) {
-            budgets.schedule(JOB, LARGE, NewWork).await.unwrap();
-            written += 3;
-        }
-        assert!((200..215).contains(&written), "{written} MiB in 300 s");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn rate_limit_delays_neither_small_jobs_nor_other_namespaces() {
-        let budgets = enforced();
-        let write = async |_| budgets.schedule(JOB, LARGE, NewWork).await.map(drop);
-        let mut flood = join_all((0..100).map(write)).await;
-        let Rejection(status) = flood.pop().unwrap().unwrap_err();
-        assert_eq!(status.code(), Code::Unavailable);
-        assert!(status.message().ends_with("--namespace-write-rate=2Mi"));
-
-        let start = Instant::now();
-        let other_namespace = budgets.schedule("app||good||a||job", LARGE, NewWork);
-        other_namespace.await.unwrap();
-        for _ in 0..100_000 {
-            budgets.schedule(JOB, FREE_BYTES, NewWork).await.unwrap();
-        }
-        assert_eq!(
-            Instant::now(),
-            start,
-            "no time should pass on the paused clock"
-        );
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn rate_limit_neither_rejects_nor_delays_an_activity() {
-        let budgets = enforced();
-        let start = Instant::now();
-        let activities =
-            (0..100).map(async |_| budgets.schedule(JOB, LARGE, WorkflowStep).await.map(drop));
-        assert!(join_all(activities).await.iter().all(Result::is_ok));
-        assert_eq!(Instant::now(), start);
     }
 
     #[rstest]

@@ -93,13 +93,7 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let limits = flags.limits.limits();
     Api::new(
         Arc::new(EtcdStore::for_tests(etcd)),
-        Budgets::new(
-            limits,
-            true,
-            Arc::default(),
-            hosts.subscribe(),
-            PodEvents::default(),
-        ),
+        Budgets::new(limits, true, Arc::default(), PodEvents::default()),
         handle,
         hosts.subscribe(),
         true,

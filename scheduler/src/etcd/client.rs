@@ -4,22 +4,21 @@ use std::{
     error::Error as _,
     sync::{
         Arc,
-        atomic::{AtomicI64, Ordering},
+        atomic::{AtomicI64, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use bytes::Bytes;
-use futures::FutureExt;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::{
     Code, Response, Status,
     service::interceptor::InterceptedService,
     transport::{Channel, ClientTlsConfig, Endpoint},
 };
 use trilby_proto::etcd::{
-    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
-    kv_client::KvClient, maintenance_client::MaintenanceClient,
+    KeyValue, RangeRequest, RangeResponse, RequestOp, ResponseHeader, StatusRequest, TxnRequest,
+    TxnResponse, kv_client::KvClient, maintenance_client::MaintenanceClient,
 };
 use trilby_runtime::Backoff;
 use trilby_scheduler_store::Handle;
@@ -27,17 +26,19 @@ use trilby_scheduler_store::Handle;
 use super::{
     credentials::{Authenticated, Credentials},
     fence::Attempt,
-    request::{creation, end, get, is_created, keys_read},
+    request::{creation, end, get, get_local, is_created, keys_read},
 };
 
 /// Timeout for etcd to start responding. Without a quorum, etcd itself times out after 7 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// Timeout for the first attempt of a transaction. It doubles with each retry, up to
+/// Time after which the first attempt of a transaction may be lost. It doubles with each retry, up to
 /// [`REQUEST_TIMEOUT`].
 ///
 /// A transaction is lost if the leader fails while the transaction is in flight. etcd reports the
 /// loss only after 7 s. An earlier retry reaches the new leader sooner.
 const FIRST_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval at which a slow transaction checks whether the leader has changed.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of attempts for a transaction that keeps failing because the fence key was
 /// modified. Replicas modify the fence key to invalidate abandoned writes.
 const MAX_FENCED_ATTEMPTS: usize = 20;
@@ -50,9 +51,6 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::fr
 /// Maximum size of the response to a read or a transaction, in bytes. If a page of keys exceeds
 /// this size, it is read in smaller pages.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
-/// HTTP/2 flow control window of a connection, in bytes. Each response that its reader has paused
-/// takes up to 2 MiB of it. If the window were used up, lease renewals would get no response.
-const CONNECTION_WINDOW: u32 = 1024 * 1024 * 1024;
 /// A key that does not exist. Reading it returns only the current revision.
 const REVISION_KEY: &str = "trilby/revision";
 
@@ -67,6 +65,7 @@ pub(crate) struct Client {
     pub(super) in_process: Option<Handle>,
     credentials: Credentials,
     last_seen_revision: Arc<AtomicI64>,
+    last_seen_term: Arc<AtomicU64>,
 }
 
 // === impl Client ===
@@ -93,6 +92,7 @@ impl Client {
             in_process: None,
             credentials,
             last_seen_revision: Arc::default(),
+            last_seen_term: Arc::default(),
         })
     }
 
@@ -223,6 +223,30 @@ impl Client {
         Ok(keys_read(self.transact(transaction).await?).collect())
     }
 
+    /// Like [`Self::get_all`], but the keys may be as old as `revision`. A member that has applied that
+    /// revision responds at once, even while its writes are slow.
+    ///
+    /// # Errors
+    /// Returns an error if etcd rejects the request.
+    pub(crate) async fn get_all_since(
+        &self,
+        keys: Vec<String>,
+        revision: i64,
+    ) -> Result<Vec<Option<KeyValue>>, Status> {
+        if keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        let local = self.transact(TxnRequest {
+            success: keys.iter().cloned().map(get_local).collect(),
+            ..TxnRequest::default()
+        });
+        let local = local.await?;
+        if local.header.unwrap_or_default().revision < revision {
+            return self.get_all(keys.into_iter()).await;
+        }
+        Ok(keys_read(local).collect())
+    }
+
     /// Executes a transaction. The transaction must be idempotent, because a retry can apply it
     /// again.
     ///
@@ -272,16 +296,42 @@ impl Client {
         let mut wait = FIRST_TRANSACTION_TIMEOUT;
         let mut is_resend = false;
         let response = self.retry(|| {
-            let response = timeout(wait, self.send_once(attempt(is_resend)));
+            let response = self.send_until_lost(attempt(is_resend), wait);
             wait = REQUEST_TIMEOUT.min(wait * 2);
             is_resend = true;
-            response.map(|response| {
-                response.unwrap_or_else(|_| Err(Status::deadline_exceeded("etcd timed out")))
-            })
+            response
         });
         let response = response.await?;
         self.observe(response.header);
         Ok(response)
+    }
+
+    /// Sends a transaction, and gives up after `wait` unless its leader still leads. A transaction that
+    /// is only slow will be applied, and a second attempt could store a finished job again.
+    async fn send_until_lost(
+        &self,
+        transaction: TxnRequest,
+        wait: Duration,
+    ) -> Result<Response<TxnResponse>, Status> {
+        let term = self.last_seen_term.load(Ordering::Relaxed);
+        let lost = timeout(REQUEST_TIMEOUT, async {
+            sleep(wait).await;
+            while timeout(wait, self.has_leader_of(term)).await == Ok(true) {
+                sleep(LEADER_CHECK_INTERVAL).await;
+            }
+        });
+        tokio::select! {
+            biased;
+            response = self.send_once(transaction) => response,
+            _ = lost => Err(Status::deadline_exceeded("etcd timed out")),
+        }
+    }
+
+    async fn has_leader_of(&self, term: u64) -> bool {
+        let status = self.maintenance().status(StatusRequest {}).await;
+        status.map(Response::into_inner).is_ok_and(|status| {
+            status.leader != 0 && status.header.unwrap_or_default().raft_term == term
+        })
     }
 
     async fn send_once(&self, transaction: TxnRequest) -> Result<Response<TxnResponse>, Status> {
@@ -292,9 +342,11 @@ impl Client {
     }
 
     pub(super) fn observe(&self, header: Option<ResponseHeader>) {
-        let revision = header.unwrap_or_default().revision;
+        let header = header.unwrap_or_default();
         self.last_seen_revision
-            .fetch_max(revision, Ordering::Relaxed);
+            .fetch_max(header.revision, Ordering::Relaxed);
+        self.last_seen_term
+            .store(header.raft_term, Ordering::Relaxed);
     }
 
     pub(super) fn maintenance(&self) -> MaintenanceClient<Authenticated> {
@@ -353,10 +405,9 @@ fn endpoint(url: &str, tls: Option<ClientTlsConfig>) -> Result<Endpoint, tonic::
     } else {
         format!("http://{url}")
     };
-    let endpoint = Endpoint::from_shared(url)?
+    let endpoint = trilby_net::http2::endpoint(url)?
         .timeout(REQUEST_TIMEOUT)
         .connect_timeout(CONNECT_TIMEOUT)
-        .initial_connection_window_size(CONNECTION_WINDOW)
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true);

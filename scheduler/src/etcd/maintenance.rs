@@ -25,8 +25,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(8);
 /// Maximum number of empty Raft log entries that may wait to be appended. One job of 4 MiB needs
 /// this many entries as padding.
 const MAX_PADDING: usize = 512;
-/// The number of empty entries that are appended concurrently, so that they share an fsync.
-const PADDING_CONCURRENCY: usize = 64;
 /// A key that does not exist. Deleting it appends a log entry and creates no revision.
 const PADDING_KEY: &str = "trilby/padding";
 /// A key that is written periodically while the store is full. The write forces etcd to commit.
@@ -40,6 +38,7 @@ pub(crate) struct Maintenance {
     has_space: Target,
     pod_events: PodEvents,
     padding: mpsc::Receiver<()>,
+    padding_concurrency: usize,
 }
 
 /// The state of the maintenance loop.
@@ -72,6 +71,7 @@ impl Maintenance {
             has_space,
             pod_events,
             padding,
+            padding_concurrency: flags.limits.limits().memory.padding_concurrency,
         }
     }
 
@@ -91,7 +91,7 @@ impl Maintenance {
         };
         tokio::select! {
             never = maintenance_loop.run() => never,
-            never = pad_log(&self.etcd, self.padding) => never,
+            never = pad_log(&self.etcd, self.padding, self.padding_concurrency) => never,
         }
     }
 }
@@ -179,13 +179,11 @@ impl MaintenanceLoop {
 
 /// Appends one empty Raft log entry for each message received on `padding`. See
 /// [`trilby_scheduler_core::maintenance::padding`].
-async fn pad_log(etcd: &Client, mut padding: mpsc::Receiver<()>) -> Infallible {
+async fn pad_log(etcd: &Client, mut padding: mpsc::Receiver<()>, concurrency: usize) -> Infallible {
     let entries = stream::poll_fn(|context| padding.poll_recv(context));
     let append = |()| async {
         let _ = etcd.apply(vec![delete(PADDING_KEY)]).await;
     };
-    entries
-        .for_each_concurrent(PADDING_CONCURRENCY, append)
-        .await;
+    entries.for_each_concurrent(concurrency, append).await;
     pending().await
 }

@@ -74,6 +74,15 @@ pub(crate) fn get(key: impl Into<Bytes>) -> RequestOp {
     }))
 }
 
+/// Returns an operation that reads a key from the data of one member, without asking the leader.
+pub(super) fn get_local(key: String) -> RequestOp {
+    operation(Request::RequestRange(RangeRequest {
+        key: key.into(),
+        serializable: true,
+        ..RangeRequest::default()
+    }))
+}
+
 /// Wraps a transaction as an operation of another transaction.
 pub(crate) fn nested(transaction: TxnRequest) -> RequestOp {
     operation(Request::RequestTxn(transaction))

@@ -12,7 +12,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 use trilby_identity::Listener;
-use trilby_net::{CallLimit, unix_incoming};
+use trilby_net::{CallLimit, http2::Windows, unix_incoming};
 use trilby_proto::etcd::{
     kv_server::KvServer, lease_server::LeaseServer, maintenance_server::MaintenanceServer,
     watch_server::WatchServer,
@@ -30,10 +30,12 @@ const MAX_CALLS: usize = 10_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a `KV` request, in bytes. A job is at most 4 MiB.
 const MAX_REQUEST_BYTES: usize = 8 * 1024 * 1024;
-/// HTTP/2 flow control window of one stream, in bytes.
-const STREAM_WINDOW: u32 = 256 * 1024;
-/// HTTP/2 flow control window of one connection, in bytes.
-const CONNECTION_WINDOW: u32 = 1024 * 1024;
+/// A client sends its watch requests and its lease renewals on a few streams.
+const WINDOWS: Windows = Windows {
+    stream_bytes: 256 * 1024,
+    streams: 10_000,
+    message_streams: 4,
+};
 /// Maximum time to wait for open calls on shutdown. Without this limit, a client that stops reading
 /// would block the shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -88,10 +90,7 @@ async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 
         stopping: stopping.clone(),
     };
     let kv = KvServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
-    let server = trilby_net::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT))
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_concurrent_streams(None::<u32>)
+    let server = trilby_net::grpc(CallLimit::new(MAX_CALLS, CALL_TIMEOUT), WINDOWS)
         .add_service(kv)
         .add_service(WatchServer::new(api.clone()))
         .add_service(LeaseServer::new(api.clone()))

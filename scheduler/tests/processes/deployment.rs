@@ -5,7 +5,7 @@ use std::{fs, net::IpAddr, ops::Range, path::PathBuf, sync::Arc, time::Duration}
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use trilby_cluster::free_ports;
 use trilby_faults::{ApiServer, Authority, Sentry};
 use trilby_identity::{Identity, tls};
@@ -172,7 +172,9 @@ impl Deployment {
     pub(crate) async fn members(&self) -> Vec<Member> {
         let url = format!("http://localhost:{}", self.client_ports[0]);
         let list = async || {
-            let channel = Channel::from_shared(url.clone()).unwrap().connect_lazy();
+            let channel = trilby_net::http2::endpoint(url.clone())
+                .unwrap()
+                .connect_lazy();
             let request = MemberListRequest { linearizable: true };
             ClusterClient::new(channel).member_list(request).await.ok()
         };
@@ -197,7 +199,7 @@ impl Deployment {
     /// Connects to the admin endpoint of a replica.
     pub(crate) async fn admin(&self, index: usize) -> Channel {
         let socket = format!("unix://{}", self.admin_socket(index).display());
-        let endpoint = Endpoint::from_shared(socket).unwrap();
+        let endpoint = trilby_net::http2::endpoint(socket).unwrap();
         eventually("the replica listens", async || {
             endpoint.connect().await.ok()
         })

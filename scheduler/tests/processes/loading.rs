@@ -1,6 +1,5 @@
 //! Tests what a starting replica reads from etcd.
 
-use tonic::transport::Endpoint;
 use trilby_cluster::free_ports;
 use trilby_proto::{
     etcd::{PutRequest, RequestOp, TxnRequest, kv_client::KvClient, request_op::Request},
@@ -44,7 +43,7 @@ async fn a_load_does_not_read_deleted_jobs() {
 /// Stores many counters between those of the jobs `a` and `c`. A load has to read all of them, so it
 /// takes as long as that of a large store.
 async fn slow_down_loading(port: u16) {
-    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}")).unwrap();
+    let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{port}")).unwrap();
     let mut etcd = KvClient::new(endpoint.connect_lazy());
     for batch in 0..12 {
         let put = |number| RequestOp {

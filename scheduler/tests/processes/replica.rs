@@ -169,7 +169,7 @@ impl Replica {
 
     /// Returns the endpoint of the replica's gRPC server.
     pub(crate) fn endpoint(&self) -> Endpoint {
-        Endpoint::from_shared(format!("http://{}", self.address())).unwrap()
+        trilby_net::http2::endpoint(format!("http://{}", self.address())).unwrap()
     }
 
     /// Waits until the replica accepts connections, and returns a client for it.

@@ -3,7 +3,6 @@
 use std::collections::HashSet;
 
 use futures::future::try_join_all;
-use tonic::transport::Endpoint;
 use trilby_cluster::free_ports;
 use trilby_proto::etcd::{RangeRequest, kv_client::KvClient};
 use trilby_scheduler_core::{name::JOBS, pagination::prefix_end};
@@ -16,7 +15,7 @@ const BURST: usize = 200;
 /// Counts the distinct revisions among the stored jobs. Reads the jobs from the etcd that listens
 /// on `port`.
 async fn revisions(port: u16) -> usize {
-    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}")).unwrap();
+    let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{port}")).unwrap();
     let request = RangeRequest {
         key: JOBS.into(),
         range_end: prefix_end(JOBS.as_bytes()).into(),

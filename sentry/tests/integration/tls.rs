@@ -4,9 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Server;
 use trilby_identity::{KeyKind, Listener, Provider, Request, TrustAnchors, tls::Clients};
 use trilby_identity_core::TrustBundle;
+use trilby_net::http2::Windows;
 use trilby_proto::sentry::v1::ca_server::CaServer;
 use trilby_runtime::FileWatch;
 use trilby_sentry::{metrics::Metrics, server_cert::ServerCert, store::Changes};
@@ -47,7 +47,8 @@ async fn issues_certificates_to_control_plane_clients() {
         let provider = Provider::new(request, TrustAnchors::fixed(bundle).unwrap()).unwrap();
         let identity = provider.identity();
         let stopping = CancellationToken::new();
-        let serving = Server::builder()
+        let serving = Windows::CLIENT
+            .grpc_server()
             .add_service(CaServer::new(signer))
             .serve_with_incoming(listener.incoming());
         tokio::select! {

@@ -1,18 +1,20 @@
-//! Runs sentry for sixty simulated days, during which the CA is rotated several times.
+//! Runs the whole service: under a burst of calls, and for sixty simulated days, during which the CA
+//! is rotated several times.
 
 use std::time::Duration;
 
+use futures::{FutureExt, future::BoxFuture};
 use rcgen::{CertificateParams, KeyPair};
 use rustls_pki_types::PrivateKeyDer;
 use serde_json::json;
 use trilby_faults::{
-    ApiServer, Reaction,
-    uptime::{command_line, free_port, hold_clock, sixty_days},
+    ApiServer, RawClient, Reaction,
+    uptime::{command_line, free_port, hold_clock, sixty_days, when_ready},
 };
-use trilby_identity::{Svid, TrustAnchors, channel, tls};
+use trilby_identity::{Svid, TrustAnchors, channel, dial, tls};
 use trilby_identity_core::{TrustBundle, TrustDomain};
 use trilby_proto::sentry::v1::{SignCertificateRequest, ca_client::CaClient};
-use trilby_runtime::Service;
+use trilby_runtime::{Process, Service};
 use trilby_sentry::{flags::Flags, start::start_with};
 use trilby_sentry_core::validator::kubernetes::ControlPlane;
 
@@ -77,11 +79,15 @@ async fn sign(port: u16, roots: TrustBundle) -> Svid {
     Svid::from_pem(&response.into_inner().workload_certificate, &key).unwrap()
 }
 
-#[tokio::test(start_paused = true)]
-async fn resource_usage_is_stable_for_sixty_days() {
+/// Returns the service, and the function that starts it on `port`.
+fn sentry(
+    server: &ApiServer,
+    port: u16,
+) -> (
+    Service,
+    impl FnOnce(Process) -> BoxFuture<'static, anyhow::Result<()>>,
+) {
     trilby_identity::install_crypto_provider();
-    let server = cluster();
-    let port = free_port();
     let own = format!("--port={port}");
     let flags = command_line(&[
         &own,
@@ -101,9 +107,34 @@ async fn resource_usage_is_stable_for_sixty_days() {
         trust_domain: TrustDomain::new("td").unwrap(),
     };
     let client = Some(server.client());
+    (service, |process| {
+        start_with(own, client, flags, process).boxed()
+    })
+}
+
+#[tokio::test]
+async fn full_windows_of_small_messages_do_not_close_the_connection() {
+    let server = cluster();
+    let port = free_port();
+    let (service, start) = sentry(&server, port);
+    when_ready(service, start, async || {
+        let anchors = TrustAnchors::fixed(published(&server)).unwrap();
+        let tls = tls::client(None, &anchors, SENTRY_ID.parse().unwrap()).unwrap();
+        let socket = dial(&format!("127.0.0.1:{port}"), Some(&tls)).await;
+        let mut client = RawClient::handshake(socket.unwrap()).await;
+        let path = "/dapr.proto.sentry.v1.CA/SignCertificate";
+        assert!(client.fill_windows(path, 0).await >= 100);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn resource_usage_is_stable_for_sixty_days() {
+    let server = cluster();
+    let port = free_port();
+    let (service, start) = sentry(&server, port);
     let mut roots = None;
     let mut changes = 0;
-    let start = |process| start_with(own, client, flags, process);
     sixty_days(&server, service, start, async || {
         let published = published(&server);
         let certificate = sign(port, published.clone()).await;

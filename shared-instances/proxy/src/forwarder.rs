@@ -47,7 +47,7 @@ use crate::{
     request_protocol::RequestProtocol,
     response,
     server::{App, ConnectionLifetime, IDLE_TIMEOUT, Server},
-    upstream::Upstream,
+    upstream::{self, Upstream},
 };
 use app_config_drift::AppConfig;
 use balancer::Balancer;
@@ -122,7 +122,7 @@ impl Forwarder {
         let server = Server {
             app: self,
             tls: None,
-            streams: MAX_STREAMS,
+            windows: upstream::windows(MAX_STREAMS),
             // Only daprd can reach this port, so unused connections need no short timeout.
             first_call: IDLE_TIMEOUT,
             lifetime,

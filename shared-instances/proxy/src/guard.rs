@@ -9,11 +9,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures::future::Either;
 use http::{HeaderMap, Request, Response};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio_rustls::TlsAcceptor;
-use trilby_net::Listener;
+use trilby_net::{Listener, Quota, Share};
 use trilby_proxy_core::{
     limits::{Bounds, LimitExceeded, Limits},
     route::{self, ApiCall, TOKEN},
@@ -26,7 +27,7 @@ use crate::{
     request_protocol::RequestProtocol,
     response::{self, Rejection},
     server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
-    upstream::{SendError, Upstream},
+    upstream::{self, SendError, Upstream},
 };
 
 pub use tokens::TokenFile;
@@ -47,6 +48,8 @@ pub struct Settings {
 pub struct Guard {
     settings: Settings,
     limits: Mutex<Limits>,
+    /// The calls of workflow workers that are in flight, by client.
+    worker_calls: Quota<IpAddr>,
     metrics: Metrics,
     upstream: Upstream,
 }
@@ -71,8 +74,10 @@ struct Client {
 struct Running {
     guard: Arc<Guard>,
     ip: IpAddr,
-    _in_flight: GaugeGuard,
 }
+
+/// A request's part of its client's limit on requests, or on the calls of workers.
+type Slot = Either<Running, Share<IpAddr>>;
 
 // === impl Guard ===
 
@@ -82,6 +87,7 @@ impl Guard {
     pub fn new(settings: Settings, connect: Duration, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self {
             limits: Mutex::new(Limits::new(settings.bounds)),
+            worker_calls: Quota::new(settings.bounds.requests as usize),
             settings,
             metrics,
             upstream: Upstream::new(connect, None),
@@ -96,12 +102,12 @@ impl Guard {
         to: SocketAddr,
         lifetime: ConnectionLifetime,
     ) {
-        let streams = self.settings.bounds.requests;
+        let windows = upstream::windows(self.settings.bounds.requests);
         let app = GuardedPort { guard: self, to };
         Server {
             app,
             tls,
-            streams,
+            windows,
             first_call: FIRST_CALL_TIMEOUT,
             lifetime,
         }
@@ -120,10 +126,6 @@ impl Guard {
             self.metrics.rejected(Side::Api, reason);
             rejection.response(grpc, message)
         };
-        let Ok(running) = Running::begin(self, client.ip) else {
-            let message = "too many concurrent requests from this client";
-            return reject(Rejection::Exhausted, "requests", message);
-        };
         let call = route::api_call(request.method().as_str(), request.uri().path());
         if call != ApiCall::Health && !self.is_authenticated(request.headers()) {
             return reject(
@@ -137,13 +139,33 @@ impl Guard {
             self.metrics.rejected(Side::Api, "shutdown");
             return response::done(grpc);
         }
+        let Ok(slot) = self.admit(client.ip, request.uri().path()).await else {
+            let message = "too many concurrent requests from this client";
+            return reject(Rejection::Exhausted, "requests", message);
+        };
+        let in_flight = GaugeGuard::new(self.metrics.in_flight(Side::Api));
         match self.forward(client, to, request).await {
-            Ok(response) => response.map(|body| GuardedBody::boxed(body, running)),
+            Ok(response) => response.map(|body| GuardedBody::boxed(body, (slot, in_flight))),
             Err(error) => {
                 let (rejection, message) = daprd::rejection(&error);
                 reject(rejection, rejection.reason(), message)
             }
         }
+    }
+
+    /// Counts a request toward its client's limit. SDKs never send the result of a work item again,
+    /// so workers have a limit of their own, and wait for it.
+    async fn admit(self: &Arc<Self>, ip: IpAddr, path: &str) -> Result<Slot, LimitExceeded> {
+        if route::worker_call(path).is_some() {
+            return Ok(Either::Right(self.worker_calls.take(ip).await));
+        }
+        if route::waits_for_worker(path) {
+            self.limits.lock().begin_waiting(ip)?;
+        } else {
+            self.limits.lock().begin(ip)?;
+        }
+        let guard = self.clone();
+        Ok(Either::Left(Running { guard, ip }))
     }
 
     async fn forward(
@@ -222,17 +244,6 @@ impl Drop for Client {
 }
 
 // === impl Running ===
-
-impl Running {
-    fn begin(guard: &Arc<Guard>, ip: IpAddr) -> Result<Self, LimitExceeded> {
-        guard.limits.lock().begin(ip)?;
-        Ok(Self {
-            guard: guard.clone(),
-            ip,
-            _in_flight: GaugeGuard::new(guard.metrics.in_flight(Side::Api)),
-        })
-    }
-}
 
 impl Drop for Running {
     fn drop(&mut self) {

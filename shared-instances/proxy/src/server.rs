@@ -28,8 +28,11 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{Instrument, field::Empty};
-use trilby_net::{Listener, Socket};
-use trilby_proxy_core::{age, route};
+use trilby_net::{Listener, Socket, http2::Windows};
+use trilby_proxy_core::{
+    age,
+    route::{self, WorkerCall},
+};
 
 use crate::{
     body::{Body, GuardedBody},
@@ -56,9 +59,6 @@ const DRAIN_MAX_AGE: Duration = Duration::from_secs(1);
 /// Interval of TCP and HTTP/2 keepalive probes. Dead clients are detected after about twice this
 /// time.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_mins(1);
-
-/// HTTP/2 flow control window of each stream on a connection that clients share, in bytes.
-const MULTIPLEXED_STREAM_WINDOW: u32 = 128 << 10;
 
 /// Maximum number of streams of a shared connection that may be reset before they are accepted.
 const MULTIPLEXED_PENDING_RESETS: usize = 10_000;
@@ -109,7 +109,7 @@ pub struct ConnectionLifetime {
 pub(crate) struct Server<A> {
     pub(crate) app: A,
     pub(crate) tls: Option<TlsAcceptor>,
-    pub(crate) streams: u32,
+    pub(crate) windows: Windows,
     /// Timeout for the first request on a connection. When it expires, the client is asked to close
     /// the connection. After twice this time, the connection is aborted.
     pub(crate) first_call: Duration,
@@ -234,7 +234,7 @@ impl<A: App> Server<A> {
 
     /// Returns a connection builder that adds no headers to responses, not even `date`.
     fn builder(&self) -> Builder<TokioExecutor> {
-        let mut builder = Builder::new(TokioExecutor::new());
+        let mut builder = self.windows.server();
         builder
             .http1()
             .timer(TokioTimer::new())
@@ -243,16 +243,9 @@ impl<A: App> Server<A> {
             .header_read_timeout(None);
         builder
             .http2()
-            .timer(TokioTimer::new())
             .auto_date_header(false)
-            .max_concurrent_streams(self.streams)
             .keep_alive_interval(KEEP_ALIVE_INTERVAL);
         if A::IS_MULTIPLEXED {
-            // Stalled streams must not be able to use up the window of the whole connection.
-            builder
-                .http2()
-                .initial_stream_window_size(MULTIPLEXED_STREAM_WINDOW)
-                .initial_connection_window_size(MULTIPLEXED_STREAM_WINDOW * self.streams);
             // The abuse limits of HTTP/2 close the whole connection. Behind a Gateway, an anonymous
             // client could thereby end the streams of all keys.
             builder
@@ -274,7 +267,7 @@ impl<A: App> Server<A> {
         headers::strip(request.headers_mut());
         let http1 = request.version() != Version::HTTP_2;
         state.set_version(http1);
-        if !http1 && route::is_worker_stream(request.uri().path()) {
+        if !http1 && route::worker_call(request.uri().path()) == Some(WorkerCall::Stream) {
             request.extensions_mut().insert(Worker(state.clone()));
         }
         // The span has no path, because paths can contain users' data, such as the keys of state.

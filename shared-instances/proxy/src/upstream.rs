@@ -19,14 +19,13 @@ use hyper::{
     body::{Body as _, Incoming},
     client::conn::http2::SendRequest,
 };
-use hyper_util::{
-    client::legacy::{self, Client, ResponseFuture, connect::HttpConnector},
-    rt::{TokioExecutor, TokioTimer},
-};
+use hyper_util::client::legacy::{self, Client, ResponseFuture, connect::HttpConnector};
 use parking_lot::Mutex;
 use tower::Service;
+use trilby_net::http2::Windows;
 use trilby_proxy_core::{
     route::{CONFIG, TOKEN},
+    streams::MAX_STREAMS,
     tunnels::is_tunnel,
 };
 use trilby_runtime::BoxError;
@@ -238,10 +237,15 @@ impl Service<Uri> for Connector {
     }
 }
 
+/// Returns the windows of a connection to or from daprd or a pod. With this stream window, 100 streams
+/// can pause at once while their senders fill them with empty messages.
+pub(crate) const fn windows(streams: u32) -> Windows {
+    Windows::streaming(192 << 10, streams)
+}
+
 fn client(connector: Connector, http2: bool) -> Client<Connector, ReplayBody> {
-    Client::builder(TokioExecutor::new())
-        .timer(TokioTimer::new())
-        .pool_timer(TokioTimer::new())
+    windows(MAX_STREAMS)
+        .client()
         .pool_idle_timeout(IDLE_TIMEOUT)
         .pool_max_idle_per_host(MAX_IDLE_CONNECTIONS)
         .http2_only(http2)

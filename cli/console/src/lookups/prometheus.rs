@@ -6,10 +6,8 @@ use std::path::{Path, PathBuf};
 use axum::body::Bytes;
 use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::TokioExecutor;
 use tokio::fs;
-use trilby_net::{https_client, read_body};
+use trilby_net::{http2::Windows, https_client, read_body};
 use trilby_runtime::BoxError;
 use trilby_traffic::{PrometheusQuery, Traffic};
 
@@ -50,9 +48,7 @@ impl Prometheus {
         let response = if self.url.starts_with("https:") {
             https_client(ca.as_ref().map(String::as_bytes))?.request(request)
         } else {
-            Client::builder(TokioExecutor::new())
-                .build_http()
-                .request(request)
+            Windows::CLIENT.client().build_http().request(request)
         };
         let response = response.await?;
         let status = response.status();

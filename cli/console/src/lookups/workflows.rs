@@ -8,7 +8,7 @@ use dapr_durabletask_proto::{
 use futures::{StreamExt, stream};
 use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status, client::Grpc};
 use tonic_prost::ProstCodec;
 use tower::service_fn;
@@ -39,7 +39,7 @@ impl Workflows {
             let port = port.clone();
             async move { loopback.open(&port).await.map(TokioIo::new) }
         });
-        let endpoint = Endpoint::from_static("http://localhost");
+        let endpoint = trilby_net::http2::endpoint("http://localhost")?;
         Ok(Self(endpoint.connect_with_connector(connector).await?))
     }
 

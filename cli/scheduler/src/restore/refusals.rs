@@ -13,6 +13,7 @@ pub(super) fn check(situation: &Situation<'_>, plan: &Plan) -> Result<()> {
         other_installation(situation),
         already_restored(situation),
         pause(situation),
+        interruption(situation),
         existing_jobs(situation, plan),
         deletions(situation, plan),
     ];
@@ -76,6 +77,17 @@ fn pause(situation: &Situation<'_>) -> Option<String> {
                   backup.\n  \
                   --from-before-pause  if the old store is lost";
     (is_paused && !situation.is_move() && !flags.from_before_pause).then(|| reason.to_owned())
+}
+
+/// A deleted job leaves no trace, so it looks like one that the first attempt has not stored yet.
+fn interruption(situation: &Situation<'_>) -> Option<String> {
+    let flags = situation.flags;
+    let is_paused = situation.is_move() || flags.replace;
+    let reason = "This restore was interrupted, and apps were running meanwhile. If an app has deleted \
+                  a job of the backup, or has created and finished one with the same name, that job \
+                  comes back and fires.\n  \
+                  --resume  if apps tolerate that, or have not used the scheduler since";
+    (situation.resumed().is_some() && !is_paused && !flags.resume).then(|| reason.to_owned())
 }
 
 fn existing_jobs(situation: &Situation<'_>, plan: &Plan) -> Option<String> {

@@ -198,9 +198,9 @@ mod tests {
 
     #[test]
     fn passes_namespace_limits_to_scheduler() {
-        let config = Config::parse_file("namespace-write-rate: 8Mi\n").unwrap();
+        let config = Config::parse_file("namespace-space-quota: 8Mi\n").unwrap();
         let line = config.settings(None).command_lines().scheduler;
-        assert!(line.contains(&"--namespace-write-rate=8Mi".into()));
+        assert!(line.contains(&"--namespace-space-quota=8Mi".into()));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::fs;
 
 use rstest::rstest;
-use tonic::{Code, Status, transport::Endpoint};
+use tonic::{Code, Status};
 use trilby_proto::{
     backup::v1::{BeginRequest, ImportRequest, Job, restores_client::RestoresClient},
     scheduler::v1::{self as api, scheduler_client::SchedulerClient},
@@ -16,7 +16,7 @@ use super::fixture::{HOUR, IN_PROCESS, PAUSED, Scheduler, hourly, identities, jo
 #[tokio::main]
 async fn interrupt(scheduler: &Scheduler, line: &str, jobs: &[Job]) -> Result<(), Status> {
     let planned = scheduler.run(&format!("{line} --dry-run")).unwrap();
-    let endpoint = Endpoint::from_shared(format!("unix://{}", scheduler.socket().display()));
+    let endpoint = trilby_net::http2::endpoint(format!("unix://{}", scheduler.socket().display()));
     let mut client = RestoresClient::new(endpoint.unwrap().connect().await.unwrap());
     let begun = client.begin(BeginRequest {
         source: planned["source"].as_str().unwrap().to_owned(),
@@ -141,7 +141,8 @@ fn an_interrupted_restore_can_be_aborted_or_resumed_after_a_crash() {
 
     interrupt(&scheduler, "restore all", &all[..3]).unwrap();
     scheduler.restart(&[IN_PROCESS]);
-    let resumed = scheduler.run("restore all").unwrap();
+    scheduler.refuses("restore all", "comes back and fires");
+    let resumed = scheduler.run("restore all --resume").unwrap();
     assert_eq!(resumed["resumed"], true);
     assert_eq!(resumed["restored"], 5);
     assert_eq!(scheduler.stored(), identities(&[earlier, all].concat()));

@@ -22,7 +22,7 @@ use tokio::{
 use trilby_cluster::{ApiServer, free_ports, output};
 use trilby_model::shared::key::{self, TokenDigest};
 
-use super::{LOCAL, Process, Route, best, call, client, compare};
+use super::{LOCAL, Process, Route, call, client, compare, measure, percentiles};
 use crate::manifests;
 
 /// Number of concurrent callers while the throughput is measured.
@@ -102,10 +102,12 @@ pub(super) async fn run(workspace: &Path, app: SocketAddr, seconds: u64) -> Resu
 async fn isolation(route: &Route, seconds: u64) -> Result<()> {
     for rate in [NOISY_LIMIT, 10 * NOISY_LIMIT].repeat(2) {
         let [median, _, p99] = tokio::select! {
-            measured = best(route, false, seconds) => measured?,
+            measured = measure(std::slice::from_ref(route), false, seconds) => percentiles(&measured?.concat()),
             Err(error) = flood(route.address, rate) => return Err(error),
         };
-        println!("another key sends {rate} calls per second: median {median} µs, p99 {p99} µs");
+        println!(
+            "another key sends {rate} calls per second: median {median:.0} µs, p99 {p99:.0} µs"
+        );
     }
     Ok(())
 }

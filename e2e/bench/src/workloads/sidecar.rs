@@ -7,14 +7,12 @@ use bytes::Bytes;
 use dapr_durabletask_proto::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use http::{Method, Request, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use serde_json::{Value, json};
 use tokio::time::timeout;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use trilby_cluster::{Postgres, free_ports};
+use trilby_net::http2::Windows;
 
 use super::control_plane::RunningControlPlane;
 use crate::{
@@ -111,13 +109,13 @@ impl Sidecar {
                 .push(("DAPR_HOST_IP".into(), "127.0.0.1".into()));
             launch.start()
         };
-        let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{grpc}"))?;
+        let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{grpc}"))?;
         let mut sidecar = Self {
             _app: start("target/release/testapp", &app)?,
             daprd: start(state_store.daprd(), &daprd)?,
             app_port,
             http_port,
-            http: Client::builder(TokioExecutor::new()).build_http(),
+            http: Windows::CLIENT.client().build_http(),
             grpc: endpoint.timeout(poll::DEADLINE).connect_lazy(),
             next_id: Cell::new(0),
         };

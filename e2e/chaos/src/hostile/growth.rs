@@ -1,5 +1,5 @@
-//! Tracks how much each scheduler replica's memory and disk usage grows at its peak. A replica's
-//! usage includes its etcd.
+//! Tracks the growth of each scheduler replica's memory and disk usage, and checks that it levels off.
+//! A replica's usage includes its etcd.
 
 use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
@@ -10,13 +10,14 @@ use trilby_testbed::{Node, Testbed};
 
 use crate::{check::check, history::History};
 
-const MAX_MEMORY_MIB: u64 = 400;
-const MAX_DISK_MIB: u64 = 1024;
+/// Percentage by which the peak in the last third of a run may exceed the earlier peak. Peaks vary
+/// because of garbage collection and compaction. Steady growth adds 50%.
+const MAX_LATE_RISE_PERCENT: u64 = 15;
 /// Maximum growth of memory or disk usage, in MiB. If a replica exceeds this limit, the attacks
 /// stop early to protect the host.
 const ABORT_MIB: u64 = 3 * 1024;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
-const SAMPLES_PER_PROGRESS_LINE: u32 = 20;
+const SAMPLES_PER_PROGRESS_LINE: usize = 20;
 
 /// The memory and disk usage of one replica, in MiB.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,7 +35,8 @@ struct Usage {
 struct Replica {
     node: Node,
     baseline: Usage,
-    peak_growth: Usage,
+    /// The growth at each sample.
+    growth: Vec<Usage>,
 }
 
 /// The measurements of all replicas.
@@ -50,7 +52,7 @@ impl Growth {
             Ok(Replica {
                 node,
                 baseline: Usage::measure(testbed, node)?,
-                peak_growth: Usage::default(),
+                growth: Vec::new(),
             })
         });
         replicas.collect::<Result<_>>().map(Self)
@@ -69,7 +71,12 @@ impl Growth {
             samples.tick().await;
             let largest = self.sample(testbed);
             if sample % SAMPLES_PER_PROGRESS_LINE == 0 {
-                print_progress(largest, history);
+                let recent =
+                    |replica: &Replica| peak(&replica.growth[sample - SAMPLES_PER_PROGRESS_LINE..]);
+                print_progress(
+                    peak(&self.0.iter().map(recent).collect::<Vec<_>>()),
+                    history,
+                );
             }
             if largest.resident.max(largest.disk) > ABORT_MIB {
                 println!("stopping early: a replica grew by more than {ABORT_MIB} MiB");
@@ -85,26 +92,18 @@ impl Growth {
             // A process cannot be measured while it restarts.
             let usage = Usage::measure(testbed, replica.node).unwrap_or_default();
             let growth = usage.combine(replica.baseline, u64::saturating_sub);
-            replica.peak_growth = replica.peak_growth.combine(growth, u64::max);
+            replica.growth.push(growth);
             largest = largest.combine(growth, u64::max);
         }
         largest
     }
 
-    /// Returns a message for each memory or disk limit that a replica reached.
+    /// Returns a message for each replica and resource whose usage did not level off.
     pub(super) fn failures(&self) -> Vec<String> {
         let mut failures = Vec::new();
-        for replica in &self.0 {
-            let node = replica.node;
-            let peak = replica.peak_growth;
-            for (resource, growth, limit) in [
-                ("memory", peak.resident, MAX_MEMORY_MIB),
-                ("disk", peak.disk, MAX_DISK_MIB),
-            ] {
-                failures.extend((growth >= limit).then(|| {
-                    format!("{node} grew by {growth} MiB of {resource}; the limit is {limit} MiB")
-                }));
-            }
+        for Replica { node, growth, .. } in &self.0 {
+            let rises = still_growing(growth);
+            failures.extend(rises.map(|rise| format!("{node} did not level off: its {rise}")));
         }
         failures
     }
@@ -114,8 +113,7 @@ impl fmt::Display for Growth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for replica in &self.0 {
             let node = replica.node;
-            let peak = replica.peak_growth;
-            writeln!(f, "{node} peak growth: {peak}")?;
+            writeln!(f, "{node} peak growth: {}", peak(&replica.growth))?;
         }
         Ok(())
     }
@@ -155,6 +153,27 @@ impl fmt::Display for Usage {
     }
 }
 
+fn peak(samples: &[Usage]) -> Usage {
+    let larger = |peak: Usage, sample: &Usage| peak.combine(*sample, u64::max);
+    samples.iter().fold(Usage::default(), larger)
+}
+
+/// Returns a description of each resource whose usage was still growing at the end of `samples`.
+fn still_growing(samples: &[Usage]) -> impl Iterator<Item = String> {
+    let (earlier, last) = samples.split_at(samples.len() * 2 / 3);
+    let earlier = peak(earlier);
+    let last = peak(last);
+    [
+        ("memory", earlier.resident, last.resident),
+        ("disk", earlier.disk, last.disk),
+    ]
+    .into_iter()
+    .filter(|(_, earlier, last)| {
+        last * 100 > earlier * (100 + MAX_LATE_RISE_PERCENT) || *last > ABORT_MIB
+    })
+    .map(|(resource, earlier, last)| format!("{resource} rose from +{earlier} MiB to +{last} MiB"))
+}
+
 fn print_progress(largest: Usage, history: &History) {
     let lateness = history.read(check).repeating_lateness;
     let seconds = history.now().as_secs_f64();
@@ -169,4 +188,23 @@ fn allocated_bytes(path: &Path) -> u64 {
     own + entries
         .map(|entry| allocated_bytes(&entry.path()))
         .sum::<u64>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rises(resident: impl Fn(u64) -> u64) -> usize {
+        let sample = |time| Usage {
+            resident: resident(time),
+            ..Usage::default()
+        };
+        still_growing(&(0..600).map(sample).collect::<Vec<_>>()).count()
+    }
+
+    #[test]
+    fn a_sawtooth_levels_off_but_a_slope_does_not() {
+        assert_eq!(rises(|time| time.min(100) * 4 + time % 50), 0);
+        assert_eq!(rises(|time| time.min(100) * 4 + time), 1);
+    }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use futures::{StreamExt, stream};
 use tokio::time::sleep;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use trilby_proto::etcd::{
     KeyValue, RangeRequest, StatusRequest, WatchCreateRequest, WatchRequest, event::EventType,
     kv_client::KvClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
@@ -94,7 +94,7 @@ pub(crate) async fn is_leader(scheduler: Node) -> Result<bool> {
 }
 
 async fn connect(scheduler: Node) -> Result<Channel> {
-    let endpoint = Endpoint::from_shared(scheduler.url(port::ETCD, ""))?;
+    let endpoint = trilby_net::http2::endpoint(scheduler.url(port::ETCD, ""))?;
     let endpoint = endpoint.connect_timeout(TIMEOUT).timeout(TIMEOUT);
     Ok(endpoint.connect().await?)
 }

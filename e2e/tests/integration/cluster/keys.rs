@@ -51,6 +51,14 @@ fn invalid_keys_are_refused_with_a_remedy() {
                 "0 would refuse every call: delete the key",
             ),
             (json!({"allow": ["urls"]}), r#"supported values: "Urls""#),
+            (
+                json!({"targets": {"apps": [{"id": "*"}]}}),
+                "wildcards are not supported",
+            ),
+            (
+                json!({"targets": {"apps": [{"id": "a", "pathPrefixes": ["/a/*"]}]}}),
+                "must start with /",
+            ),
         ] {
             spec["appId"] = "orders".into();
             let error = apps

@@ -150,7 +150,10 @@ fn table_knows_the_last_field_of_each_workflow_request() {
     let mut table = BTreeMap::new();
     let mut daprd = BTreeMap::new();
     for Entry { rule, methods, .. } in TABLE {
-        let Rule::Workflow { last_field } = rule else {
+        let (Rule::Workflow { last_field }
+        | Rule::WorkflowStart { last_field }
+        | Rule::Rerun { last_field }) = rule
+        else {
             continue;
         };
         for method in *methods {

@@ -14,7 +14,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, transport::Endpoint};
+use tonic::Status;
 use trilby_e2e::LeaderTerms;
 use trilby_proto::placement::v1::{
     Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
@@ -175,7 +175,7 @@ async fn run_sidecar(index: usize, shared: Shared) {
 /// final gRPC status, or `None` if the replica was unreachable.
 async fn serve(index: usize, replica: usize, shared: &Shared) -> Option<Status> {
     let address = shared.replicas[replica].address();
-    let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
+    let endpoint = trilby_net::http2::endpoint(format!("http://{address}")).unwrap();
     let channel = endpoint
         .connect_timeout(Duration::from_millis(500))
         .connect()

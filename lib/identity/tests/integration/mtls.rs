@@ -86,7 +86,10 @@ async fn log_lines_of_an_rpc_identify_its_method_and_caller() {
         *response.extensions_mut() = extensions;
         Ok::<_, Infallible>(response)
     });
-    let server = trilby_net::grpc(CallLimit::new(1, Duration::ZERO));
+    let server = trilby_net::grpc(
+        CallLimit::new(1, Duration::ZERO),
+        trilby_net::http2::Windows::CLIENT,
+    );
     let call = async {
         let tls = client(&holder(&authority, APP), &anchors, SERVER);
         let channel = trilby_identity::channel(&address, Some(tls), TIMEOUT).await;

@@ -166,7 +166,11 @@ impl Reporter<'_> {
         for changes in changes.chunks(BATCH_SIZE) {
             let keys = changes.iter().map(|change| self.counter_to_read(change));
             let keys: Vec<_> = keys.collect();
-            let counters = self.feed.etcd.get_all(keys.iter().flatten().cloned());
+            let needed = keys.iter().flatten().cloned().collect();
+            let last = changes.last().and_then(|change| change.kv.as_ref());
+            // All later changes wait for this read, so it must not wait for a busy leader.
+            let revision = last.map_or(i64::MAX, |last| last.mod_revision);
+            let counters = self.feed.etcd.get_all_since(needed, revision);
             let mut counters = counters.await?.into_iter();
             for (change, key) in changes.iter().zip(&keys) {
                 let counter = key.as_ref().and_then(|_| counters.next());

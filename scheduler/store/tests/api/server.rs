@@ -8,10 +8,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use tonic::{
-    Status, Streaming,
-    transport::{Channel, Endpoint},
-};
+use tonic::{Status, Streaming, transport::Channel};
 use trilby_cluster::{Group, Progress, Tools, free_ports};
 use trilby_identity::Listener;
 use trilby_proto::etcd::{
@@ -81,7 +78,7 @@ pub(crate) async fn serving(store: Store, test: impl AsyncFnOnce(Server)) {
 
 impl Server {
     async fn at(url: String) -> Self {
-        let endpoint = Endpoint::from_shared(url).unwrap();
+        let endpoint = trilby_net::http2::endpoint(url).unwrap();
         let until = Instant::now() + DEADLINE;
         let channel = loop {
             match endpoint.connect().await {

@@ -1,10 +1,7 @@
 //! Tests the move of jobs between the stores, with a backup and a restore.
 
 use futures::TryStreamExt;
-use tonic::{
-    Code,
-    transport::{Channel, Endpoint},
-};
+use tonic::{Code, transport::Channel};
 use trilby_cluster::free_ports;
 use trilby_proto::backup::v1::{
     BeginRequest, ExportRequest, ImportRequest, Job, exports_client::ExportsClient,
@@ -19,7 +16,7 @@ use crate::{
 };
 
 async fn admin(port: u16) -> Channel {
-    let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}")).unwrap();
+    let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{port}")).unwrap();
     eventually("the replica listens", async || {
         endpoint.connect().await.ok()
     })

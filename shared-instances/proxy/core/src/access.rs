@@ -3,14 +3,14 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::{Map, Value};
-use trilby_crds::api_key::{BuildingBlock, Permission};
+use trilby_crds::api_key::{AppTarget, BuildingBlock, Permission};
 
 use crate::{
-    api::{Call, Operation, Refusal, Target},
+    api::{Call, Invocation, Operation, Refusal, Target},
     keys::Grant,
 };
 
-/// Maximum length of an actor type that an error repeats, in characters.
+/// Maximum length of a name that an error repeats, in characters.
 const MAX_NAME_CHARS: usize = 100;
 
 /// The reason why a key may not send a request. The text is plain ASCII.
@@ -29,6 +29,21 @@ pub enum Denied {
     /// The key is limited to other building blocks.
     #[error("this API key may not use this building block; to allow that, add {} to spec.buildingBlocks of the ApiKey", .0.as_str())]
     BuildingBlock(BuildingBlock),
+    /// The key does not name the app.
+    #[error(
+        "this API key may not call this app; to allow that, add {0} to spec.targets.apps of the ApiKey"
+    )]
+    App(String),
+    /// The key is limited to other paths of the app.
+    #[error(
+        "this API key may not invoke this path; to allow that, add it to the pathPrefixes of {0} in spec.targets.apps of the ApiKey"
+    )]
+    Path(String),
+    /// The key may not call the actor type.
+    #[error(
+        "this API key may not call this actor type; to allow that, add {0} to spec.targets.actorTypes of the ApiKey"
+    )]
+    ActorCall(String),
     /// The key may not host the actor type.
     #[error(
         "this API key may not host this actor type; to allow that, add {0} to spec.actorTypes of the ApiKey"
@@ -61,7 +76,7 @@ pub enum ActorTypes {
 
 // === impl Access ===
 
-impl Access<'_> {
+impl<'a> Access<'a> {
     /// Checks a call. For a [`Call::Message`], the caller must also pass the operation in the message
     /// to [`Self::check_operation`], before daprd receives any of it.
     ///
@@ -89,6 +104,7 @@ impl Access<'_> {
             Operation::Invoke(targets) => {
                 targets.iter().try_for_each(|to| self.check_invocation(to))
             }
+            Operation::CallActor(name) => self.check_actor_call(name),
             Operation::Privileged(permission) => self.require(*permission),
             Operation::UseActorType(name) => self.check_actor_type(name),
             Operation::HostActors(names) => {
@@ -114,19 +130,34 @@ impl Access<'_> {
         }
     }
 
-    fn check_invocation(self, target: &Target) -> Result<(), Denied> {
+    fn check_invocation(self, Invocation { target, path }: &Invocation) -> Result<(), Denied> {
         // daprd's gRPC proxy calls its own app for this ID in any namespace, and DNS ignores case.
         if matches!(target, Target::App { id, .. } if id.eq_ignore_ascii_case(self.app_id)) {
             self.require(Permission::OwnApp)?;
         }
-        self.check_location(target)
+        self.check_location(target)?;
+        let (Target::App { id, namespace }, Some(path)) = (target, path) else {
+            return Ok(());
+        };
+        let app = self.find_app(id, namespace.as_deref())?;
+        let prefixes = &app.path_prefixes;
+        if prefixes.is_empty() || prefixes.iter().any(|prefix| path.starts_with(prefix)) {
+            return Ok(());
+        }
+        Err(Denied::Path(shown(&app.id)))
     }
 
     fn check_workflow(self, target: &Target) -> Result<(), Denied> {
-        if !matches!(target, Target::App { id, .. } if id == self.app_id) {
-            self.require(Permission::CrossAppWorkflows)?;
+        self.check_location(target)?;
+        let Target::App { id, namespace } = target else {
+            return Ok(());
+        };
+        let namespace = namespace.as_deref();
+        if id == self.app_id && namespace.is_none_or(|namespace| namespace == self.namespace) {
+            return Ok(());
         }
-        self.check_location(target)
+        self.require(Permission::CrossAppWorkflows)?;
+        self.find_app(id, namespace).map(drop)
     }
 
     fn check_location(self, target: &Target) -> Result<(), Denied> {
@@ -140,12 +171,30 @@ impl Access<'_> {
         }
     }
 
+    /// Returns the entry of `spec.targets.apps` for an app. `None` means the key's namespace.
+    fn find_app(self, id: &str, namespace: Option<&str>) -> Result<&'a AppTarget, Denied> {
+        let wanted = (id, namespace.unwrap_or(self.namespace));
+        let mut apps = self.grant.targets.apps.iter();
+        let found =
+            apps.find(|app| app.id.split_once('.').unwrap_or((&app.id, self.namespace)) == wanted);
+        found.ok_or_else(|| match namespace {
+            Some(namespace) => Denied::App(shown(&format!("{id}.{namespace}"))),
+            None => Denied::App(shown(id)),
+        })
+    }
+
+    fn check_actor_call(self, name: &str) -> Result<(), Denied> {
+        if self.grant.targets.actor_types.contains(name) || self.grant.actor_types.contains(name) {
+            return Ok(());
+        }
+        Err(Denied::ActorCall(shown(name)))
+    }
+
     fn check_actor_type(self, name: &str) -> Result<(), Denied> {
         if self.grant.actor_types.contains(name) {
             return Ok(());
         }
-        let shown = name.escape_default().take(MAX_NAME_CHARS).collect();
-        Err(Denied::ActorType(shown))
+        Err(Denied::ActorType(shown(name)))
     }
 
     fn require(self, permission: Permission) -> Result<(), Denied> {
@@ -187,13 +236,18 @@ impl ActorTypes {
     }
 }
 
+/// Returns a name from a request as short ASCII text.
+fn shown(name: &str) -> String {
+    name.escape_default().take(MAX_NAME_CHARS).collect()
+}
+
 const fn action(permission: Permission) -> &'static str {
     match permission {
         Permission::Urls => "invoke a URL",
         Permission::OtherNamespaces => "call an app in another namespace",
         Permission::KubernetesSecrets => "use the built-in secret store",
         Permission::OwnApp => "invoke its own app",
-        Permission::CrossAppWorkflows => "run activities or child workflows in another app",
+        Permission::CrossAppWorkflows => "run work in another app or rerun a workflow",
         Permission::StateQueries => "query a state store, which can return the data of other apps",
     }
 }

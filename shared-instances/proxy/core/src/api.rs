@@ -5,6 +5,7 @@
 
 mod message;
 mod operation;
+mod path;
 mod refusal;
 pub mod table;
 pub(crate) mod target;
@@ -16,8 +17,8 @@ use percent_encoding::percent_decode_str;
 use trilby_crds::api_key::BuildingBlock;
 
 pub use message::{GRPC_PREFIX_BYTES, message_length};
-pub use operation::Operation;
-use operation::has_encoded_slash;
+pub use operation::{Invocation, Operation};
+pub use path::AppPath;
 pub use refusal::Refusal;
 use table::{Entry, INVOCATION, Rule};
 pub use target::Target;
@@ -80,7 +81,7 @@ impl Call {
     /// daprd treats a request as an invocation if it has no route for it, which includes the routes
     /// that a Configuration denies. Only invocations therefore keep a target.
     pub fn sanitize(&self, headers: &mut HeaderMap) {
-        target::remove_caller(headers);
+        target::remove_forged(headers);
         if !matches!(self, Self::Operation(_, Operation::Invoke(_))) {
             target::remove_targets(headers);
         }
@@ -166,8 +167,10 @@ fn proxied_call(path: &str, headers: &HeaderMap) -> Result<Call, Refusal> {
 }
 
 fn invocation(path: &str, headers: &HeaderMap) -> Result<Operation, Refusal> {
-    let targets = target::named(path, headers).map(|name| Target::parse(&name));
-    let targets = targets.collect::<Result<Vec<_>, _>>()?;
+    let path = percent_decode_str(path).decode_utf8_lossy();
+    let in_headers = target::in_headers(headers).map(|target| Invocation::parse(&target, &path));
+    let in_path = target::in_path(&path).map(|(target, method)| Invocation::parse(target, method));
+    let targets = in_headers.chain(in_path).collect::<Result<Vec<_>, _>>()?;
     if targets.is_empty() {
         return Err(Refusal::Unknown);
     }
@@ -188,7 +191,8 @@ fn segments(path: &str) -> Result<Vec<Cow<'_, str>>, Refusal> {
     let has_dots = segments
         .iter()
         .any(|segment| matches!(&**segment, "." | ".."));
-    if has_dots || (has_encoded_slash(path) && !path.bytes().all(is_encoded)) {
+    let has_encoded_slash = path.contains("%2F") || path.contains("%2f");
+    if has_dots || (has_encoded_slash && !path.bytes().all(is_encoded)) {
         return Err(Refusal::AmbiguousPath);
     }
     Ok(segments)

@@ -25,7 +25,8 @@
 //!
 //! Calls with API keys:
 //!
-//! - [`keys`] holds the rights and limits of a key.
+//! - [`keys`] holds the rights of a key.
+//! - [`budget`] counts the requests of a key against its limits.
 //! - [`api`] classifies a request by a table of daprd's API.
 //! - [`access`] decides whether a key may send a classified request.
 
@@ -34,6 +35,7 @@ pub mod actors;
 pub mod age;
 pub mod api;
 pub mod app_config_drift;
+pub mod budget;
 pub mod endpoint;
 pub mod exclusive;
 pub mod hold_queue;

@@ -65,6 +65,17 @@ impl Limits {
         acquire(&mut usage.requests, max, "requests")
     }
 
+    /// Records a new request from `client` that waits for a workflow worker. Such requests leave a
+    /// tenth of the limit free, because the worker's results may need a stream of the same connection.
+    ///
+    /// # Errors
+    /// Fails if the client has reached the rest of its request limit.
+    pub fn begin_waiting(&mut self, client: IpAddr) -> Result<(), LimitExceeded> {
+        let max = self.bounds.requests - self.bounds.requests / 10;
+        let usage = self.clients.entry(client).or_default();
+        acquire(&mut usage.requests, max, "requests")
+    }
+
     /// Records that a request from `client` has completed.
     pub fn end(&mut self, client: IpAddr) {
         self.release(client, |usage| &mut usage.requests);

@@ -5,7 +5,11 @@ use std::borrow::Cow;
 use http::HeaderMap;
 use percent_encoding::percent_decode_str;
 
-use crate::{actors::Turn, api::target, rendezvous};
+use crate::{
+    actors::Turn,
+    api::{table::TASK_HUB, target},
+    rendezvous,
+};
 
 /// Header that daprd adds to each call in a chain of reentrant actor calls
 /// (`pkg/actors/targets/app/lock/lock.go`).
@@ -27,7 +31,8 @@ fn is_invoked(headers: &HeaderMap) -> bool {
 pub fn is_invocation(path: &str, headers: &HeaderMap) -> bool {
     path.contains("/invoke/")
         || path == GRPC_INVOKE
-        || target::named(path, headers).next().is_some()
+        || target::in_headers(headers).next().is_some()
+        || target::in_path(&decoded(path)).is_some()
 }
 
 /// Returns true if a request from daprd asks whether an HTTP app accepts the events of an input
@@ -36,12 +41,36 @@ pub fn is_binding_query(method: &str) -> bool {
     method == "OPTIONS"
 }
 
-/// Returns true if a request from an app to daprd opens the stream of a workflow worker.
-///
-/// A worker returns the result of each work item in a separate call. Only the daprd that sent the
-/// item accepts the result (`pkg/runtime/wfengine/backends/actors/actors.go`).
-pub fn is_worker_stream(path: &str) -> bool {
-    path == "/TaskHubSidecarService/GetWorkItems"
+/// A call of a workflow worker to daprd.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WorkerCall {
+    /// Opens the stream of work items.
+    ///
+    /// A worker returns the result of each work item in a separate call. Only the daprd that sent the
+    /// item accepts the result (`pkg/runtime/wfengine/backends/actors/actors.go`).
+    Stream,
+    /// Returns the result of a work item, or checks the connection before the stream opens.
+    Unary,
+}
+
+/// Classifies a request from an app to daprd. Returns `None` if it is not a worker's.
+pub fn worker_call(path: &str) -> Option<WorkerCall> {
+    match path.strip_prefix(TASK_HUB)? {
+        "GetWorkItems" => Some(WorkerCall::Stream),
+        "Hello" | "CompleteActivityTask" | "CompleteWorkflowTask" | "CompleteOrchestratorTask" => {
+            Some(WorkerCall::Unary)
+        }
+        _ => None,
+    }
+}
+
+/// Returns true if a request from an app to daprd ends only after a worker has returned results.
+pub fn waits_for_worker(path: &str) -> bool {
+    let method = path.strip_prefix(TASK_HUB);
+    matches!(
+        method,
+        Some("WaitForInstanceStart" | "WaitForInstanceCompletion")
+    )
 }
 
 /// The kind of a request from daprd to the app.

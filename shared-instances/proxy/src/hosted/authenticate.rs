@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{request_protocol::RequestProtocol, response::Rejection};
 
-/// A request with a valid API key. The later layers act on `call`, and never interpret the path or
-/// the headers again.
+/// A request with a valid API key. The later layers authorize `call`, and never interpret the path
+/// or the headers for that.
 pub(super) struct KeyRequest {
     pub(super) key: Arc<Key>,
     pub(super) call: Call,

@@ -21,8 +21,9 @@ use super::{
 };
 use crate::{body::Body, response::Rejection};
 
-/// Timeout for receiving a message that the proxy must check before it forwards the message.
-const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for each part of a message that the proxy must check before it forwards the message. There
+/// is no timeout for the whole message, which may wait for the key's other messages on a slow link.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Checks the call, and its first message if the call's meaning depends on that.
 pub(super) async fn authorize(
@@ -40,9 +41,7 @@ pub(super) async fn authorize(
     if let Call::Message(_, rule) = request.call {
         let body = request.http.body_mut();
         let receiving = receive(&hosted, grant.name.clone(), body, rule.is_client_stream());
-        let (received, end) = timeout(MESSAGE_TIMEOUT, receiving)
-            .await
-            .map_err(|_| too_slow())??;
+        let (received, end) = receiving.await?;
         access.check_operation(&rule.read(&received[GRPC_PREFIX_BYTES..end])?)?;
         let checked = stream::iter([Ok(received)]);
         // The body must have no known length. daprd would pass a `content-length` on to an HTTP app,
@@ -81,9 +80,10 @@ async fn receive(
 }
 
 /// Reads until `bytes` has at least `length` bytes, or until the body ends.
-async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Result<(), Refusal> {
+async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Result<(), Rejected> {
     while bytes.len() < length {
-        let Some(frame) = body.frame().await else {
+        let frame = timeout(READ_TIMEOUT, body.frame()).await;
+        let Some(frame) = frame.map_err(|_| too_slow())? else {
             // A body must not be polled after its end.
             *body = Body::empty();
             break;
@@ -95,7 +95,7 @@ async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Res
 }
 
 fn too_slow() -> Rejected {
-    let seconds = MESSAGE_TIMEOUT.as_secs();
-    let message = format!("the request's message did not arrive within {seconds} seconds");
+    let seconds = READ_TIMEOUT.as_secs();
+    let message = format!("no part of the request's message arrived for {seconds} seconds");
     Rejected::new(Rejection::Unavailable, message)
 }

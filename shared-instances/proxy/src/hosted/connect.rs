@@ -3,11 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use http::{Request, Response};
-use hyper::{
-    client::conn::http2::Builder,
-    upgrade::{self, OnUpgrade},
-};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper::upgrade::{self, OnUpgrade};
+use hyper_util::rt::TokioIo;
 use tokio::{
     io::DuplexStream,
     sync::watch,
@@ -15,6 +12,7 @@ use tokio::{
 };
 use tracing::Instrument;
 use trilby_crds::shared_instance::Client;
+use trilby_net::http2::Windows;
 use trilby_proxy_core::access::ActorTypes;
 use trilby_runtime::{BoxError, chain};
 use trilby_tunnel::{ClientState, Hello, Link, Welcome};
@@ -32,8 +30,8 @@ const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Minimum time between two changes of a client's readiness. Each change updates the endpoints and
 /// repeats daprd's startup requests.
 const READINESS_INTERVAL: Duration = Duration::from_millis(100);
-/// HTTP/2 flow control window of each response from a client, in bytes.
-const STREAM_WINDOW: u32 = 512 << 10;
+/// The windows for the responses in a tunnel.
+const WINDOWS: Windows = Windows::streaming(512 << 10, 1_024);
 
 // === impl Hosted ===
 
@@ -152,8 +150,7 @@ async fn deliver(
     endpoint: &TunnelEndpoint,
     mut states: watch::Receiver<ClientState>,
 ) -> Result<(), BoxError> {
-    let mut builder = Builder::new(TokioExecutor::new());
-    builder.initial_stream_window_size(STREAM_WINDOW);
+    let builder = WINDOWS.client_connection();
     let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
     endpoint.attach(sender);
     let following = async {

@@ -15,14 +15,18 @@ use http::{HeaderMap, HeaderValue};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, api::ListParams};
 use parking_lot::{Mutex, RwLock};
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    time::sleep,
+};
 use tokio_util::sync::CancellationToken;
 use trilby_crds::api_key::ApiKey;
 use trilby_k8s::{Event, watch_reduced};
 use trilby_model::shared::key::TokenDigest;
 use trilby_proxy_core::{
-    keys::{Budget, Grant},
-    route::TOKEN,
+    budget::Budget,
+    keys::Grant,
+    route::{TOKEN, WorkerCall},
 };
 
 use super::rejected::Rejected;
@@ -36,6 +40,8 @@ use crate::{
 /// Longest sleep before an expiry. The wall clock can jump, and timers do not follow it.
 const MAX_SLEEP: Duration = Duration::from_mins(1);
 const HOUR_SECONDS: i64 = 3_600;
+/// Maximum number of workflow results that one key sends to daprd at once. Further results wait.
+const MAX_CONCURRENT_RESULTS: usize = 32;
 
 /// The rights of the app's issued keys, by the UID of their `ApiKey`.
 type Grants = BTreeMap<String, Grant>;
@@ -61,6 +67,7 @@ pub(super) struct Key {
     uid: String,
     grant: RwLock<Arc<Grant>>,
     budget: Mutex<Budget>,
+    result_slots: Arc<Semaphore>,
     /// Canceled when the key is deleted, expires or loses a permission.
     pub(super) revoked: CancellationToken,
     /// The bodies of the key's requests and responses.
@@ -74,6 +81,9 @@ pub(super) struct Key {
 #[derive(Debug)]
 pub(super) struct KeyPermit {
     pub(super) key: Arc<Key>,
+    call: Option<WorkerCall>,
+    /// Set while the key sends a worker's result to daprd.
+    result_slot: Option<OwnedSemaphorePermit>,
 }
 
 // === impl Keys ===
@@ -158,6 +168,7 @@ impl Keys {
             uid: uid.to_owned(),
             grant: RwLock::new(Arc::new(grant.clone())),
             budget: Mutex::default(),
+            result_slots: Arc::new(Semaphore::new(MAX_CONCURRENT_RESULTS)),
             revoked: CancellationToken::new(),
             bodies: Mutex::default(),
             upstream: self.upstream.with_own_http2(),
@@ -196,12 +207,27 @@ impl Keys {
             .ok_or_else(|| Rejected::new(Rejection::Unauthenticated, invalid))
     }
 
-    /// Admits a request of a key that is within its limits.
-    pub(super) fn begin(&self, key: Arc<Key>) -> Result<KeyPermit, Rejected> {
-        let admitted = key.budget.lock().begin(key.grant().limits, Instant::now());
-        admitted.map_err(|limit| Rejected::new(Rejection::Exhausted, limit))?;
+    /// Admits a request of a key that is within its limits. A worker's call may have to wait.
+    pub(super) async fn begin(
+        &self,
+        key: Arc<Key>,
+        call: Option<WorkerCall>,
+    ) -> Result<KeyPermit, Rejected> {
+        key.budget
+            .lock()
+            .begin(call, key.grant().limits, Instant::now())?;
         self.record_use(&key.uid, trilby_runtime::now());
-        Ok(KeyPermit { key })
+        let mut permit = KeyPermit {
+            key,
+            call,
+            result_slot: None,
+        };
+        if call == Some(WorkerCall::Unary) {
+            let waiting = permit.key.result_slots.clone().acquire_owned();
+            let slot = permit.key.revoked.run_until_cancelled(waiting).await;
+            permit.result_slot = slot.ok_or_else(Rejected::revoked)?.ok();
+        }
+        Ok(permit)
     }
 
     fn record_use(&self, uid: &str, now: Timestamp) {
@@ -260,6 +286,6 @@ impl Key {
 
 impl Drop for KeyPermit {
     fn drop(&mut self) {
-        self.key.budget.lock().end();
+        self.key.budget.lock().end(self.call);
     }
 }

@@ -6,7 +6,7 @@ use http::Request;
 use http_body_util::Limited;
 use hyper::body::Body as _;
 use tower::ServiceExt;
-use trilby_proxy_core::api::Call;
+use trilby_proxy_core::{api::Call, route};
 
 use super::{
     authenticate::KeyRequest,
@@ -43,7 +43,11 @@ pub(super) async fn limit(
         protocol,
         http,
     } = request;
-    let permit = Arc::new(hosted.keys.begin(key)?);
+    let worker_call = match protocol {
+        RequestProtocol::Grpc => route::worker_call(http.uri().path()),
+        _ => None,
+    };
+    let permit = hosted.keys.begin(key, worker_call).await?;
     let max = hosted.settings.max_body;
     let http = match protocol {
         RequestProtocol::Grpc => http.map(Body::new),
@@ -52,7 +56,7 @@ pub(super) async fn limit(
     };
     inner
         .oneshot(Admitted {
-            permit,
+            permit: Arc::new(permit),
             call,
             protocol,
             http,

@@ -8,13 +8,13 @@ use tokio::io::AsyncReadExt;
 use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt;
 use trilby_model::shared::{key::TokenDigest, preface};
-use trilby_net::{Listener, Socket};
+use trilby_net::{Listener, Socket, http2::Windows};
 
 use super::{
     service::{ClientRequest, Stack},
     settings::Authorization,
     stack,
-    state::{BOUNDS, Hosted},
+    state::{Hosted, MAX_STREAMS},
 };
 use crate::{
     body::Body,
@@ -22,6 +22,9 @@ use crate::{
     request_protocol::RequestProtocol,
     server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
 };
+
+/// The window of a stream is small, because it bounds the memory that an untrusted client can occupy.
+const WINDOWS: Windows = Windows::streaming(64 << 10, MAX_STREAMS);
 
 #[derive(Clone, Debug)]
 struct HostedPort {
@@ -58,7 +61,7 @@ impl Hosted {
                 authorization,
             },
             tls,
-            streams: BOUNDS.requests,
+            windows: WINDOWS,
             first_call: FIRST_CALL_TIMEOUT,
             lifetime,
         };

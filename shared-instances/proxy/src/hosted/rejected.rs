@@ -1,7 +1,7 @@
 //! The errors that the proxy returns to clients outside the app's pods.
 
 use http::Response;
-use trilby_proxy_core::{access::Denied, api};
+use trilby_proxy_core::{access::Denied, api, budget::OverLimit};
 use trilby_tunnel::Refusal;
 
 use crate::{body::Body, response::Rejection};
@@ -38,6 +38,16 @@ impl Rejected {
             response.headers_mut().insert(Refusal::HEADER, message);
         }
         response
+    }
+}
+
+impl From<OverLimit> for Rejected {
+    fn from(limit: OverLimit) -> Self {
+        match limit {
+            // Python's SDK takes `RESOURCE_EXHAUSTED` for a result that is too large, and fails the work.
+            OverLimit::Results => Self::new(Rejection::Unavailable, limit),
+            _ => Self::new(Rejection::Exhausted, limit),
+        }
     }
 }
 

@@ -11,10 +11,14 @@ use crate::{forwarder::Forwarder, metrics::Metrics, upstream::Upstream};
 
 /// Limits for each client address. They are high, because all clients behind a Gateway share its
 /// address. The limits of each key apply in addition.
-pub(super) const BOUNDS: Bounds = Bounds {
+const BOUNDS: Bounds = Bounds {
     connections: 4_096,
-    requests: 250,
+    requests: MAX_STREAMS,
 };
+
+/// Maximum number of streams on one connection. It exceeds the largest `spec.limits.concurrent`, so
+/// that calls which wait for workflows leave room for the results of those workflows.
+pub(super) const MAX_STREAMS: u32 = 1_250;
 
 /// Serves clients that use API keys or port forwarding.
 #[derive(Debug)]

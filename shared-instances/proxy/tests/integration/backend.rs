@@ -11,12 +11,10 @@ use futures::{FutureExt, future::BoxFuture};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::{BodyExt, Full, combinators::BoxBody};
 use hyper::{body::Incoming, service::service_fn};
-use hyper_util::{
-    rt::{TokioExecutor, TokioIo},
-    server::conn::auto::Builder,
-};
+use hyper_util::rt::TokioIo;
 use tokio::{net::TcpListener, sync::Notify};
 use tokio_util::sync::CancellationToken;
+use trilby_net::http2::Windows;
 
 pub(crate) type Reply = Response<BoxBody<Bytes, hyper::Error>>;
 type Handler = Arc<dyn Fn(Request<Incoming>) -> BoxFuture<'static, Reply> + Send + Sync>;
@@ -115,7 +113,7 @@ impl Backend {
             });
             let stopped = self.stopped.clone();
             tokio::spawn(stopped.run_until_cancelled_owned(async move {
-                let builder = Builder::new(TokioExecutor::new());
+                let builder = Windows::streaming(64 << 10, 10_000).server();
                 let _ = builder
                     .serve_connection(TokioIo::new(stream), service)
                     .await;

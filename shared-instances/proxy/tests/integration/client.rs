@@ -6,10 +6,8 @@ use bytes::Bytes;
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use hyper_util::client::legacy::{Client, connect::HttpConnector};
+use trilby_net::http2::Windows;
 
 /// An HTTP version.
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +40,8 @@ impl Caller {
     pub(crate) fn from(to: SocketAddr, http: Http, from: Option<[u8; 4]>) -> Self {
         let mut connector = HttpConnector::new();
         connector.set_local_address(from.map(Into::into));
-        let client = Client::builder(TokioExecutor::new())
+        let client = Windows::CLIENT
+            .client()
             .http2_only(matches!(http, Http::Two))
             .build(connector);
         Self { to, client }

@@ -4,13 +4,14 @@ use bytes::Bytes;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
     sync::Notify,
     task::JoinHandle,
 };
+use trilby_net::http2::Windows;
 use trilby_proxy::server::ConnectionLifetime;
 
 use crate::{
@@ -24,7 +25,7 @@ type Sender = http2::SendRequest<Full<Bytes>>;
 /// Opens an HTTP/2 connection. The returned task finishes when the connection closes.
 async fn connect(to: std::net::SocketAddr) -> (Sender, JoinHandle<hyper::Result<()>>) {
     let stream = TokioIo::new(TcpStream::connect(to).await.unwrap());
-    let handshake = http2::handshake(TokioExecutor::new(), stream).await;
+    let handshake = Windows::CLIENT.client_connection().handshake(stream).await;
     let (sender, connection) = handshake.unwrap();
     (sender, tokio::spawn(connection))
 }

@@ -3,10 +3,8 @@ use std::pin::Pin;
 use futures::{Stream, StreamExt, stream};
 use tokio::{net::TcpListener, sync::mpsc};
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
-use tonic::{
-    Code, Request, Response, Status, Streaming,
-    transport::{Channel, Server},
-};
+use tonic::{Code, Request, Response, Status, Streaming, transport::Channel};
+use trilby_net::http2::Windows;
 use trilby_proto::{
     common::v1::{InvokeRequest, InvokeResponse},
     placement::v1::{
@@ -101,7 +99,8 @@ impl Placement for App {
 pub(crate) async fn app() -> std::net::SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let server = Server::builder()
+    let server = Windows::CLIENT
+        .grpc_server()
         .add_service(AppCallbackServer::new(App))
         .add_service(PlacementServer::new(App));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
@@ -109,7 +108,7 @@ pub(crate) async fn app() -> std::net::SocketAddr {
 }
 
 pub(crate) async fn channel(to: std::net::SocketAddr) -> Channel {
-    let endpoint = Channel::from_shared(format!("http://{to}")).unwrap();
+    let endpoint = trilby_net::http2::endpoint(format!("http://{to}")).unwrap();
     endpoint.connect().await.unwrap()
 }
 

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use trilby_crds::api_key::{BuildingBlock, Limits};
+use trilby_crds::api_key::{BuildingBlock, Limits, Targets};
 use trilby_k8s::Event;
 use trilby_model::shared::key::TokenDigest;
 use trilby_proxy::{
@@ -42,6 +42,7 @@ pub(crate) fn grant(name: &str) -> Grant {
             concurrent: 100,
         },
         building_blocks: BuildingBlock::ALL.into(),
+        targets: Targets::default(),
         actor_types: Arc::default(),
         allow: [].into(),
         receives: true,

@@ -16,6 +16,7 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use trilby_crds::api_key::{Limits, Permission};
+use trilby_faults::RawClient;
 use trilby_proxy_core::keys::Grant;
 
 use crate::{
@@ -291,34 +292,9 @@ async fn concurrent_large_messages_wait_instead_of_failing() {
 /// A Gateway sends the canceled requests of an anonymous client on a connection that keys share.
 #[tokio::test]
 async fn flood_of_canceled_requests_does_not_close_the_connection() {
-    const HEADERS: u8 = 1;
-    const RST_STREAM: u8 = 3;
-    const SETTINGS: u8 = 4;
-    const PING: u8 = 6;
-    const GOAWAY: u8 = 7;
-    let frame = |kind: u8, flags: u8, stream: u32, payload: &[u8]| {
-        let head = [0, 0, u8::try_from(payload.len()).unwrap(), kind, flags];
-        [&head[..], &stream.to_be_bytes(), payload].concat()
-    };
     let (_daprd, proxy, _) = start([grant("key")]).await;
-    let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-    bytes.extend(frame(SETTINGS, 0, 0, &[]));
-    for stream in (1..4_000).step_by(2) {
-        // `POST http:/` from HPACK's static table, and the error code CANCEL.
-        bytes.extend(frame(HEADERS, 4, stream, &[0x83, 0x86, 0x84]));
-        bytes.extend(frame(RST_STREAM, 0, stream, &[0, 0, 0, 8]));
-    }
-    bytes.extend(frame(PING, 0, 0, &[0; 8]));
-    let mut connection = TcpStream::connect(proxy.address).await.unwrap();
-    connection.write_all(&bytes).await.unwrap();
-    let mut head = [0; 9];
-    while head[3] != PING {
-        timeout(DEADLINE, connection.read_exact(&mut head))
-            .await
-            .unwrap()
-            .unwrap();
-        assert_ne!(head[3], GOAWAY);
-        let mut payload = vec![0; u16::from_be_bytes([head[1], head[2]]).into()];
-        connection.read_exact(&mut payload).await.unwrap();
-    }
+    let mut gateway = RawClient::handshake(TcpStream::connect(proxy.address).await.unwrap()).await;
+    timeout(DEADLINE, gateway.cancel_calls("/", 2_000))
+        .await
+        .unwrap();
 }

@@ -19,14 +19,14 @@ use crate::{
     setup::{DEADLINE, ForwarderOptions, Forwarding, forwarder_for, forwarding, until},
 };
 
-async fn proxy(pod: &str, app: HostedApp, forwarding: &Forwarding) -> HostedProxy {
+pub(crate) async fn proxy(pod: &str, app: HostedApp, forwarding: &Forwarding) -> HostedProxy {
     let proxy = HostedProxy::start(pod, unused_address().await, app, forwarding);
     proxy.set_keys([grant("key")]);
     proxy
 }
 
 /// Runs a client until it fails, and returns its error.
-async fn client(server: SocketAddr, app: SocketAddr, replace: bool) -> String {
+pub(crate) async fn client(server: SocketAddr, app: SocketAddr, replace: bool) -> String {
     let variable = |name: &str| match name {
         "DAPR_API_TOKEN" => Some("key".to_owned()),
         _ => Some(format!("http://{server}")),
@@ -44,7 +44,10 @@ async fn client(server: SocketAddr, app: SocketAddr, replace: bool) -> String {
 }
 
 /// Runs `test` while `client` runs. The client is dropped afterward, as if it were killed.
-async fn while_connected(client: impl Future<Output = String>, test: impl Future<Output = ()>) {
+pub(crate) async fn while_connected(
+    client: impl Future<Output = String>,
+    test: impl Future<Output = ()>,
+) {
     tokio::select! {
         error = client => unreachable!("the client failed: {error}"),
         () = test => {}

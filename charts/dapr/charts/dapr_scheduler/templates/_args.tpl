@@ -74,8 +74,6 @@ than an argument, which every user who can read pods can see. */}}
 {{- /* Renders the arguments for the per-namespace limits. */}}
 {{- define "scheduler.limitArgs" -}}
 - --tenant-limits={{ .tenantLimits.enabled }}
-{{- range $limit := list "spaceQuota" "writeRate" }}
-{{- $value := get $.tenantLimits $limit }}
-- --namespace-{{ kebabcase $limit }}={{ kindIs "string" $value | ternary $value (int64 $value) }}
-{{- end }}
+{{- $quota := .tenantLimits.spaceQuota }}
+- --namespace-space-quota={{ kindIs "string" $quota | ternary $quota (int64 $quota) }}
 {{- end }}

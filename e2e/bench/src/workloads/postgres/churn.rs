@@ -6,7 +6,7 @@ use std::{cell::Cell, convert::Infallible, ops::Range, path::Path, pin::pin, tim
 use anyhow::{Context, Result, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, interval, sleep_until};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use trilby_cluster::{
     Postgres, Progress,
     trend::{Tolerance, Trend},
@@ -129,7 +129,7 @@ fn stored_job(number: u64) -> (String, Job) {
 
 impl App {
     async fn connect(port: u16) -> Result<Self> {
-        let endpoint = Endpoint::from_shared(format!("http://127.0.0.1:{port}"))?;
+        let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{port}"))?;
         let channel = endpoint.timeout(poll::DEADLINE).connect().await?;
         Ok(Self {
             client: SchedulerClient::new(channel),

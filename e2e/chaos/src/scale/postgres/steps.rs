@@ -4,7 +4,6 @@ use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout_at};
-use tonic::transport::Endpoint;
 use trilby_proto::backup::v1::{BeginRequest, ImportRequest, Job, restores_client::RestoresClient};
 
 use crate::{
@@ -57,7 +56,7 @@ pub(super) async fn import(
     jobs: impl Iterator<Item = Result<Job>>,
 ) -> Result<()> {
     let socket = cluster.testbed.admin_socket(FIRST_REPLICA);
-    let endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()))?;
+    let endpoint = trilby_net::http2::endpoint(format!("unix://{}", socket.display()))?;
     let mut client = RestoresClient::new(endpoint.connect().await?);
     let begin = BeginRequest {
         source: "the scale benchmark".into(),

@@ -40,9 +40,12 @@ fn key_calls_but_cannot_host_the_actors_of_another_app() {
             key.assert_denied(&Request::dapr(method, field(1, VICTIM)), "spec.actorTypes");
         }
         let call = Request::http("PUT", "/v1.0/actors/counter/7/method/increment");
-        wait_for_response(&key, &call, " 200");
+        key.assert_denied(&call, "add counter to spec.targets.actorTypes");
+        let caller = Client::with_key(apps, "caller", "outside", "--call-actors counter");
+        wait_for_response(&caller, &call, " 200");
+        caller.assert_denied(&hosting([VICTIM.to_owned()]), "spec.actorTypes");
         let reminder = Request::http("PUT", "/v1.0/actors/counter/7/method/remind%2Fdaily");
-        key.assert_denied(&reminder, "slash");
+        caller.assert_denied(&reminder, "slash");
 
         let host = Client::with_key(apps, "host", "host", "--receive grpc --actor-types own");
         wait_for_response(&host, &hosting(["own".to_owned()]), "grpc-status: 0");
@@ -116,13 +119,30 @@ fn key_cannot_touch_the_workflows_of_another_app() {
         let child = field(2, [field(3, ""), field(9, field(2, "back"))].concat());
         let result = Request::grpc("/TaskHubSidecarService/CompleteOrchestratorTask", child);
         key.assert_denied(&result, "add CrossAppWorkflows to spec.allow");
+        let rerun = Request::grpc(
+            "/TaskHubSidecarService/RerunWorkflowFromEvent",
+            field(1, "7"),
+        );
+        key.assert_denied(&rerun, "add CrossAppWorkflows to spec.allow");
     });
 }
 
 #[test]
-fn key_cannot_forge_the_caller_or_call_the_internal_api() {
+fn key_reaches_only_its_targets_and_cannot_pose_as_daprd_or_another_caller() {
     with_apps(|_, apps| {
-        let key = Client::with_key(apps, "key", "outside", "");
+        let invoke = |path| Request::get(&format!("/v1.0/invoke/back/method/{path}"));
+        let default = Client::with_key(apps, "default", "outside", "");
+        default.assert_denied(&invoke("hello"), "add back to spec.targets.apps");
+        let confined = Client::with_key(apps, "confined", "outside", "--invoke back/hello");
+        confined.assert_gets(&invoke("hello"), "back-");
+        confined.assert_denied(&invoke("headers"), "pathPrefixes of back");
+
+        let key = Client::with_key(apps, "key", "outside", "--invoke back");
+        let pods = Client::of_pods(apps, "outside", 3500);
+        for path in ["dapr/config", "/dapr//config", "%64apr%2Fconfig"] {
+            pods.assert_gets(&invoke(path), VICTIM);
+            key.assert_denied(&invoke(path), "daprd delivers calls there");
+        }
         let forged =
             Request::get("/v1.0/invoke/back/method/headers").header("Dapr-Caller-App-Id: admin");
         let seen = key.assert_gets(&forged, "dapr-caller-app-id=outside");
@@ -192,7 +212,7 @@ fn key_needs_a_permission_to_invoke_the_pods_of_its_app() {
         let event = Request::http("POST", "/v1.0/invoke/cart/method/events");
         key.assert_denied(&event, "add OwnApp to spec.allow");
 
-        let trusted = Client::with_key(apps, "trusted", "cart", "--allow OwnApp");
+        let trusted = Client::with_key(apps, "trusted", "cart", "--invoke cart --allow OwnApp");
         let headers = Request::get("/v1.0/invoke/cart/method/headers");
         wait_for_response(&trusted, &headers, "dapr-api-token=");
     });

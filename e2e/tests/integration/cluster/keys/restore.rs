@@ -27,7 +27,7 @@ fn restored_namespace_works_with_its_old_token() {
             apps.kube.run(&["get", "shared/shop"]).is_ok()
         });
         patch_spec(apps, "shared/shop", &json!({"podLabels": {"team": "blue"}}));
-        let key = Client::with_key(apps, "ci", "shop", "--allow OwnApp");
+        let key = Client::with_key(apps, "ci", "shop", "--invoke shop --allow OwnApp");
         let expiry = field(apps, "apikey/ci", ".status.expiresAt");
         let backup = save(apps);
 

@@ -25,8 +25,9 @@ type Spelling = (Request, &'static str);
 #[test]
 fn restricted_targets_are_denied_in_every_spelling_until_the_key_is_revoked() {
     with_apps(|_, apps| {
-        let plain = &Client::with_key(apps, "plain", "outside", "");
-        let allow = "--allow Urls --allow OtherNamespaces --allow KubernetesSecrets";
+        let plain = &Client::with_key(apps, "plain", "outside", "--invoke back");
+        let allow = "--invoke back,back.elsewhere --allow Urls --allow OtherNamespaces \
+                     --allow KubernetesSecrets";
         let full = &Client::with_key(apps, "full", "outside", allow);
         let pods = &Client::of_pods(apps, "outside", 3500);
         thread::scope(|scope| {

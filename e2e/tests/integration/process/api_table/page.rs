@@ -70,14 +70,18 @@ fn condition(rule: Rule) -> String {
         }
         Rule::Refused(reason) => return format!("Each of these calls {reason}:"),
         Rule::Invocation => {
-            "Allowed for the other apps and the HTTPEndpoints of the namespace. Other targets need \
-             `OwnApp`,\n`OtherNamespaces` or `Urls` in `spec.allow`:"
+            "Needs the app or the HTTPEndpoint in `spec.targets.apps`, and the path in its `pathPrefixes` if\n\
+             it has any. The key's own app, another namespace and a URL need `OwnApp`, `OtherNamespaces` or\n\
+             `Urls` in `spec.allow`. The paths on which daprd calls an app are refused:"
         }
+        Rule::Publish => "Allowed, unless the event is `null` and claims to be a CloudEvent:",
+        Rule::BulkPublish => "Allowed, unless one of the events is such a `null`:",
         Rule::SecretStore => {
             "Allowed. The store `kubernetes` needs `KubernetesSecrets` in `spec.allow`:"
         }
         Rule::ActorCall => {
-            "Allowed, unless the type starts with `dapr.internal`, or the ID or the method has a slash:"
+            "Needs the actor type in `spec.targets.actorTypes` or `spec.actorTypes`. The ID and the method\n\
+             must have no slash, and gRPC metadata must not name the caller or another path:"
         }
         Rule::HostedActor => "Needs the actor type in `spec.actorTypes`:",
         Rule::ActorHost => "Needs `spec.receive`, and each actor type in `spec.actorTypes`:",
@@ -85,9 +89,17 @@ fn condition(rule: Rule) -> String {
         Rule::Workflow { .. } => {
             "Allowed, unless the request has a field or a query parameter that Dapr 1.18 lacks:"
         }
+        Rule::WorkflowStart { .. } => {
+            "The same applies here, and the `traceparent` must have flags:"
+        }
+        Rule::Rerun { .. } => {
+            "Needs `CrossAppWorkflows` in `spec.allow`, because the repeated step may run in another app:"
+        }
         Rule::WorkflowResult => {
-            "Allowed. A result with work for another app needs `CrossAppWorkflows` in `spec.allow`, and\n\
-             `OtherNamespaces` too if that app is in another namespace. The action `sendEvent` is refused:"
+            "Allowed. A result with work for another app needs that app in `spec.targets.apps`,\n\
+             `CrossAppWorkflows` in `spec.allow`, and `OtherNamespaces` too if the app is in another\n\
+             namespace. The proxy refuses what no SDK sends: the action `sendEvent`, an empty action, an\n\
+             invalid final status, and a carried-over event that is not a raised event:"
         }
     };
     text.to_owned()

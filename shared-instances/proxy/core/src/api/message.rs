@@ -6,13 +6,15 @@
 
 use std::ops::RangeInclusive;
 
+use http::{HeaderName, header::CONNECTION};
 use prost::{
     DecodeError, Message,
     encoding::{DecodeContext, WireType, decode_key, skip_field},
 };
+use trilby_crds::api_key::Permission;
 
 use super::{
-    operation::Operation,
+    operation::{Invocation, Operation},
     refusal::Refusal,
     table::Rule,
     target::{self, Target},
@@ -25,12 +27,20 @@ pub const GRPC_PREFIX_BYTES: usize = 5;
 /// bytes in a message, but many more in memory.
 const MAX_ELEMENTS: usize = 100_000;
 
-/// A request whose first field is an invocation target, a secret store or an actor type.
-/// The key of a map entry has the same number.
+/// A message whose first field is a method, a secret store, an actor type or a `traceparent`. The key
+/// of a map entry has the same number.
 #[derive(Message)]
 struct Named {
     #[prost(string, tag = "1")]
     name: String,
+}
+
+#[derive(Message)]
+struct InvokeService {
+    #[prost(string, tag = "1")]
+    target: String,
+    #[prost(message, optional, tag = "3")]
+    method: Option<Named>,
 }
 
 #[derive(Message)]
@@ -41,6 +51,22 @@ struct InvokeActor {
     id: String,
     #[prost(string, tag = "3")]
     method: String,
+}
+
+#[derive(Message)]
+struct Event {
+    #[prost(bytes, tag = "3")]
+    data: Vec<u8>,
+    #[prost(string, tag = "4")]
+    content_type: String,
+}
+
+#[derive(Message)]
+struct BulkEntry {
+    #[prost(bytes, tag = "2")]
+    data: Vec<u8>,
+    #[prost(string, tag = "3")]
+    content_type: String,
 }
 
 #[derive(Message)]
@@ -96,13 +122,23 @@ impl Rule {
     pub fn read(self, message: &[u8]) -> Result<Operation, Refusal> {
         let name = || Named::decode(message).map(|named| named.name);
         match self {
-            Self::Invocation => Ok(Operation::Invoke(vec![Target::parse(&name()?)?])),
+            Self::Invocation => invocation(message),
+            Self::Publish => publication(message),
+            Self::BulkPublish => bulk_publication(message),
             Self::SecretStore => Ok(Operation::secret_store(&name()?)),
             Self::HostedActor => Ok(Operation::UseActorType(name()?)),
             Self::ActorCall => actor_call(message),
             Self::ActorHost => hosted_types(message).map(Operation::HostActors),
             Self::Workflow { last_field } => {
                 check_fields(message, |number| number <= last_field).map(|()| Operation::Plain)
+            }
+            Self::WorkflowStart { last_field } => {
+                check_fields(message, |number| number <= last_field)?;
+                check_trace_context(message).map(|()| Operation::Plain)
+            }
+            Self::Rerun { last_field } => {
+                check_fields(message, |number| number <= last_field)?;
+                Ok(Operation::Privileged(Permission::CrossAppWorkflows))
             }
             Self::WorkflowResult => workflow_targets(message).map(Operation::RouteWorkflow),
             Self::Allowed | Self::Needs(_) | Self::Refused(_) | Self::Delivery => {
@@ -127,6 +163,51 @@ impl From<DecodeError> for Refusal {
     fn from(_: DecodeError) -> Self {
         Self::Unreadable
     }
+}
+
+fn invocation(message: &[u8]) -> Result<Operation, Refusal> {
+    let call = InvokeService::decode(message)?;
+    let method = call.method.unwrap_or_default().name;
+    Ok(Operation::Invoke(vec![Invocation::parse(
+        &call.target,
+        &method,
+    )?]))
+}
+
+fn publication(message: &[u8]) -> Result<Operation, Refusal> {
+    let event = Event::decode(message)?;
+    check_event(&event.data, &event.content_type)?;
+    Ok(Operation::Plain)
+}
+
+fn bulk_publication(message: &[u8]) -> Result<Operation, Refusal> {
+    const ENTRIES: u32 = 3;
+    for entry in nested(message, ENTRIES) {
+        let entry = BulkEntry::decode(entry?)?;
+        check_event(&entry.data, &entry.content_type)?;
+    }
+    Ok(Operation::Plain)
+}
+
+/// daprd panics on a `CloudEvent` that is JSON's `null`, and ignores any text after it
+/// (components-contrib: `pubsub/envelope.go`). Only its HTTP server recovers from a panic.
+fn check_event(data: &[u8], content_type: &str) -> Result<(), Refusal> {
+    let is_null = data.trim_ascii_start().starts_with(b"null");
+    if is_null && content_type.to_lowercase().contains("cloudevents+json") {
+        return Err(Refusal::Forbidden("publishes null as a CloudEvent"));
+    }
+    Ok(())
+}
+
+/// daprd panics on a `traceparent` with empty flags (workflow engine: `api/helpers/tracing.go`).
+fn check_trace_context(start: &[u8]) -> Result<(), Refusal> {
+    const TRACE_CONTEXT: u32 = 9;
+    for context in nested(start, TRACE_CONTEXT) {
+        if Named::decode(context?)?.name.ends_with('-') {
+            return Err(Refusal::Forbidden("has a traceparent without flags"));
+        }
+    }
+    Ok(())
 }
 
 fn hosted_types(message: &[u8]) -> Result<Vec<String>, Refusal> {
@@ -156,8 +237,12 @@ fn actor_call(message: &[u8]) -> Result<Operation, Refusal> {
     const METADATA: u32 = 5;
     for entry in nested(message, METADATA) {
         // daprd turns the metadata into headers, and removes only lowercase names of the caller.
-        if target::names_caller(&Named::decode(entry?)?.name) {
-            return Err(Refusal::Forbidden("names its own caller"));
+        // Go would convert some letters outside ASCII to those of a forged name.
+        let name = HeaderName::try_from(Named::decode(entry?)?.name);
+        let name =
+            name.map_err(|_| Refusal::Forbidden("has metadata that is not a valid header"))?;
+        if target::is_forged(&name) || name == CONNECTION {
+            return Err(Refusal::Forbidden("names its own caller or path"));
         }
     }
     let call = InvokeActor::decode(message)?;

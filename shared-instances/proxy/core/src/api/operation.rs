@@ -2,7 +2,11 @@
 
 use trilby_crds::api_key::Permission;
 
-use super::{refusal::Refusal, target::Target};
+use super::{
+    path::{AppPath, is_one_segment},
+    refusal::Refusal,
+    target::Target,
+};
 
 /// What a call does, as far as the rights of a key depend on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -10,7 +14,9 @@ pub enum Operation {
     /// Nothing that needs more than the building block.
     Plain,
     /// Invokes one of these targets. A request can name several, of which daprd picks one.
-    Invoke(Vec<Target>),
+    Invoke(Vec<Invocation>),
+    /// Calls a method of an actor of this type.
+    CallActor(String),
     /// Something that always needs this permission.
     Privileged(Permission),
     /// Uses the state, timers or reminders of this actor type.
@@ -22,6 +28,17 @@ pub enum Operation {
     /// Sends work of a workflow to these apps.
     RouteWorkflow(Vec<Target>),
 }
+
+/// One target of an invocation, with the path that it would receive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Invocation {
+    /// The receiver.
+    pub target: Target,
+    /// `None` if the target is a URL, whose paths have no meaning to daprd.
+    pub path: Option<AppPath>,
+}
+
+// === impl Operation ===
 
 impl Operation {
     pub(super) fn secret_store(name: &str) -> Self {
@@ -39,18 +56,24 @@ impl Operation {
         if actor_type.to_ascii_lowercase().starts_with("dapr.internal") {
             return Err(Refusal::Forbidden("is for an internal actor of a workflow"));
         }
-        if [id, method]
-            .into_iter()
-            .any(|name| name.contains('/') || has_encoded_slash(name))
-        {
+        if !(is_one_segment(id) && is_one_segment(method)) {
             return Err(Refusal::Forbidden(
-                "has a slash in the actor's ID or method",
+                "has a slash or a dot segment in the actor's ID or method",
             ));
         }
-        Ok(Self::Plain)
+        Ok(Self::CallActor(actor_type.to_owned()))
     }
 }
 
-pub(super) fn has_encoded_slash(text: &str) -> bool {
-    text.contains("%2F") || text.contains("%2f")
+// === impl Invocation ===
+
+impl Invocation {
+    pub(super) fn parse(target: &str, path: &str) -> Result<Self, Refusal> {
+        let target = Target::parse(target)?;
+        let path = match target {
+            Target::App { .. } => Some(AppPath::parse(path)?),
+            Target::Url => None,
+        };
+        Ok(Self { target, path })
+    }
 }

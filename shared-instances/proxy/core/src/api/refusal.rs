@@ -21,6 +21,11 @@ pub enum Refusal {
         "with an API key, a path must have no dot segments, and must be percent-encoded if it contains %2F"
     )]
     AmbiguousPath,
+    /// The path is one on which daprd calls an app.
+    #[error(
+        "no API key may invoke a path below /dapr/, /actors/, /job/ or /configuration/<store>/, because daprd delivers calls there"
+    )]
+    DaprdRoute,
     /// The target is neither an app nor a URL.
     #[error(
         "the target must be an app ID, <app ID>.<namespace>, or a URL that starts with http:// or https://"

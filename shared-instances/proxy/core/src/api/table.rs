@@ -40,11 +40,15 @@ pub enum Rule {
     Needs(Permission),
     /// No key may make the call. The value completes the sentence "This call ...".
     Refused(&'static str),
-    /// A permission that depends on the target.
+    /// The app and the path in `spec.targets`, and a permission that depends on the target.
     Invocation,
+    /// Nothing, but the event must not be one that makes daprd panic.
+    Publish,
+    /// As [`Self::Publish`], for each event.
+    BulkPublish,
     /// A permission if the store is daprd's built-in one.
     SecretStore,
-    /// Nothing, but the call must be for a method of an app's actor.
+    /// The actor type in `spec.targets` or `spec.actorTypes`. The call must be for a method.
     ActorCall,
     /// The actor type in `spec.actorTypes`.
     HostedActor,
@@ -58,7 +62,19 @@ pub enum Rule {
         /// Highest field number of the gRPC request.
         last_field: u32,
     },
-    /// A permission if the result of a workflow step has work for another app.
+    /// As [`Self::Workflow`], and the trace context must not be one that makes daprd panic.
+    WorkflowStart {
+        /// Highest field number of the gRPC request.
+        last_field: u32,
+    },
+    /// The permission `CrossAppWorkflows`. daprd repeats a step in the app that ran it before, with
+    /// the request's input, and the request does not name that app (Dapr:
+    /// `pkg/actors/targets/workflow/orchestrator/fork/fork.go`).
+    Rerun {
+        /// Highest field number of the gRPC request.
+        last_field: u32,
+    },
+    /// A permission and the app in `spec.targets`, if a step's result has work for another app.
     WorkflowResult,
 }
 
@@ -106,7 +122,9 @@ pub const TABLE: &[Entry] = &[
         .grpc(DAPR, &["TryLockAlpha1", "UnlockAlpha1"]),
     Entry::of(PubSub, Rule::Allowed)
         .http(&["POST|PUT /v1.0/publish/{pubsub}/*", "POST|PUT /v1.0|v1.0-alpha1/publish/bulk/{pubsub}/*"])
-        .grpc(DAPR, &["PublishEvent", "BulkPublishEvent", "BulkPublishEventAlpha1", "SubscribeTopicEventsAlpha1"]),
+        .grpc(DAPR, &["SubscribeTopicEventsAlpha1"]),
+    Entry::of(PubSub, Rule::Publish).grpc(DAPR, &["PublishEvent"]),
+    Entry::of(PubSub, Rule::BulkPublish).grpc(DAPR, &["BulkPublishEvent", "BulkPublishEventAlpha1"]),
     Entry::of(Secrets, Rule::SecretStore)
         .http(&["GET /v1.0/secrets/{store}/{key}", "GET /v1.0/secrets/{store}/bulk"])
         .grpc(DAPR, &["GetSecret", "GetBulkSecret"]),
@@ -135,9 +153,9 @@ pub const TABLE: &[Entry] = &[
     Entry::workflow(2).grpc(TASK_HUB, &["GetInstance", "ListInstanceIDs", "WaitForInstanceStart", "WaitForInstanceCompletion", "SuspendInstance", "ResumeInstance"]),
     Entry::workflow(3).grpc(TASK_HUB, &["RaiseEvent", "TerminateInstance"]),
     Entry::workflow(4).grpc(TASK_HUB, &["PurgeInstances"]),
-    Entry::workflow(6).grpc(TASK_HUB, &["RerunWorkflowFromEvent"]),
+    Entry::of(Workflows, Rule::Rerun { last_field: 6 }).grpc(TASK_HUB, &["RerunWorkflowFromEvent"]),
     // Field 10, `enforceUniqueInstanceId`, is new in Dapr 1.19 and names no other app.
-    Entry::workflow(10).grpc(TASK_HUB, &["StartInstance"]),
+    Entry::of(Workflows, Rule::WorkflowStart { last_field: 10 }).grpc(TASK_HUB, &["StartInstance"]),
     Entry::of(Workflows, Rule::Allowed).grpc(TASK_HUB, &["Hello", "GetWorkItems", "CompleteActivityTask"]),
     Entry::of(Workflows, Rule::WorkflowResult).grpc(TASK_HUB, &["CompleteWorkflowTask", "CompleteOrchestratorTask"]),
     Entry::refused("stores data in daprd's memory without a limit")

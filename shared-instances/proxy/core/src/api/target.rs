@@ -7,8 +7,7 @@ use base64::{
     Engine, alphabet,
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
-use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
-use percent_encoding::percent_decode_str;
+use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION};
 
 use super::refusal::Refusal;
 
@@ -22,6 +21,16 @@ const CALLEE_APP_ID: &str = "dapr-callee-app-id";
 pub(crate) const CALLER_APP_ID: &str = "dapr-caller-app-id";
 /// Header in which daprd sends the caller's namespace (Dapr: `pkg/messaging/v1/util.go`).
 const CALLER_NAMESPACE: &str = "dapr-caller-namespace";
+/// Headers with which a reverse proxy changes the path that a web server routes. Gunicorn, for example,
+/// accepts `SCRIPT_NAME` from a client on loopback, such as daprd.
+const PATH_HEADERS: [&str; 6] = [
+    "path-info",
+    "script-name",
+    "x-forwarded-prefix",
+    "x-original-url",
+    "x-rewrite-url",
+    "x-script-name",
+];
 
 /// A Base64 decoder that accepts at least the inputs that Go's standard decoder accepts.
 const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -61,17 +70,26 @@ impl Target {
     }
 }
 
-/// Returns the targets in the headers and the path (Dapr: `pkg/api/http/directmessaging.go`).
-pub(crate) fn named(path: &str, headers: &HeaderMap) -> impl Iterator<Item = String> {
+/// Returns the targets in the headers (Dapr: `pkg/api/http/directmessaging.go`).
+pub(crate) fn in_headers(headers: &HeaderMap) -> impl Iterator<Item = String> {
     let values = |name| headers.get_all(name).iter().map(HeaderValue::as_bytes);
     let named = values(TARGET_APP_ID).chain(values(CALLEE_APP_ID));
     let basic = values(AUTHORIZATION.as_str()).filter_map(basic_auth_target);
     named
         .map(<[u8]>::to_vec)
         .chain(basic)
-        .chain(path_target(path))
         .filter(|name| !name.is_empty())
         .map(|name| String::from_utf8_lossy(&name).into_owned())
+}
+
+/// Returns the target and the method in `/v1.0/invoke/<target>/method/<method>`. daprd reads them from
+/// the decoded path without resolving dot segments (Dapr: `pkg/api/http/directmessaging.go`).
+pub(crate) fn in_path(decoded: &str) -> Option<(&str, &str)> {
+    let mut rest = decoded.trim_start_matches('/');
+    for prefix in ["v1.0/", "invoke/"] {
+        rest = rest.strip_prefix(prefix)?.trim_start_matches('/');
+    }
+    rest.split_once("/method/")
 }
 
 /// Removes the headers that name a target.
@@ -84,20 +102,22 @@ pub(super) fn remove_targets(headers: &mut HeaderMap) {
     }
 }
 
-/// Removes the headers that name the caller. daprd would add its own values next to them.
-pub(super) fn remove_caller(headers: &mut HeaderMap) {
-    let forged = headers.keys().filter(|name| names_caller(name.as_str()));
+/// Removes the headers that name the caller, or replace the path. daprd would pass them on to the app.
+pub(super) fn remove_forged(headers: &mut HeaderMap) {
+    let forged = headers.keys().filter(|name| is_forged(name));
     let forged: Vec<_> = forged.cloned().collect();
     for name in forged {
         headers.remove(name);
     }
 }
 
-/// Returns true if an app could take a header for one that names its caller. Many web servers treat
-/// an underscore as a hyphen, and gRPC gateways strip a prefix.
-pub(super) fn names_caller(header: &str) -> bool {
-    let name = header.to_lowercase().replace('_', "-");
-    name.contains(CALLER_APP_ID) || name.contains(CALLER_NAMESPACE)
+/// Returns true if an app could take a header for one that names its caller or its path. Many web
+/// servers treat an underscore as a hyphen, and gRPC gateways strip a prefix.
+pub(super) fn is_forged(header: &HeaderName) -> bool {
+    let name = header.as_str().replace('_', "-");
+    name.contains(CALLER_APP_ID)
+        || name.contains(CALLER_NAMESPACE)
+        || PATH_HEADERS.contains(&&*name)
 }
 
 /// Returns the password of Basic credentials whose user name is [`TARGET_APP_ID`].
@@ -108,18 +128,6 @@ fn basic_auth_target(value: &[u8]) -> Option<Vec<u8>> {
     let password = password.strip_prefix(b":")?;
     let is_target = user.eq_ignore_ascii_case(TARGET_APP_ID.as_bytes());
     is_target.then(|| password.to_vec())
-}
-
-/// Returns the target in `/v1.0/invoke/<target>/method/...`. daprd reads the target from the decoded
-/// path without resolving dot segments (Dapr: `pkg/api/http/directmessaging.go`).
-fn path_target(path: &str) -> Option<Vec<u8>> {
-    let decoded = percent_decode_str(path).decode_utf8_lossy();
-    let mut rest = decoded.trim_start_matches('/');
-    for prefix in ["v1.0/", "invoke/"] {
-        rest = rest.strip_prefix(prefix)?.trim_start_matches('/');
-    }
-    let (target, _method) = rest.split_once("/method/")?;
-    Some(target.into())
 }
 
 /// Returns true if `name` has no character that could change the meaning of an address.

@@ -98,6 +98,29 @@ fn grant(spec: &Value) -> Grant {
     Grant::of(&serde_json::from_value::<ApiKey>(key).unwrap()).unwrap()
 }
 
+/// Returns the apps and actor types that the requests in these tests name.
+fn targets() -> Value {
+    let apps = [
+        "cart",
+        "billing",
+        "orders",
+        "Orders",
+        "a.bank",
+        "ab.bank",
+        "orders.bank",
+    ];
+    json!({"apps": apps.map(|id| json!({"id": id})), "actorTypes": ["cart"]})
+}
+
+/// Returns an invocation of the app `cart` through the gRPC method `InvokeService`.
+fn invoking(method: &str) -> Request {
+    grpc(
+        DAPR,
+        "InvokeService",
+        &[field(1, "cart"), field(3, field(1, method))],
+    )
+}
+
 impl Request {
     fn check(&self, spec: &Value) -> Result<(), Denied> {
         let grant = &grant(spec);
@@ -152,6 +175,7 @@ impl Request {
 #[case(http("POST /events", "dapr-app-id: Orders.shop"), OwnApp)]
 #[case(proxied("/a.B/C", "dapr-app-id: orders.bank"), OwnApp)]
 #[case(routed(&[field(2, "billing")]), CrossAppWorkflows)]
+#[case(grpc(TASK_HUB, "RerunWorkflowFromEvent", &[field(1, "7")]), CrossAppWorkflows)]
 #[case(
     http("POST /v1.0-alpha1/state/store/query", ""),
     Permission::StateQueries
@@ -163,10 +187,11 @@ fn needs_permission(#[case] request: Request, #[case] needed: Permission) {
         .filter(|other| *other != needed)
         .collect();
     assert_eq!(
-        request.check(&json!({"allow": others})),
+        request.check(&json!({"targets": targets(), "allow": others})),
         Err(Denied::Permission(needed))
     );
-    assert_eq!(request.check(&json!({"allow": Permission::ALL})), Ok(()));
+    let spec = json!({"targets": targets(), "allow": Permission::ALL});
+    assert_eq!(request.check(&spec), Ok(()));
 }
 
 #[rstest]
@@ -193,6 +218,8 @@ fn needs_permission(#[case] request: Request, #[case] needed: Permission) {
     BuildingBlock::State
 )]
 #[case(http("POST /v1.0/publish/broker/orders/eu", ""), BuildingBlock::PubSub)]
+#[case(grpc(DAPR, "PublishEvent", &[field(3, "null"), field(4, "application/json")]), BuildingBlock::PubSub)]
+#[case(grpc(DAPR, "InvokeActor", &[field(1, "cart"), field(5, field(1, "X-Tenant"))]), BuildingBlock::Actors)]
 #[case(http("PUT /v1.0/actors/cart/7/method/add", ""), BuildingBlock::Actors)]
 #[case(
     http("POST /v1.0/workflows/dapr/order/start?instanceID=7", ""),
@@ -201,13 +228,130 @@ fn needs_permission(#[case] request: Request, #[case] needed: Permission) {
 #[case(grpc(TASK_HUB, "TerminateInstance", &[field(1, "7"), field(2, "")]), BuildingBlock::Workflows)]
 #[case(grpc(TASK_HUB, "StartInstance", &[field(1, "7"), field(10, "")]), BuildingBlock::Workflows)]
 #[case(routed(&[field(1, "anything"), field(2, "orders")]), BuildingBlock::Workflows)]
+#[case(grpc(TASK_HUB, "StartInstance", &[field(9, field(1, "00-1-2-01"))]), BuildingBlock::Workflows)]
 #[case(continuing(&[field(17, "")]), BuildingBlock::Workflows)]
-fn needs_only_its_building_block(#[case] request: Request, #[case] block: BuildingBlock) {
+fn needs_only_its_target_and_building_block(
+    #[case] request: Request,
+    #[case] block: BuildingBlock,
+) {
     assert_eq!(request.call.label(), block.as_str());
-    assert_eq!(request.check(&json!({})), Ok(()));
-    assert_eq!(request.check(&json!({"buildingBlocks": [block]})), Ok(()));
-    let denied = request.check(&json!({"buildingBlocks": []}));
-    assert_eq!(denied, Err(Denied::BuildingBlock(block)));
+    let check = |blocks| request.check(&json!({"targets": targets(), "buildingBlocks": blocks}));
+    assert_eq!(check(Value::Null), Ok(()));
+    assert_eq!(check(json!([block])), Ok(()));
+    assert_eq!(check(json!([])), Err(Denied::BuildingBlock(block)));
+    let has_target = matches!(block, BuildingBlock::Invoke | BuildingBlock::Actors);
+    assert_eq!(request.check(&json!({})).is_err(), has_target);
+}
+
+#[rstest]
+#[case(http("GET /v1.0/invoke/stock/method/x", ""), "stock")]
+#[case(http("GET /v1.0/invoke/stock/method/x", "dapr-app-id: cart"), "stock")]
+#[case(http("GET /x", "dapr-app-id: cart.bank"), "cart.bank")]
+#[case(http("GET /x", "dapr-app-id: a"), "a")]
+#[case(
+    proxied("/a.B/C", "dapr-app-id: cart\ndapr-callee-app-id: stock"),
+    "stock"
+)]
+#[case(grpc(DAPR, "InvokeService", &[field(1, "cart"), field(1, "stock")]), "stock")]
+#[case(routed(&[field(2, "stock")]), "stock")]
+fn needs_the_app(#[case] request: Request, #[case] app: &str) {
+    let mut spec = json!({"targets": targets(), "allow": Permission::ALL});
+    assert_eq!(request.check(&spec), Err(Denied::App(app.to_owned())));
+    spec["targets"]["apps"]
+        .as_array_mut()
+        .unwrap()
+        .push(json!({"id": app}));
+    assert_eq!(request.check(&spec), Ok(()));
+}
+
+#[rstest]
+#[case(http("PUT /v1.0/actors/basket/7/method/add", ""))]
+#[case(grpc(DAPR, "InvokeActor", &[field(1, "cart"), field(1, "basket")]))]
+fn call_needs_the_actor_type(#[case] request: Request) {
+    let denied = request.check(&json!({"targets": targets()}));
+    assert_eq!(denied, Err(Denied::ActorCall("basket".to_owned())));
+    let types = json!({"actorTypes": ["basket"]});
+    assert_eq!(request.check(&types), Ok(()));
+    assert_eq!(request.check(&json!({"targets": types})), Ok(()));
+}
+
+/// Returns each way to invoke a path of the app `cart`.
+fn invocations(path: &str) -> [Request; 4] {
+    [
+        http(&format!("PUT /v1.0/invoke/cart/method/{path}"), ""),
+        http(&format!("PUT /{path}"), "dapr-app-id: cart"),
+        http(
+            &format!("PUT /{path}"),
+            "authorization: Basic ZGFwci1hcHAtaWQ6Y2FydA==",
+        ),
+        invoking(path),
+    ]
+}
+
+#[rstest]
+#[case("dapr/subscribe")]
+#[case("dapr/config")]
+#[case("job/nightly")]
+#[case("actors/account/42")]
+#[case("actors/account/42/method/timer/t")]
+#[case("configuration/store/key")]
+#[case("//JOB//nightly")]
+#[case("%6Aob%2Fnightly")]
+#[case("%256Aob%252Fnightly")]
+#[case("job%5Cnightly")]
+#[case("job;a=b/nightly")]
+#[case(";/job/nightly")]
+#[case("job%20/nightly")]
+#[case("actor%C5%BF/account/42")]
+#[case("x/%252E%252E/job/nightly")]
+#[case("x/..;/job/nightly")]
+#[case("x/..%3F/job/nightly")]
+#[case("conf%C4%B0guration/store/key")]
+#[case("x%2F..%2Fjob/nightly")]
+#[case("%2525252525256Aob/nightly")]
+fn no_key_reaches_a_route_of_daprd(#[case] path: &str) {
+    for request in invocations(path) {
+        let checked = request.check(&json!({"targets": targets(), "allow": Permission::ALL}));
+        let refusals = [Refusal::DaprdRoute, Refusal::AmbiguousPath];
+        assert!(
+            matches!(checked, Err(Denied::Refused(refusal)) if refusals.contains(&refusal)),
+            "{checked:?}"
+        );
+    }
+}
+
+#[rstest]
+#[case("jobs/7", true)]
+#[case("job", true)]
+#[case("actors", true)]
+#[case("configuration/theme", true)]
+#[case("invoices", true)]
+#[case("invoices/job/100%25", true)]
+#[case("api/v1/a;b", true)]
+#[case("invoices-old", false)]
+#[case("Invoices", false)]
+#[case("api", false)]
+#[case("events", false)]
+#[case("", false)]
+fn prefixes_match_whole_segments(#[case] path: &str, #[case] is_allowed: bool) {
+    let prefixes = [
+        "/invoices",
+        "/api/v1/",
+        "/jobs",
+        "/job",
+        "/actors",
+        "/configuration",
+    ];
+    let spec = json!({"targets": {"apps": [{"id": "cart", "pathPrefixes": prefixes}]}});
+    let expected = if is_allowed {
+        Ok(())
+    } else {
+        Err(Denied::Path("cart".to_owned()))
+    };
+    for request in invocations(path) {
+        assert_eq!(request.check(&spec), expected);
+        assert_eq!(request.check(&json!({"targets": targets()})), Ok(()));
+    }
 }
 
 #[rstest]
@@ -240,6 +384,16 @@ fn needs_only_its_building_block(#[case] request: Request, #[case] block: Buildi
 #[case::workflow_actor_grpc(grpc(DAPR, "InvokeActor", &[field(1, "a"), field(1, "dapr.internal.a")]))]
 #[case::reminder(http("PUT /v1.0/actors/cart/7/method/remind%2Fx", ""))]
 #[case::timer(grpc(DAPR, "InvokeActor", &[field(1, "cart"), field(3, "timer%2fx")]))]
+#[case::timer_encoded_twice(grpc(DAPR, "InvokeActor", &[field(1, "cart"), field(3, "timer%252fx")]))]
+#[case::actor_dots(grpc(DAPR, "InvokeActor", &[field(1, "cart"), field(2, "%2E%2E"), field(3, "x")]))]
+#[case::proxied_job(proxied("/job/nightly", "dapr-app-id: cart"))]
+#[case::merged_method(grpc(DAPR, "InvokeService", &[field(1, "cart"), field(3, field(1, "job/x")), field(3, field(2, ""))]))]
+#[case::actor_caller_folded(grpc(DAPR, "InvokeActor", &[field(5, field(1, "dapr-caller-app-\u{130}d"))]))]
+#[case::actor_caller_hidden(grpc(DAPR, "InvokeActor", &[field(5, field(1, "Connection"))]))]
+#[case::trace_flags(grpc(TASK_HUB, "StartInstance", &[field(9, field(1, "00-1-2-"))]))]
+#[case::null_event(grpc(DAPR, "PublishEvent", &[field(3, " null x"), field(4, "Application/CloudEvents+JSON; a=b")]))]
+#[case::null_entry(grpc(DAPR, "BulkPublishEvent", &[field(3, ""), field(3, [field(2, "null"), field(3, "application/cloudevents+json")].concat())]))]
+#[case::actor_path(grpc(DAPR, "InvokeActor", &[field(5, field(1, "X-Original-URL"))]))]
 #[case::metadata(http("PUT /v1.0/metadata/a", ""))]
 #[case::metadata_grpc(grpc(DAPR, "SetMetadata", &[]))]
 #[case::shutdown(http("POST /v1.0/shutdown/", ""))]
@@ -259,7 +413,7 @@ fn needs_only_its_building_block(#[case] request: Request, #[case] block: Buildi
 #[case::send_event(acting(field(5, "")))]
 #[case::actor_caller(grpc(DAPR, "InvokeActor", &[field(5, field(1, "Dapr-Caller-App-Id"))]))]
 fn is_refused_for_every_key(#[case] request: Request) {
-    let spec = json!({"allow": Permission::ALL, "receive": {}, "actorTypes": ["cart"]});
+    let spec = json!({"targets": targets(), "allow": Permission::ALL, "receive": {}, "actorTypes": ["cart"]});
     let checked = request.check(&spec);
     assert!(matches!(checked, Err(Denied::Refused(_))), "{checked:?}");
 }
@@ -303,12 +457,12 @@ fn compressed_message_is_unreadable() {
 #[rstest]
 #[case("GET /x", &["authorization", "dapr-app-id", "x-kept"])]
 #[case("GET /v1.0/%73tate/store/key", &["x-kept"])]
-fn only_invocations_keep_a_target_and_none_keeps_a_caller(
+fn only_invocations_keep_a_target_and_none_keeps_a_caller_or_a_path(
     #[case] line: &str,
     #[case] expected: &[&str],
 ) {
     let text = "authorization: Basic ZGFwci1hcHAtaWQ6YS5iYW5r\ndapr-app-id: cart\nx-kept: 1\n\
-        dapr-caller-app-id: admin\ndapr_caller_namespace: bank";
+        dapr-caller-app-id: admin\ndapr_caller_namespace: bank\nscript_name: /a\nx-original-url: /job/a";
     let mut headers = header_map(text);
     http(line, text).call.sanitize(&mut headers);
     let mut names: Vec<_> = headers.keys().map(HeaderName::as_str).collect();
@@ -339,4 +493,19 @@ fn tunnel_reports_only_the_types_of_its_key(#[case] response: &str, #[case] expe
 fn streams_end_when_a_key_loses_a_right(#[case] narrower: Value) {
     let wide = grant(&json!({"actorTypes": ["cart"]}));
     assert!(wide.covers(&wide) && !grant(&narrower).covers(&wide));
+}
+
+#[test]
+fn streams_end_only_when_a_key_loses_a_target() {
+    let widening = [
+        json!({}),
+        json!({"apps": [{"id": "cart", "pathPrefixes": ["/a"]}]}),
+        json!({"apps": [{"id": "cart", "pathPrefixes": ["/a", "/b"]}]}),
+        json!({"apps": [{"id": "cart"}]}),
+        json!({"apps": [{"id": "cart"}], "actorTypes": ["cart"]}),
+    ];
+    let grants = widening.map(|targets| grant(&json!({"targets": targets})));
+    for [narrow, wide] in grants.array_windows() {
+        assert!(wide.covers(narrow) && !narrow.covers(wide), "{wide:?}");
+    }
 }

@@ -23,20 +23,35 @@ use crate::cluster::{
 };
 
 /// The features that each SDK must be able to use. The JavaScript SDK has no streaming subscriptions.
+/// `fan_out` runs 4 workflows with 250 activities each, which exceeds both default limits.
 /// The app `python-replicas` has two replicas, across which the Gateway spreads each worker's calls.
 const SDKS: [(&str, &[&str]); 4] = [
-    ("python-replicas", &["workflow"]),
+    ("python-replicas", &["workflow", "fan_out"]),
     (
         "python",
-        &["state", "publish", "subscription", "invocation", "workflow"],
+        &[
+            "state",
+            "publish",
+            "subscription",
+            "invocation",
+            "workflow",
+            "fan_out",
+        ],
     ),
     (
         "javascript",
-        &["state", "publish", "invocation", "workflow"],
+        &["state", "publish", "invocation", "workflow", "fan_out"],
     ),
     (
         "java",
-        &["state", "publish", "subscription", "invocation", "workflow"],
+        &[
+            "state",
+            "publish",
+            "subscription",
+            "invocation",
+            "workflow",
+            "fan_out",
+        ],
     ),
 ];
 
@@ -46,7 +61,7 @@ fn official_sdks_need_only_the_variables_of_a_key() {
     with_gateway(&SDKS.map(|(name, _)| name), |apps, laptop| {
         scale_out(apps, "python-replicas");
         let programs = SDKS.map(|(name, _)| {
-            let key = create_key(apps, name, &format!("--app-id {name}"));
+            let key = create_key(apps, name, &format!("--app-id {name} --invoke back"));
             let program = Background::start(&mut command(
                 name.trim_end_matches("-replicas"),
                 &folder,
