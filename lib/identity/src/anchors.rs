@@ -135,7 +135,11 @@ impl TrustAnchors {
     /// configured, the request fails, or sentry has not published the trust anchors yet.
     async fn published(&self, path: &Path) -> Option<String> {
         let request = timeout(READ_TIMEOUT, self.config_maps.as_ref()?.get(CONFIG_MAP));
-        match request.await.ok()? {
+        let Ok(response) = request.await else {
+            tracing::debug!(error = "timed out", "failed to read ConfigMap {CONFIG_MAP}");
+            return None;
+        };
+        match response {
             Ok(found) => {
                 let text = found.data?.remove(path.file_name()?.to_str()?);
                 text.filter(|text| !text.is_empty())

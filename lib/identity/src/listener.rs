@@ -10,6 +10,7 @@ use futures::Stream;
 use rustls::{Error, InvalidMessage, ServerConfig};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
+use tracing::Instrument;
 use trilby_net::{Accept, Client, Socket};
 
 use crate::{
@@ -100,14 +101,17 @@ impl Listener {
                 socket = self.port.next() => match &self.tls {
                     None => return Connection::plain(socket),
                     Some(tls) => {
-                        self.handshakes.spawn(handshake(tls.clone().into(), socket));
+                        let peer = socket.client().address();
+                        let span = tracing::debug_span!("handshake", %peer);
+                        let handshake = handshake(tls.clone().into(), socket);
+                        self.handshakes.spawn(handshake.instrument(span));
                     }
                 },
-                Some(done) = self.handshakes.join_next() => {
-                    if let Ok(Some(connection)) = done {
-                        return connection;
-                    }
-                }
+                Some(done) = self.handshakes.join_next() => match done {
+                    Ok(Some(connection)) => return connection,
+                    Ok(None) => {}
+                    Err(error) => tracing::debug!(%error, "failed to run a TLS handshake"),
+                },
             }
         }
     }
@@ -127,7 +131,7 @@ async fn handshake(tls: TlsAcceptor, socket: Socket) -> Option<Connection> {
     match tls.accept(socket).await {
         Ok(stream) => Some(Connection::tls(stream)),
         Err(error) => {
-            tracing::debug!(%error, %address, "TLS handshake failed");
+            tracing::debug!(%error, "TLS handshake failed");
             if is_plain(&error) {
                 // A sidecar without mTLS keeps retrying and logs little, so warn here. Warn only
                 // once, because any client could otherwise flood the log.

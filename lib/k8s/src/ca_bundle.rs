@@ -66,7 +66,10 @@ where
 {
     // The watch already needs `list`, so this needs no further permission.
     let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
-    let listed = api.list(&by_name).await.into_iter().flatten();
+    let listed = api.list(&by_name).await.inspect_err(|error| {
+        tracing::debug!(name, %error, "failed to read the CA bundle; writing it anyway");
+    });
+    let listed = listed.into_iter().flatten();
     let mut objects = listed.filter_map(|object| serde_json::to_value(object).ok());
     if objects.any(|object| object["metadata"]["name"] == name && is_applied(patch, &object)) {
         return Ok(());

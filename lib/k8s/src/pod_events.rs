@@ -98,12 +98,14 @@ impl PodEvents {
 
     /// Queues an Event. See [`Events::publish`] for its type.
     pub fn publish(&self, action: &'static str, reason: Reason, note: impl Into<String>) {
-        if let Some(queue) = &self.queue {
-            let _ = queue.try_send(PodEvent {
-                action,
-                reason,
-                note: note.into(),
-            });
+        let Some(queue) = &self.queue else { return };
+        let event = PodEvent {
+            action,
+            reason,
+            note: note.into(),
+        };
+        if let Err(error) = queue.try_send(event) {
+            tracing::debug!(?reason, %error, "failed to queue an Event");
         }
     }
 }

@@ -18,6 +18,7 @@ use trilby_identity_core::SpiffeId;
 use crate::{Call, Quota, Share, SourceAddress};
 use crate::{
     Peer,
+    call_log::logged,
     message_limit::{MessageLimit, Taken},
     response::hold_until_sent,
 };
@@ -131,12 +132,12 @@ where
         let limit = self.limit.clone();
         Box::pin(async move {
             let Some(peer) = request.extensions().get::<Peer>().cloned() else {
-                return server.call(request).await;
+                return Ok(logged(server.call(request).await?).map(Body::new));
             };
             let uri = request.uri().clone();
             let call = match limit.begin(&peer, uri.path()).await {
                 Ok(call) => call,
-                Err(status) => return Ok(status.into_http()),
+                Err(status) => return Ok(logged(status.into_http()).map(Body::new)),
             };
             let taken = Taken::default();
             let request = request.map(|body| limit.messages.limit(body, peer, Arc::clone(&taken)));

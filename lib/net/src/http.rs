@@ -1,6 +1,6 @@
 //! An HTTP/1.1 server for ports with unauthenticated clients: webhooks, probes and metrics.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{convert::Infallible, error::Error, sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -9,6 +9,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use futures::TryFutureExt;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::{
     body::{Body as _, Incoming},
@@ -59,7 +60,8 @@ type BodyPermits<'s> = (Share<SourceAddress>, Option<SemaphorePermit<'s>>);
 ///
 /// A handler is called once the whole request body has arrived. Bodies may be up to
 /// `max_body_bytes` long. The client's address is available as [`ConnectInfo`]. The handler
-/// runs in a span that identifies the path and the client.
+/// runs in a span that identifies the path and the client. An error status is logged at the debug
+/// level.
 pub async fn serve(
     mut listener: impl Accept,
     router: Router,
@@ -79,9 +81,12 @@ pub async fn serve(
         tokio::select! {
             (io, client) = listener.accept() => {
                 let server = Arc::clone(&server);
+                let peer = client.address();
                 let handle = move |request| Arc::clone(&server).handle(client.clone(), request);
                 let connection = http1().serve_connection(TokioIo::new(io), service_fn(handle));
-                connections.spawn(graceful.watch(connection));
+                connections.spawn(graceful.watch(connection).inspect_err(move |error| {
+                    tracing::debug!(%peer, error = error as &dyn Error, "connection failed");
+                }));
             }
             Some(_) = connections.join_next() => {}
             () = &mut stopping => break,
@@ -113,25 +118,36 @@ impl Server {
         client: Client,
         request: Request<Incoming>,
     ) -> Result<Response, Infallible> {
-        let (mut parts, body) = request.into_parts();
-        let _permits = self.reserve_memory(&client, &body).await;
-        let body = match timeout(BODY_TIMEOUT, self.read(body)).await {
-            Ok(Ok(body)) => body,
-            Ok(Err(status)) => return Ok(status.into_response()),
-            Err(_) => return Ok(StatusCode::REQUEST_TIMEOUT.into_response()),
-        };
-        parts.extensions.insert(ConnectInfo(client.address()));
-        let _call = client.call();
         // The span omits the query, which can contain credentials.
-        let path = parts.uri.path();
+        let path = request.uri().path();
         let path = &path[..path.floor_char_boundary(MAX_LOGGED_PATH_BYTES)];
         let span = tracing::info_span!("request", path, peer = %client.address());
         let response = self
-            .router
-            .clone()
-            .oneshot(Request::from_parts(parts, body));
-        let result = timeout(HANDLER_TIMEOUT, response).instrument(span).await;
-        result.unwrap_or_else(|_| Ok(StatusCode::GATEWAY_TIMEOUT.into_response()))
+            .respond(&client, request)
+            .instrument(span.clone())
+            .await;
+        let status = response.status();
+        if status.is_client_error() || status.is_server_error() {
+            tracing::debug!(parent: &span, status = status.as_u16(), "request failed");
+        }
+        Ok(response)
+    }
+
+    async fn respond(&self, client: &Client, request: Request<Incoming>) -> Response {
+        let (mut parts, body) = request.into_parts();
+        let _permits = self.reserve_memory(client, &body).await;
+        let body = match timeout(BODY_TIMEOUT, self.read(body)).await {
+            Ok(Ok(body)) => body,
+            Ok(Err(status)) => return status.into_response(),
+            Err(_) => return StatusCode::REQUEST_TIMEOUT.into_response(),
+        };
+        parts.extensions.insert(ConnectInfo(client.address()));
+        let _call = client.call();
+        let request = Request::from_parts(parts, body);
+        match timeout(HANDLER_TIMEOUT, self.router.clone().oneshot(request)).await {
+            Ok(Ok(response)) => response,
+            Err(_) => StatusCode::GATEWAY_TIMEOUT.into_response(),
+        }
     }
 
     /// Waits until there is memory for a large request body. Returns `None` immediately if the body
@@ -156,6 +172,7 @@ impl Server {
         }
         let body = Limited::new(body, self.max_body_bytes).collect().await;
         let body = body.map_err(|error| {
+            tracing::debug!(%error, "failed to read request body");
             let is_too_large = error.is::<LengthLimitError>();
             if is_too_large {
                 StatusCode::PAYLOAD_TOO_LARGE

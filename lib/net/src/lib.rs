@@ -22,6 +22,7 @@
 //! - A [`Quota`] limits the in-flight calls of each caller.
 
 mod call_limit;
+mod call_log;
 mod grpc;
 pub mod http;
 pub mod http2;

@@ -81,7 +81,10 @@ impl Listener {
             let is_any = address.ip().is_unspecified();
             match listen(*address) {
                 Ok(socket) => sockets.push(socket),
-                Err(error) if is_any || is_missing(&error) => failure = error,
+                Err(error) if is_any || is_missing(&error) => {
+                    tracing::debug!(%address, %error, "failed to listen; skipping the address");
+                    failure = error;
+                }
                 Err(error) => return Err(error),
             }
             if is_any && !sockets.is_empty() {
@@ -139,7 +142,9 @@ impl Listener {
             match poll_fn(|context| self.poll_accept(context)).await {
                 Ok((stream, address)) => {
                     // Send small messages without delay. If this fails, it only costs latency.
-                    let _ = stream.set_nodelay(true);
+                    if let Err(error) = stream.set_nodelay(true) {
+                        tracing::debug!(peer = %address, %error, "failed to set TCP_NODELAY");
+                    }
                     let port = Arc::clone(&self.port);
                     return Socket::new(stream, Client::new(address, port, self.timeouts));
                 }

@@ -12,6 +12,14 @@ pub struct Peer {
     address: SocketAddr,
     spiffe_id: Option<Arc<SpiffeId>>,
     client: Option<Client>,
+    labels: Arc<Labels>,
+}
+
+/// The log fields of a peer. They are formatted once per connection, because every call needs them.
+#[derive(Debug)]
+pub(crate) struct Labels {
+    pub(crate) address: String,
+    pub(crate) spiffe_id: Option<String>,
 }
 
 // === impl Peer ===
@@ -19,10 +27,15 @@ pub struct Peer {
 impl Peer {
     /// Creates a peer without a connection, for testing request handlers.
     pub fn new(address: SocketAddr, spiffe_id: Option<SpiffeId>) -> Self {
+        let labels = Labels {
+            address: address.to_string(),
+            spiffe_id: spiffe_id.as_ref().map(SpiffeId::to_string),
+        };
         Self {
             address,
             spiffe_id: spiffe_id.map(Arc::new),
             client: None,
+            labels: Arc::new(labels),
         }
     }
 
@@ -43,6 +56,10 @@ impl Peer {
     /// Returns the SPIFFE ID in the peer's verified certificate, or `None` without mTLS.
     pub fn spiffe_id(&self) -> Option<&SpiffeId> {
         self.spiffe_id.as_deref()
+    }
+
+    pub(crate) fn labels(&self) -> &Labels {
+        &self.labels
     }
 
     pub(crate) fn shared_id(&self) -> Option<&Arc<SpiffeId>> {

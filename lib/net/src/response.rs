@@ -3,15 +3,10 @@
 //! The HTTP/2 server takes a whole message from a response body, however slowly the client reads.
 //! A share of a quota must therefore live as long as the bytes of the message, not as the body.
 
-use std::{
-    convert::Infallible,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::{convert::Infallible, sync::Arc};
 
 use axum::{
-    body::{Bytes, HttpBody},
+    body::Bytes,
     http::{HeaderMap, Response},
 };
 use futures::{Stream, StreamExt, stream};
@@ -20,7 +15,8 @@ use hyper::body::Frame;
 use parking_lot::Mutex;
 use prost::Message;
 use tonic::{Status, body::Body};
-use tracing::Span;
+
+use crate::call_log::logged;
 
 /// Bytes that keep another value alive.
 struct Holding<H> {
@@ -31,29 +27,6 @@ struct Holding<H> {
 impl<H> AsRef<[u8]> for Holding<H> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
-    }
-}
-
-/// A body that is polled in the span of its call. A streaming call does most of its work in its body.
-struct InSpan {
-    body: Body,
-    span: Span,
-}
-
-impl HttpBody for InSpan {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Self { body, span } = self.get_mut();
-        span.in_scope(|| Pin::new(body).poll_frame(context))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
     }
 }
 
@@ -96,7 +69,7 @@ pub fn streaming<M: Message + 'static, H: Send + 'static>(
 }
 
 /// Keeps `held` and the response's extensions alive until all of the response has been sent. The
-/// response's body stays in the current span.
+/// response is [`logged`].
 pub(crate) fn hold_until_sent(
     mut response: Response<Body>,
     held: impl Send + Sync + 'static,
@@ -105,9 +78,7 @@ pub(crate) fn hold_until_sent(
         *response.body_mut() = std::mem::take(&mut body.lock());
     }
     let held = Arc::new((held, response.extensions().clone()));
-    response.map(|body| {
-        let span = Span::current();
-        let body = InSpan { body, span };
+    logged(response).map(|body| {
         Body::new(
             body.map_frame(move |frame| frame.map_data(|bytes| hold(bytes, Arc::clone(&held)))),
         )

@@ -253,7 +253,9 @@ impl Socket {
         polled: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if polled.is_pending() {
-            return self.poll_end(context).map(Err);
+            let error = std::task::ready!(self.poll_end(context));
+            tracing::debug!(peer = %self.client.address(), reason = %error, "closing connection");
+            return Poll::Ready(Err(error));
         }
         polled
     }

@@ -24,13 +24,15 @@ pub struct CapturedLog {
 // === impl CapturedLog ===
 
 impl CapturedLog {
-    /// Starts capturing at the info level.
+    /// Starts capturing at the debug level. Libraries are captured at the info level.
     pub fn start() -> Self {
         let flags = Flags {
             log_as_json: true,
             ..Flags::personal()
         };
-        let filter = Targets::new().with_default(Level::INFO);
+        let filter = Targets::new()
+            .with_default(Level::INFO)
+            .with_target(log::OWN_TARGETS, Level::DEBUG);
         let output = Arc::default();
         Self {
             _second: Dispatch::new(NoSubscriber::new()),
@@ -41,9 +43,19 @@ impl CapturedLog {
 
     /// Returns the first line whose message contains `text`, as a JSON object.
     pub fn find(&self, text: &str) -> Option<Value> {
+        self.find_all(text).into_iter().next()
+    }
+
+    /// Returns all lines whose message contains `text`, as JSON objects.
+    pub fn find_all(&self, text: &str) -> Vec<Value> {
         let output = self.output.lock();
         let lines = Deserializer::from_slice(&output).into_iter::<Value>();
         let has_text = |line: &Value| line["msg"].as_str().is_some_and(|msg| msg.contains(text));
-        lines.flatten().find(has_text)
+        lines.flatten().filter(has_text).collect()
+    }
+
+    /// Returns the whole log, with one JSON object per line.
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.output.lock()).into_owned()
     }
 }

@@ -29,8 +29,15 @@ impl FileWatch {
     pub async fn changed(&mut self) -> bool {
         let mut changed = false;
         for (file, seen) in &mut self.0 {
-            let metadata = crate::monitored(tokio::fs::metadata(&*file)).await.ok();
-            let version = metadata.map(|file| (file_id(&file), file.len(), file.modified().ok()));
+            let metadata = crate::monitored(tokio::fs::metadata(&*file)).await;
+            if let Err(error) = &metadata
+                && seen.is_some()
+            {
+                tracing::debug!(file = %file.display(), %error, "failed to check a watched file");
+            }
+            let version = metadata
+                .ok()
+                .map(|file| (file_id(&file), file.len(), file.modified().ok()));
             changed |= std::mem::replace(seen, version) != version;
         }
         changed

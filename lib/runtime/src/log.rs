@@ -41,7 +41,11 @@ use crate::Flags;
 const FATAL: &str = "fatal";
 
 /// Prefix of the log targets of all crates in this workspace.
-const OWN_TARGETS: &str = "trilby";
+pub(crate) const OWN_TARGETS: &str = "trilby";
+
+/// Spans of this level are enabled at every log level, because warnings and errors rely on their
+/// fields.
+const SPAN_LEVEL: LevelFilter = LevelFilter::INFO;
 
 /// Maximum length of a log field, in bytes. The limit prevents untrusted clients from filling the
 /// disk with long values.
@@ -67,8 +71,15 @@ pub(crate) fn subscriber<W: io::Write + Send + 'static>(
         instance: crate::hostname(),
         time: timestamp::format(&flags.log_timestamp_format),
     };
+    // With the hint, a disabled `debug!` costs one atomic load. `filter_fn` also caches its result
+    // for each callsite.
+    let levels = filter.iter().map(|(_, level)| level);
+    let max_level = levels
+        .chain(filter.default_level())
+        .fold(SPAN_LEVEL, Ord::max);
+    let filter = filter_fn(move |metadata| is_enabled(&filter, metadata));
     tracing_subscriber::registry()
-        .with(filter_fn(move |metadata| is_enabled(&filter, metadata)))
+        .with(filter.with_max_level_hint(max_level))
         .with(Logger { format, output })
 }
 
@@ -79,14 +90,13 @@ pub fn reconcile_span(controller: &'static str, object: impl Display) -> Span {
 
 /// Returns true if an event is logged, or if a span's fields are added to log lines.
 ///
-/// Info spans are enabled at every log level, because warnings and errors rely on their fields. The
-/// spans of libraries are disabled, because their fields can contain whole messages.
+/// The spans of libraries are disabled, because their fields can contain whole messages.
 fn is_enabled(filter: &Targets, metadata: &Metadata<'_>) -> bool {
     let is_selected = filter.would_enable(metadata.target(), metadata.level());
     if !metadata.is_span() {
         return is_selected;
     }
-    metadata.target().starts_with(OWN_TARGETS) && (is_selected || *metadata.level() <= Level::INFO)
+    metadata.target().starts_with(OWN_TARGETS) && (is_selected || *metadata.level() <= SPAN_LEVEL)
 }
 
 /// Returns the log filter for a `--log-level` value.
@@ -99,6 +109,9 @@ fn is_enabled(filter: &Targets, metadata: &Metadata<'_>) -> bool {
 ///   placement service already logs an unreachable peer once.
 /// - kube's watcher dumps every rejected watch. Trilby already logs these rejections in readable
 ///   form.
+///
+/// tonic's server logs at the requested level, because it reports a failed connection only in a
+/// debug line.
 fn filter(level: &str) -> Result<Targets, LogError> {
     let (trilby, libraries) = match level.to_ascii_lowercase().as_str() {
         "debug" => (LevelFilter::DEBUG, LevelFilter::INFO),
@@ -116,6 +129,7 @@ fn filter(level: &str) -> Result<Targets, LogError> {
         .with_default(libraries)
         .with_target("openraft", noisy)
         .with_target("kube_runtime::watcher", noisy)
+        .with_target("tonic::transport::server", trilby)
         .with_target(OWN_TARGETS, trilby))
 }
 

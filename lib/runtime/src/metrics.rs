@@ -63,7 +63,9 @@ impl Metrics {
 
     async fn scrape(&self) -> Response {
         let mut text = String::new();
-        if encode(&mut text, &self.registry.lock()).is_err() {
+        let encoded = encode(&mut text, &self.registry.lock());
+        if let Err(error) = encoded {
+            tracing::debug!(%error, "failed to encode metrics");
             return StatusCode::INTERNAL_SERVER_ERROR.into_response();
         }
         let mut text = as_prometheus(&text);

@@ -7,6 +7,7 @@ use http::Request;
 use rustls::{ClientConfig, pki_types::ServerName};
 use tokio::{io::AsyncReadExt, net::TcpStream};
 use tokio_rustls::{TlsConnector, client::TlsStream};
+use tonic::Status;
 use tonic::{body::Body, transport::server::Connected};
 use tower::{ServiceExt, service_fn};
 use trilby_faults::Authority;
@@ -68,24 +69,17 @@ async fn identifies_trusted_client_by_spiffe_id() {
     assert_eq!(peer.spiffe_id().unwrap().to_string(), APP);
 }
 
-#[tokio::test]
-async fn log_lines_of_an_rpc_identify_its_method_and_caller() {
-    let log = CapturedLog::start();
+/// Calls `/Service/Watch` as [`APP`] on a server that responds with the result of `respond`.
+async fn call_once<F>(respond: impl Fn() -> F + Copy + Send + Sync + 'static)
+where
+    F: Future<Output = http::Response<Body>> + Send + 'static,
+{
     let authority = Authority::new();
     let anchors = authority.anchors();
     let listener = listen(&holder(&authority, SERVER), &anchors).await;
     let address = listener.address().unwrap().to_string();
-    let service = service_fn(async |_: Request<Body>| {
-        tracing::info!("in the handler");
-        let messages = stream::once(async {
-            tracing::info!("in the stream");
-            Ok((7_u32, ()))
-        });
-        let (_, _, extensions) = trilby_net::streaming(messages).into_parts();
-        let mut response = http::Response::new(Body::empty());
-        *response.extensions_mut() = extensions;
-        Ok::<_, Infallible>(response)
-    });
+    let service =
+        service_fn(move |_: Request<Body>| async move { Ok::<_, Infallible>(respond().await) });
     let server = trilby_net::grpc(
         CallLimit::new(1, Duration::ZERO),
         trilby_net::http2::Windows::CLIENT,
@@ -101,6 +95,55 @@ async fn log_lines_of_an_rpc_identify_its_method_and_caller() {
         result = server.serve_with_incoming(service, listener.incoming()) => panic!("{result:?}"),
         called = tokio::time::timeout(TIMEOUT, call) => called.unwrap(),
     }
+}
+
+fn streaming(
+    messages: impl futures::Stream<Item = Result<(u32, ()), Status>> + Send + 'static,
+) -> http::Response<Body> {
+    let (_, _, extensions) = trilby_net::streaming(messages).into_parts();
+    let mut response = http::Response::new(Body::empty());
+    *response.extensions_mut() = extensions;
+    response
+}
+
+#[tokio::test]
+async fn logs_the_status_of_a_refused_call_and_of_a_failed_stream() {
+    let log = CapturedLog::start();
+    call_once(|| async { Status::permission_denied("wrong namespace").into_http() }).await;
+    call_once(|| async {
+        streaming(stream::iter([
+            Ok((7, ())),
+            Err(Status::aborted("too slow")),
+        ]))
+    })
+    .await;
+
+    let lines = log.find_all("call failed");
+    let expected = [
+        ("PermissionDenied", "wrong namespace"),
+        ("Aborted", "too slow"),
+    ];
+    assert_eq!(lines.len(), expected.len(), "{lines:?}");
+    for (line, (code, reason)) in lines.iter().zip(expected) {
+        assert_eq!(line["code"], code);
+        assert_eq!(line["reason"], reason);
+        assert_eq!(line["method"], "/Service/Watch");
+        assert_eq!(line["peer_id"], APP);
+    }
+}
+
+#[tokio::test]
+async fn log_lines_of_an_rpc_identify_its_method_and_caller() {
+    let log = CapturedLog::start();
+    call_once(|| async {
+        tracing::info!("in the handler");
+        streaming(stream::once(async {
+            tracing::info!("in the stream");
+            Ok((7, ()))
+        }))
+    })
+    .await;
+    assert_eq!(log.find("call failed"), None);
     for message in ["in the handler", "in the stream"] {
         let line = log.find(message).unwrap();
         assert_eq!(line["method"], "/Service/Watch");
@@ -111,6 +154,7 @@ async fn log_lines_of_an_rpc_identify_its_method_and_caller() {
 
 #[tokio::test]
 async fn rejects_client_from_untrusted_ca() {
+    let log = CapturedLog::start();
     let authority = Authority::new();
     let untrusted = Authority::new();
     let anchors = authority.anchors();
@@ -121,6 +165,14 @@ async fn rejects_client_from_untrusted_ca() {
         _ = listener.next() => panic!("an untrusted client was accepted"),
         result = dial(config, address) => assert!(result.is_err()),
     }
+    let line = log.find("TLS handshake failed").unwrap();
+    assert!(
+        line["error"]
+            .as_str()
+            .unwrap()
+            .contains("invalid peer certificate")
+    );
+    assert!(line["peer"].as_str().unwrap().starts_with("127.0.0.1:"));
 }
 
 #[tokio::test]

@@ -155,6 +155,7 @@ impl Write for LogFile {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let limit = self.limits.bytes;
         if limit > 0 && self.written > 0 && self.written + line.len() as u64 > limit {
+            // Logging the error would deadlock, because the logger holds the lock of this file.
             let _ = self.rotate();
         }
         let written = self.file.write(line)?;

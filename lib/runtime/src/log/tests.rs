@@ -74,6 +74,17 @@ fn span_fields_replace_no_field_of_a_json_line() {
 }
 
 #[test]
+fn level_hint_excludes_debug_unless_requested() {
+    let hint = |level| {
+        let output = Arc::new(Mutex::new(io::sink()));
+        subscriber(&Flags::personal(), filter(level).unwrap(), output).max_level_hint()
+    };
+    assert_eq!(hint("error"), Some(LevelFilter::INFO));
+    assert_eq!(hint("info"), Some(LevelFilter::INFO));
+    assert_eq!(hint("debug"), Some(LevelFilter::DEBUG));
+}
+
+#[test]
 fn rejects_unknown_level() {
     assert!(filter("INFO").is_ok());
     assert!(
