@@ -117,10 +117,8 @@ impl Election {
                 }
                 _ => self.pause,
             };
-            let wake = due
-                .into_iter()
-                .chain(self.expiry().filter(|_| self.led))
-                .min();
+            let expiry = if self.led { self.expiry() } else { None };
+            let wake = due.into_iter().chain(expiry).min();
             tokio::select! {
                 Some(event) = self.events.next() => {
                     if self.handle_event(event) {

@@ -69,11 +69,10 @@ impl Script {
         let manager = query
             .split('&')
             .find_map(|pair| pair.strip_prefix("fieldManager="));
-        let kind = parts
-            .headers
-            .get("content-type")
-            .and_then(|kind| kind.to_str().ok());
-        let kind = kind.filter(|_| parts.method == "PATCH");
+        let kind = match parts.headers.get("content-type") {
+            Some(kind) if parts.method == "PATCH" => kind.to_str().ok(),
+            _ => None,
+        };
         let words = [Some(parts.method.as_str()), kind, manager];
         let call = words.into_iter().flatten().collect::<Vec<_>>().join(" ");
         let body = body.collect().await.unwrap().to_bytes();

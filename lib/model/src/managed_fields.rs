@@ -40,7 +40,10 @@ pub fn with_spec_of(
         }
         !is_own
     });
-    let adopted = adopted.filter(|_| fields[SPEC].is_object())?;
+    let adopted = adopted?;
+    if !fields[SPEC].is_object() {
+        return None;
+    }
     entries.push(ManagedFieldsEntry {
         manager: Some(manager.to_owned()),
         operation: Some(APPLY.to_owned()),

@@ -140,8 +140,11 @@ fn with_dapr(
     let mode = mode(opt_in.and_then(|opt_in| opt_in.mode), config, defaults)?;
     let annotated = pod.metadata.annotations.get(APP_ID).map(String::as_str);
     let annotated = annotated.filter(|id| !id.is_empty());
-    let function = || pod.function_app_id(namespace).filter(|_| is_function);
-    let derived = annotated.map_or_else(function, |_| None);
+    let derived = if is_function && annotated.is_none() {
+        pod.function_app_id(namespace)
+    } else {
+        None
+    };
     if mode.0.is_shared() {
         if !config.shared_instances {
             return Err(Denial::SharedInstancesOff(mode.1));

@@ -98,7 +98,11 @@ impl SidecarConfig {
             } else {
                 self.native
             },
-            shutdown_delay: self.shutdown_delay.filter(|_| version >= SLEEP_HOOKS),
+            shutdown_delay: if version < SLEEP_HOOKS {
+                None
+            } else {
+                self.shutdown_delay
+            },
             ..self
         }
     }

@@ -72,8 +72,8 @@ fn refresh(plan: InjectionPlan, pod: &Pod, destination: Destination<'_>) -> Inje
         _ => Injection::default(),
     };
     for variable in outdated {
-        match variable.replacement.filter(|_| is_from_trilby) {
-            Some(value) => {
+        match variable.replacement {
+            Some(value) if is_from_trilby => {
                 let [position, index] = [position, variable.index].map(|number| number.to_string());
                 let path = ["spec", list, &position, "env", &index, "value"];
                 let replace = ReplaceOperation {
@@ -82,7 +82,7 @@ fn refresh(plan: InjectionPlan, pod: &Pod, destination: Destination<'_>) -> Inje
                 };
                 injection.patch.0.push(PatchOperation::Replace(replace));
             }
-            None => injection.warnings.push(variable.warning()),
+            _ => injection.warnings.push(variable.warning()),
         }
     }
     InjectionPlan::Amend(injection)

@@ -26,11 +26,12 @@ use crate::options::{Options, Probe};
 impl Sidecar<'_> {
     pub(crate) fn container(self) -> Container {
         let options = self.options;
+        let image = &options.container.image;
         let env = env::env(&self);
         let (command, args) = args::command_and_args(&self);
         Container {
             name: DAPRD.into(),
-            image: Some(options.container.image.clone()).filter(|image| !image.is_empty()),
+            image: (!image.is_empty()).then(|| image.clone()),
             image_pull_policy: Some(self.config.pull_policy.as_str().into()),
             command,
             args: Some(args),
@@ -46,7 +47,7 @@ impl Sidecar<'_> {
             termination_message_policy: Some(
                 self.config.termination_message_policy.as_str().into(),
             ),
-            volume_mounts: Some(self.mounts).filter(|mounts| !mounts.is_empty()),
+            volume_mounts: (!self.mounts.is_empty()).then_some(self.mounts),
             ..Container::default()
         }
     }
@@ -133,7 +134,7 @@ fn get(health: Health) -> HTTPGetAction {
 /// Returns a probe with the given timing. Fields with the value 0 are omitted, so that the
 /// Kubernetes defaults apply.
 fn probe(times: &Probe) -> ContainerProbe {
-    let set = |number: i32| Some(number).filter(|number| *number != 0);
+    let set = |number: i32| (number != 0).then_some(number);
     ContainerProbe {
         initial_delay_seconds: set(times.delay),
         timeout_seconds: set(times.timeout),

@@ -13,9 +13,11 @@ impl Candidate {
     /// starts after all init containers, which may prepare files for it.
     pub(crate) fn start_position(&self) -> Option<usize> {
         let name = self.options.container.start_before.as_ref()?;
+        if !self.is_native() {
+            return None;
+        }
         let mut containers = self.pod.spec.init_containers.iter();
-        let position = containers.position(|container| container.name == *name);
-        position.filter(|_| self.is_native())
+        containers.position(|container| container.name == *name)
     }
 
     /// Returns the init containers that start after daprd, with their positions before injection.

@@ -102,8 +102,8 @@ impl Candidate {
     /// Returns the time at which this candidate stops leading unless it renews the Lease. No other
     /// candidate leads before then. Returns `None` if this candidate is not the holder.
     pub fn leads_until(&self) -> Option<Instant> {
-        let renewed = self.renewed.filter(|_| self.holds());
-        renewed.map(|sent| sent + self.duration * 2 / 3)
+        let sent = self.renewed?;
+        self.holds().then(|| sent + self.duration * 2 / 3)
     }
 
     /// Returns true if this candidate is the leader at the time `now`. In that case, no other

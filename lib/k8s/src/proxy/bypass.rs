@@ -18,9 +18,9 @@ fn matches(host: &str, port: u16, entry: &str) -> bool {
     if let Some((network, prefix)) = entry.split_once('/') {
         return is_in_network(host, network, prefix).unwrap_or(false);
     }
-    // The last group of an IPv6 address without brackets is not a port.
-    let with_port = entry.rsplit_once(':').filter(|_| ip(entry).is_none());
-    let name = match with_port {
+    let name = match entry.rsplit_once(':') {
+        // The last group of an IPv6 address without brackets is not a port.
+        Some(_) if ip(entry).is_some() => entry,
         Some((name, only)) if only.parse() == Ok(port) => name,
         Some(_) => return false,
         None => entry,

@@ -61,7 +61,7 @@ pub(crate) fn is_proxy(has_label: impl Fn(&str) -> bool) -> bool {
 /// non-empty name.
 pub fn function_app_id(context: &str, namespace: &str) -> Option<String> {
     let context: Context = serde_json::from_str(context).ok()?;
-    Some(format!("{}-{namespace}", context.name)).filter(|_| !context.name.is_empty())
+    (!context.name.is_empty()).then(|| format!("{}-{namespace}", context.name))
 }
 
 /// Returns true if a Function uses Dapr, given its `spec.serving`. If the [`ENABLE`] annotation is

@@ -70,10 +70,10 @@ fn number(flag: &'static str, value: &str) -> Result<Option<u32>, LogError> {
         flag,
         value: value.to_owned(),
     };
-    let given = Some(value).filter(|value| !value.is_empty());
-    given
-        .map(|value| value.parse().map_err(invalid))
-        .transpose()
+    if value.is_empty() {
+        return Ok(None);
+    }
+    value.parse().map(Some).map_err(invalid)
 }
 
 // === impl LogFile ===

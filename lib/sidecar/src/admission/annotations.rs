@@ -71,8 +71,11 @@ pub(super) fn missing_annotations(
     let enabled = !metadata.annotations.contains_key(ENABLED);
     let enabled = enabled.then(|| (ENABLED, "true".to_owned()));
     let app_id = derived.map(|app_id| (APP_ID, app_id));
-    let metrics_port = knative::missing_metrics_port(&metadata.annotations);
-    let metrics_port = metrics_port.filter(|_| metadata.is_knative_pod());
+    let metrics_port = if metadata.is_knative_pod() {
+        knative::missing_metrics_port(&metadata.annotations)
+    } else {
+        None
+    };
     [enabled, app_id, metrics_port]
         .into_iter()
         .flatten()

@@ -82,7 +82,9 @@ impl Container {
             mounts: mounts(reader),
             socket_path: reader.text("dapr.io/unix-domain-socket-path", ""),
             native: self::native(reader, native),
-            start_before: Some(reader.text(START_BEFORE, "")).filter(|name| !name.is_empty()),
+            start_before: reader
+                .optional_text(START_BEFORE)
+                .filter(|name| !name.is_empty()),
         }
     }
 }
@@ -163,10 +165,11 @@ fn amount(reader: &mut Reader<'_>, key: &str) -> Result<Option<Amount>, ()> {
 
 fn list(cpu: Option<Amount>, memory: Option<Amount>) -> Option<BTreeMap<String, Amount>> {
     let amounts = [("cpu", cpu), ("memory", memory)];
-    let amounts = amounts
+    let amounts: BTreeMap<_, _> = amounts
         .into_iter()
-        .filter_map(|(name, amount)| Some((name.into(), amount?)));
-    Some(amounts.collect::<BTreeMap<_, _>>()).filter(|amounts| !amounts.is_empty())
+        .filter_map(|(name, amount)| Some((name.into(), amount?)))
+        .collect();
+    (!amounts.is_empty()).then_some(amounts)
 }
 
 /// Reads the volume mounts. Read-only mounts come first.

@@ -36,10 +36,10 @@ impl Env {
 /// Returns an environment variable with a literal value. An empty value is omitted, as Kubernetes
 /// does when it serializes a pod.
 pub(crate) fn plain(name: &str, value: impl Into<String>) -> EnvVar {
-    let value = Some(value.into()).filter(|value| !value.is_empty());
+    let value = value.into();
     EnvVar {
         name: name.into(),
-        value,
+        value: (!value.is_empty()).then_some(value),
         value_from: None,
     }
 }

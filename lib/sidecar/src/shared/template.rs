@@ -81,11 +81,11 @@ impl Instance {
             options: &options,
             channel: &channel,
         };
+        let tls_secret = &options.container.api_tls_secret;
         Ok(Template {
             template: self.pods(&daprd, config, inputs),
             warnings,
-            tls_secret: Some(options.container.api_tls_secret.clone())
-                .filter(|name| !name.is_empty()),
+            tls_secret: (!tls_secret.is_empty()).then(|| tls_secret.clone()),
         })
     }
 

@@ -72,7 +72,7 @@ fn control_plane(args: &mut Args, sidecar: &Sidecar<'_>) {
         .value("--sentry-address", config.sentry_address())
         .optional(
             "--app-port",
-            Some(options.app.port).filter(|port| *port > 0),
+            (options.app.port > 0).then_some(options.app.port),
         );
     if options.listen.metrics {
         args.flag("--enable-metrics", true)
@@ -141,7 +141,7 @@ fn limits(args: &mut Args, sidecar: &Sidecar<'_>) {
 
 fn rest(args: &mut Args, sidecar: &Sidecar<'_>) {
     let options = sidecar.options;
-    let socket = Some(SOCKET_PATH).filter(|_| !options.container.socket_path.is_empty());
+    let socket = (!options.container.socket_path.is_empty()).then_some(SOCKET_PATH);
     let scheduler = options.services.scheduler.clone();
     args.optional("--unix-domain-socket", socket)
         .optional(
@@ -186,7 +186,7 @@ impl Args {
     }
 
     fn non_empty(&mut self, flag: &str, value: &str) -> &mut Self {
-        self.optional(flag, Some(value).filter(|value| !value.is_empty()))
+        self.optional(flag, (!value.is_empty()).then_some(value))
     }
 
     fn flag(&mut self, flag: &str, on: bool) -> &mut Self {

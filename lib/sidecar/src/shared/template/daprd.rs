@@ -132,7 +132,9 @@ impl Daprd<'_> {
         };
         options.app.channel_address = host.into();
         options.app.port = port.into();
-        options.app.health = options.app.health.filter(|_| port != 0);
+        if port == 0 {
+            options.app.health = None;
+        }
         let container = &mut options.container;
         container.native = false;
         container.socket_path.clear();

@@ -58,7 +58,7 @@ impl Instance {
             image_pull_secrets: self.pull_secrets(),
             priority_class_name: self.priority_class.clone(),
             node_selector: Some(self.nodes()),
-            tolerations: Some(self.tolerations.clone()).filter(|all| !all.is_empty()),
+            tolerations: (!self.tolerations.is_empty()).then(|| self.tolerations.clone()),
             affinity: self.affinity.clone(),
             topology_spread_constraints: Some(self.spread()),
             ..PodSpec::default()
@@ -101,7 +101,7 @@ impl Instance {
     fn pull_secrets(&self) -> Option<Vec<LocalObjectReference>> {
         let secrets = self.pull_secrets.iter().cloned();
         let secrets: Vec<_> = secrets.map(|name| LocalObjectReference { name }).collect();
-        Some(secrets).filter(|secrets| !secrets.is_empty())
+        (!secrets.is_empty()).then_some(secrets)
     }
 
     fn nodes(&self) -> BTreeMap<String, String> {
