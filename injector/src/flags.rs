@@ -2,9 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand};
-
-use crate::preview::Preview;
+use clap::Parser;
 
 /// Run the mutating admission webhook that injects the Dapr sidecar into annotated pods
 #[derive(Clone, Debug, Parser)]
@@ -28,17 +26,7 @@ pub struct Flags {
     /// Path of a kubeconfig file to use instead of the pod's service account
     #[arg(long)]
     pub kubeconfig: Option<PathBuf>,
-    /// Subcommand to run instead of serving the webhook
-    #[command(subcommand)]
-    pub command: Option<Command>,
     /// Logging, health check and metrics flags.
     #[command(flatten)]
     pub process: trilby_runtime::Flags,
-}
-
-/// Subcommands that run instead of the webhook server.
-#[derive(Clone, Debug, Subcommand)]
-pub enum Command {
-    /// Preview sidecar injection for a manifest, and show where each setting comes from
-    Preview(Preview),
 }

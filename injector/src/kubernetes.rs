@@ -66,10 +66,10 @@ enum CallCause {
 
 /// One page of a list response.
 #[derive(Deserialize)]
-pub(crate) struct List<T> {
+struct List<T> {
     #[serde(default)]
     metadata: ListMetadata,
-    pub(crate) items: Option<Vec<T>>,
+    items: Option<Vec<T>>,
 }
 
 #[derive(Default, Deserialize)]

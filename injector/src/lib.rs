@@ -21,14 +21,13 @@ pub mod kubernetes;
 mod metrics;
 pub mod mtls;
 pub mod namespaces;
-pub mod preview;
 mod retries;
 mod settings;
 mod start;
 pub mod webhook;
 
 pub use components::Components;
-pub use flags::{Command, Flags};
+pub use flags::Flags;
 pub use kubernetes::Kubernetes;
 pub use metrics::Metrics;
 pub use settings::{Settings, SettingsError};

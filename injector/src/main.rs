@@ -2,14 +2,11 @@
 
 use std::process::ExitCode;
 
-use trilby_injector::{Command, Flags, preview};
+use trilby_injector::Flags;
 
 fn main() -> ExitCode {
     trilby_identity::install_crypto_provider();
     let flags: Flags = trilby_config::args::parse();
-    if let Some(Command::Preview(args)) = flags.command {
-        return preview::block_on(&args, flags.scheduler_enabled);
-    }
     let service = trilby_runtime::Service {
         name: "injector",
         flags: flags.process.clone(),

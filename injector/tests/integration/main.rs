@@ -4,7 +4,6 @@
 
 mod common;
 mod namespaces;
-mod preview;
 mod retries;
 mod startup;
 mod upkeep;

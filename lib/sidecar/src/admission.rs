@@ -13,7 +13,7 @@ use trilby_model::{APP_ID, app_id::check, shared::Names};
 
 use self::annotations::{missing_annotations, mode, opt_in_warnings};
 use crate::{
-    Candidate, Defaults, Injection, SettingOrigin, SidecarConfig, Warning,
+    Candidate, Defaults, Injection, SidecarConfig, Warning,
     amendment::amend,
     defaults::SettingSources,
     options::Options,
@@ -137,7 +137,7 @@ fn with_dapr(
 ) -> Result<InjectionPlan, Denial> {
     let opt_in = pod.metadata.opt_in();
     let is_function = opt_in.is_some_and(|opt_in| opt_in.is_function);
-    let mode = mode(opt_in.and_then(|opt_in| opt_in.mode), config, defaults)?;
+    let (mode, origin) = mode(opt_in.and_then(|opt_in| opt_in.mode), config, defaults)?;
     let annotated = pod.metadata.annotations.get(APP_ID).map(String::as_str);
     let annotated = annotated.filter(|id| !id.is_empty());
     let derived = if is_function && annotated.is_none() {
@@ -145,15 +145,15 @@ fn with_dapr(
     } else {
         None
     };
-    if mode.0.is_shared() {
+    if mode.is_shared() {
         if !config.shared_instances {
-            return Err(Denial::SharedInstancesOff(mode.1));
+            return Err(Denial::SharedInstancesOff(origin));
         }
         let names = Names::of(derived.as_deref().or(annotated).unwrap_or_default())?;
         let binding = Binding::new(pod, namespace, names, mode, config, defaults);
         return Ok(InjectionPlan::Bind(Box::new(binding)));
     }
-    let candidate = Candidate::new(pod, derived, mode.1, namespace, config, defaults)?;
+    let candidate = Candidate::new(pod, derived, namespace, config, defaults)?;
     Ok(InjectionPlan::Inject(Box::new(candidate)))
 }
 
@@ -179,12 +179,10 @@ impl Admission {
 
 impl Candidate {
     /// Validates the app ID and reads the pod's options. `derived` is the fallback app ID for an
-    /// `OpenFunction` function that has no app ID annotation. `source` is the origin of the mode
-    /// setting, such as the pod or its namespace.
+    /// `OpenFunction` function that has no app ID annotation.
     fn new(
         mut pod: Pod,
         derived: Option<String>,
-        source: SettingOrigin,
         namespace: &str,
         config: &SidecarConfig,
         defaults: &Defaults,
@@ -206,7 +204,6 @@ impl Candidate {
         let (options, warnings) = Options::read(sources, &config.for_pod(&pod));
         Ok(Self {
             annotations,
-            source,
             pod,
             namespace: namespace.to_owned(),
             app_id,

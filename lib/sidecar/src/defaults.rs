@@ -40,17 +40,6 @@ pub enum SettingOrigin {
     BuiltIn,
 }
 
-/// One effective setting of a sidecar.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Setting {
-    /// The annotation that controls the setting.
-    pub annotation: String,
-    /// The effective value, or `None` if the setting is unset.
-    pub value: Option<String>,
-    /// The origin of the value.
-    pub source: SettingOrigin,
-}
-
 /// The places in which an annotation is looked up, in order of precedence.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SettingSources<'a> {

@@ -53,7 +53,7 @@ pub use admission::{Admission, Denial, InjectionPlan, Skip, plan, preview};
 pub use candidate::Candidate;
 pub use components::Component;
 pub use conflicts::NodeDns;
-pub use defaults::{Defaults, Setting, SettingOrigin, is_setting};
+pub use defaults::{Defaults, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
 pub use injection::Injection;
 pub use listeners::Listener;

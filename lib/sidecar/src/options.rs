@@ -10,13 +10,12 @@ mod env;
 mod reader;
 mod runtime;
 
-use trilby_model::{
-    Release,
-    shared::{MODE, Mode},
-};
+use std::collections::BTreeSet;
+
+use trilby_model::Release;
 
 use self::{reader::Reader, runtime::default_delay};
-use crate::{Native, Setting, SettingOrigin, SidecarConfig, Warning, defaults::SettingSources};
+use crate::{Defaults, Native, SidecarConfig, Warning, defaults::SettingSources, pod::Metadata};
 
 pub(crate) use self::{
     app::{App, PROTOCOL},
@@ -52,19 +51,16 @@ impl Options {
         (options, reader.into_warnings())
     }
 
-    /// Returns all effective settings and their origins, sorted by annotation. The caller provides
-    /// the deployment mode and the origin of that mode.
-    pub(crate) fn settings(
-        sources: SettingSources<'_>,
-        config: &SidecarConfig,
-        mode: (Mode, SettingOrigin),
-    ) -> Vec<Setting> {
+    /// Returns the keys of the annotations that [`Self::read`] looks up.
+    pub(crate) fn keys(config: &SidecarConfig) -> BTreeSet<String> {
+        let sources = SettingSources {
+            pod: &Metadata::default(),
+            namespace: &Defaults::default(),
+            cluster: &Defaults::default(),
+        };
         let mut reader = Reader::recording(sources);
         Self::read_with(&mut reader, sources, config);
-        reader.note(MODE, Some(mode.0), mode.1);
-        let mut settings = reader.into_settings();
-        settings.sort_by(|left, right| left.annotation.cmp(&right.annotation));
-        settings
+        reader.into_keys()
     }
 
     fn read_with(
@@ -80,7 +76,7 @@ impl Options {
             app: App::read(reader, daprd),
             listen: Listen::read(reader),
             log: Log::read(reader),
-            services: Services::read(reader, config, daprd),
+            services: Services::read(reader, daprd),
             limits: Limits::read(reader),
             shutdown: Shutdown::read(reader, default_delay(config, sources.pod)),
             container,

@@ -186,15 +186,6 @@ impl SidecarConfig {
         format!("{service}.{}.svc.{}:{port}", self.namespace, self.domain)
     }
 
-    /// Returns the address of the placement service, or `None` if actors are disabled or use
-    /// another service.
-    pub(crate) fn placement(&self) -> Option<&str> {
-        match self.actors.as_ref()? {
-            Actors::Placement(address) => Some(address),
-            Actors::Service(_) => None,
-        }
-    }
-
     pub(crate) fn api_address(&self) -> String {
         self.address(API, TLS_PORT)
     }

@@ -1,38 +1,29 @@
 //! Detects annotations that have no effect because they are misspelled or on the wrong object.
 
-use std::sync::LazyLock;
+use std::{collections::BTreeSet, sync::LazyLock};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use trilby_config::truthy;
-use trilby_model::{APP_ID, ENABLED};
+use trilby_model::{APP_ID, ENABLED, shared::MODE};
 
-use crate::{Defaults, InjectionPlan, SidecarConfig, Warning, preview};
+use crate::{SidecarConfig, Warning, options::Options};
 
 const PREFIX: &str = "dapr.io/";
 
 /// Valid annotations that are not sidecar settings. [`SETTING_KEYS`] does not include them.
-const OTHER_KEYS: [&str; 4] = [
+const OTHER_KEYS: [&str; 5] = [
     ENABLED,
     APP_ID,
+    MODE,
     "dapr.io/sidecar-svc-annotations",
     "dapr.io/control-plane",
 ];
 
-/// All annotations that the injector reads as sidecar settings. The list is built by simulating the
-/// injection of a minimal pod and recording each annotation that is read.
-static SETTING_KEYS: LazyLock<Vec<String>> = LazyLock::new(|| read().unwrap_or_default());
-
-fn read() -> Option<Vec<String>> {
-    let annotations = json!({ENABLED: "true", APP_ID: "app"});
-    let pod = json!({"metadata": {"annotations": annotations}, "spec": {"containers": [{"name": "app"}]}});
-    let config = SidecarConfig::placeholder()?;
-    let none = Defaults::default();
-    let InjectionPlan::Inject(candidate) = preview(&pod, &config, &none).ok()?.plan else {
-        return None;
-    };
-    let settings = candidate.settings(&config, &none).into_iter();
-    Some(settings.map(|setting| setting.annotation).collect())
-}
+/// All annotations that the injector reads as sidecar settings.
+static SETTING_KEYS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
+    let config = SidecarConfig::placeholder();
+    config.as_ref().map(Options::keys).unwrap_or_default()
+});
 
 /// Returns a warning for each unknown `dapr.io/` annotation that closely resembles a known one.
 /// Other unknown annotations are not reported, because they may belong to a newer Dapr release.
@@ -69,6 +60,7 @@ pub fn misplaced(workload: &Value, pod: &Value) -> Option<Warning> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn warns_about_annotations_that_resemble_known_ones() {

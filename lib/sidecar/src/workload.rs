@@ -19,11 +19,6 @@ pub fn pod_of(object: &Value, namespace: &str) -> Option<Value> {
     Some(with_namespace(pod, object, namespace))
 }
 
-/// Returns the namespace of `object`, or `fallback` if it does not set one.
-pub fn namespace_of<'a>(object: &'a Value, fallback: &'a str) -> &'a str {
-    object["metadata"]["namespace"].as_str().unwrap_or(fallback)
-}
-
 fn pod_from_template(controller: &Value) -> Option<Value> {
     let mut pod = Value::Object(controller["spec"]["template"].as_object()?.clone());
     let name = controller["metadata"]["name"].as_str().unwrap_or_default();
@@ -83,7 +78,8 @@ fn add_identity(pod: &mut Value, name: &str, spec: &Value) {
 
 fn with_namespace(mut pod: Value, object: &Value, namespace: &str) -> Value {
     if pod["metadata"].is_object() {
-        pod["metadata"]["namespace"] = namespace_of(object, namespace).into();
+        let own = object["metadata"]["namespace"].as_str();
+        pod["metadata"]["namespace"] = own.unwrap_or(namespace).into();
     }
     pod
 }

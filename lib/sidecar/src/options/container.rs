@@ -10,7 +10,7 @@ use trilby_config::Quantity;
 use trilby_model::{pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 
 use super::{env::Env, reader::Reader};
-use crate::{SettingOrigin, SidecarConfig};
+use crate::SidecarConfig;
 
 /// Annotation that names the init container before which a native sidecar starts.
 pub(crate) const START_BEFORE: &str = "trilby.dev/start-sidecar-before";
@@ -70,7 +70,7 @@ pub(crate) struct Components {
 impl Container {
     pub(super) fn read(reader: &mut Reader<'_>, image: &str, native: bool) -> Self {
         Self {
-            image: reader.text_or(SIDECAR_IMAGE, image, SettingOrigin::Cluster),
+            image: reader.text(SIDECAR_IMAGE, image),
             env: Env::read(reader),
             api_token_secret: reader.text("dapr.io/api-token-secret", ""),
             app_token_secret: reader.text("dapr.io/app-token-secret", ""),
@@ -81,23 +81,12 @@ impl Container {
             seccomp_profile: reader.text("dapr.io/sidecar-seccomp-profile-type", ""),
             mounts: mounts(reader),
             socket_path: reader.text("dapr.io/unix-domain-socket-path", ""),
-            native: self::native(reader, native),
+            native: reader.flag("dapr.io/enable-native-sidecar", native),
             start_before: reader
                 .optional_text(START_BEFORE)
                 .filter(|name| !name.is_empty()),
         }
     }
-}
-
-/// Returns true if daprd runs as a native sidecar (a restartable init container). The cluster's
-/// `default` applies if the annotation is not set.
-fn native(reader: &mut Reader<'_>, default: bool) -> bool {
-    const KEY: &str = "dapr.io/enable-native-sidecar";
-    let annotated = reader.optional_flag(KEY);
-    if annotated.is_none() {
-        reader.note(KEY, Some(default), SettingOrigin::Cluster);
-    }
-    annotated.unwrap_or(default)
 }
 
 fn liveness(reader: &mut Reader<'_>) -> Probe {
@@ -228,8 +217,5 @@ impl Components {
 fn folder(reader: &mut Reader<'_>, default: &str) -> String {
     const KEY: &str = "dapr.io/pluggable-components-sockets-folder";
     let annotated = reader.raw(KEY).filter(|folder| !folder.is_empty());
-    if annotated.is_none() {
-        reader.note(KEY, Some(default), SettingOrigin::Cluster);
-    }
     annotated.unwrap_or(default).to_owned()
 }

@@ -1,19 +1,18 @@
 //! Parses and validates annotation values.
 
-use std::ops::RangeInclusive;
+use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use trilby_config::{GoDuration, Quantity, truthy};
 use trilby_model::{Release, is_known_false};
 
-use crate::{Setting, SettingOrigin, Warning, defaults::SettingSources};
+use crate::{SettingOrigin, Warning, defaults::SettingSources};
 
 /// Reads typed values from annotations and collects a warning for each invalid value.
 pub(super) struct Reader<'a> {
     sources: SettingSources<'a>,
     warnings: Vec<Warning>,
-    /// The settings read so far. `None` unless the reader was created with [`Reader::recording`].
-    /// The settings are not recorded during admission.
-    record: Option<Vec<Setting>>,
+    /// The keys looked up so far. `None` unless the reader was created with [`Reader::recording`].
+    keys: Option<BTreeSet<String>>,
 }
 
 /// Range of valid port numbers. 0 means "none" or "any".
@@ -26,20 +25,20 @@ impl<'a> Reader<'a> {
         Self {
             sources,
             warnings: Vec::new(),
-            record: None,
+            keys: None,
         }
     }
 
-    /// Creates a reader that also records each effective setting and its origin.
+    /// Creates a reader that also records the key of each annotation that it looks up.
     pub(super) fn recording(sources: SettingSources<'a>) -> Self {
         Self {
-            record: Some(Vec::new()),
+            keys: Some(BTreeSet::new()),
             ..Self::new(sources)
         }
     }
 
-    pub(super) fn into_settings(self) -> Vec<Setting> {
-        self.record.unwrap_or_default()
+    pub(super) fn into_keys(self) -> BTreeSet<String> {
+        self.keys.unwrap_or_default()
     }
 
     pub(super) fn into_warnings(self) -> Vec<Warning> {
@@ -62,36 +61,15 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn raw(&mut self, key: &str) -> Option<&'a str> {
-        let found = self.sources.find(key);
-        let (value, source) = found.unzip();
-        self.note(key, value, source.unwrap_or(SettingOrigin::BuiltIn));
-        value
-    }
-
-    /// Records `value` as the effective setting for `key`, replacing any earlier record.
-    pub(super) fn note(&mut self, key: &str, value: Option<impl ToString>, source: SettingOrigin) {
-        let Some(record) = &mut self.record else {
-            return;
-        };
-        record.retain(|setting| setting.annotation != key);
-        record.push(Setting {
-            annotation: key.to_owned(),
-            value: value.map(|value| value.to_string()),
-            source,
-        });
-    }
-
-    fn built_in<T: ToString>(&mut self, key: &str, default: T) -> T {
-        self.note(key, Some(&default.to_string()), SettingOrigin::BuiltIn);
-        default
+        if let Some(keys) = &mut self.keys {
+            keys.insert(key.to_owned());
+        }
+        self.sources.find(key).map(|(value, _)| value)
     }
 
     /// Reads a boolean. An unknown spelling counts as false and produces a warning.
     pub(super) fn flag(&mut self, key: &str, default: bool) -> bool {
-        match self.optional_flag(key) {
-            Some(value) => value,
-            None => self.built_in(key, default),
-        }
+        self.optional_flag(key).unwrap_or(default)
     }
 
     pub(super) fn optional_flag(&mut self, key: &str) -> Option<bool> {
@@ -108,11 +86,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an integer. Returns `default` if the annotation is missing or invalid.
-    pub(super) fn integer<N: TryFrom<i64> + ToString>(&mut self, key: &str, default: N) -> N {
-        match self.optional_integer(key) {
-            Some(value) => value,
-            None => self.built_in(key, default),
-        }
+    pub(super) fn integer<N: TryFrom<i64>>(&mut self, key: &str, default: N) -> N {
+        self.optional_integer(key).unwrap_or(default)
     }
 
     pub(super) fn optional_integer<N: TryFrom<i64>>(&mut self, key: &str) -> Option<N> {
@@ -129,7 +104,6 @@ impl<'a> Reader<'a> {
                 "is not an integer or is out of range, and was ignored",
                 remedy,
             );
-            self.note(key, None::<&str>, SettingOrigin::BuiltIn);
         }
         number
     }
@@ -152,17 +126,7 @@ impl<'a> Reader<'a> {
     /// Reads a string. Returns `default` if the annotation is missing. An empty annotation yields
     /// an empty string.
     pub(super) fn text(&mut self, key: &str, default: &str) -> String {
-        self.text_or(key, default, SettingOrigin::BuiltIn)
-    }
-
-    /// Reads a string. If the annotation is missing, returns `default` and records `source` as the
-    /// origin of the setting.
-    pub(super) fn text_or(&mut self, key: &str, default: &str, source: SettingOrigin) -> String {
-        let value = self.raw(key);
-        if value.is_none() {
-            self.note(key, Some(default), source);
-        }
-        value.unwrap_or(default).to_owned()
+        self.raw(key).unwrap_or(default).to_owned()
     }
 
     pub(super) fn optional_text(&mut self, key: &str) -> Option<String> {
@@ -213,7 +177,6 @@ impl<'a> Reader<'a> {
             &problem,
             "use a newer image, or remove the annotation",
         );
-        self.note(key, None::<&str>, SettingOrigin::BuiltIn);
         None
     }
 
@@ -240,7 +203,7 @@ impl<'a> Reader<'a> {
                 .collect();
             let remedy = format!("use one of {}", named.join(", "));
             if !self.keep_invalid(key, &value, "supported by daprd", &remedy) {
-                return self.built_in(key, default.to_owned());
+                return default.to_owned();
             }
         }
         value
@@ -260,7 +223,6 @@ impl<'a> Reader<'a> {
         }
         let problem = format!("is not {expected} and was ignored");
         self.warn(key, value, &problem, remedy);
-        self.note(key, None::<&str>, SettingOrigin::BuiltIn);
         false
     }
 }

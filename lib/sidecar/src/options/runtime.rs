@@ -3,7 +3,7 @@
 use trilby_model::Release;
 
 use super::reader::Reader;
-use crate::{SettingOrigin, SidecarConfig, pod::Metadata};
+use crate::{SidecarConfig, pod::Metadata};
 
 /// Annotation that names daprd's Configuration. Sentry and the operator also read this annotation
 /// from the pod.
@@ -104,39 +104,21 @@ impl Log {
 // === impl Services ===
 
 impl Services {
-    pub(super) fn read(
-        reader: &mut Reader<'_>,
-        config: &SidecarConfig,
-        daprd: Option<Release>,
-    ) -> Self {
+    pub(super) fn read(reader: &mut Reader<'_>, daprd: Option<Release>) -> Self {
         Self {
             configuration: reader.text(CONFIGURATION, ""),
-            placement: address(reader, "dapr.io/placement-host-address", config.placement()),
+            placement: reader.optional_address("dapr.io/placement-host-address"),
             disseminate_timeout: reader.optional_duration("dapr.io/actors-disseminate-timeout"),
             placement_startup_timeout: reader.duration_since(
                 "dapr.io/actors-placement-startup-timeout",
                 Release::new([1, 19, 0]),
                 daprd,
             ),
-            scheduler: address(
-                reader,
-                "dapr.io/scheduler-host-address",
-                config.scheduler_address().as_deref(),
-            ),
+            scheduler: reader.optional_address("dapr.io/scheduler-host-address"),
             jwt_audiences: reader.text("dapr.io/sentry-request-jwt-audiences", ""),
             no_secret_store: reader.flag("dapr.io/disable-builtin-k8s-secret-store", false),
         }
     }
-}
-
-/// Returns the address in annotation `key`. If the annotation is not set, returns `None` and
-/// records the cluster's `default` as the effective setting.
-fn address(reader: &mut Reader<'_>, key: &str, default: Option<&str>) -> Option<String> {
-    let annotated = reader.optional_address(key);
-    if annotated.is_none() {
-        reader.note(key, default, SettingOrigin::Cluster);
-    }
-    annotated
 }
 
 // === impl Limits ===
@@ -195,8 +177,5 @@ pub(super) fn default_delay(config: &SidecarConfig, pod: &Metadata) -> Option<u3
 /// annotation. Returns `None` if the cluster does not support a delay.
 fn delay(reader: &mut Reader<'_>, default: Option<u32>) -> Option<u32> {
     let annotated = reader.optional_integer(SHUTDOWN_DELAY);
-    if annotated.is_none() || default.is_none() {
-        reader.note(SHUTDOWN_DELAY, default, SettingOrigin::Cluster);
-    }
     Some(annotated.unwrap_or(default?))
 }

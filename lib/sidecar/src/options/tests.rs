@@ -2,7 +2,7 @@ use rstest::rstest;
 use serde_json::json;
 
 use super::*;
-use crate::{Defaults, SettingOrigin, pod::Metadata, testing::config};
+use crate::{Defaults, pod::Metadata, testing::config};
 
 fn read(annotations: &[(&str, &str)]) -> (Options, Vec<String>) {
     read_all(annotations, &[], &[])
@@ -269,51 +269,21 @@ fn reads_mounts_read_only_first() {
 }
 
 #[test]
-fn reports_the_origin_of_each_setting() {
-    let pod = Metadata {
-        annotations: map(&[("log-level", "warn"), ("app-port", "x")]).collect(),
-        ..Metadata::default()
-    };
-    let sources = SettingSources {
-        pod: &pod,
-        namespace: &Defaults::new(map(&[("log-level", "debug"), ("env", "A=1")])).0,
-        cluster: &Defaults::new(map(&[("sidecar-cpu-limit", "1")])).0,
-    };
-    let settings = Options::settings(sources, &config(), (Mode::Sidecar, SettingOrigin::BuiltIn));
-    for (key, value, source) in [
-        ("log-level", Some("warn"), SettingOrigin::Pod),
-        ("app-port", Some("0"), SettingOrigin::BuiltIn),
-        ("env", Some("A=1"), SettingOrigin::Namespace),
-        ("sidecar-cpu-limit", Some("1"), SettingOrigin::Cluster),
-        ("sidecar-image", Some("daprd:test"), SettingOrigin::Cluster),
-        (
-            "placement-host-address",
-            Some("placement:50005"),
-            SettingOrigin::Cluster,
-        ),
-        (
-            "enable-native-sidecar",
-            Some("false"),
-            SettingOrigin::Cluster,
-        ),
-        ("metrics-port", Some("9090"), SettingOrigin::BuiltIn),
-        ("block-shutdown-duration", None, SettingOrigin::BuiltIn),
-    ] {
-        let annotation = format!("dapr.io/{key}");
-        let found: Vec<_> = settings
-            .iter()
-            .filter(|setting| setting.annotation == annotation)
-            .collect();
-        let value = value.map(str::to_owned);
-        assert_eq!(
-            found,
-            [&Setting {
-                annotation,
-                value,
-                source
-            }]
-        );
-    }
+fn takes_each_setting_from_the_first_place_that_has_it() {
+    let (options, _) = read_all(
+        &[("log-level", "warn"), ("app-port", "x")],
+        &[("log-level", "debug"), ("config", "tracing")],
+        &[("sidecar-cpu-limit", "1")],
+    );
+    assert_eq!(options.log.level, "warn");
+    assert_eq!(options.app.port, 0);
+    assert_eq!(options.services.configuration, "tracing");
+    let resources = json!(options.container.resources);
+    assert_eq!(resources["limits"]["cpu"], "1");
+    assert_eq!(options.container.image, "daprd:test");
+    assert!(!options.container.native);
+    assert_eq!(options.listen.metrics_port, 9090);
+    assert_eq!(options.shutdown.block, None);
 }
 
 #[rstest]

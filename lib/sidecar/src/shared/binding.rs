@@ -9,7 +9,7 @@ use trilby_model::{
 };
 
 use crate::{
-    Defaults, Injection, Setting, SettingOrigin, SidecarConfig, Warning,
+    Defaults, Injection, SidecarConfig, Warning,
     app::add_variables,
     defaults::SettingSources,
     operations::Operations,
@@ -24,8 +24,7 @@ pub struct Binding {
     pod: Pod,
     namespace: String,
     names: Names,
-    /// The mode of the shared instance and the place where it is set.
-    mode: (Mode, SettingOrigin),
+    mode: Mode,
     options: Options,
     /// Value of `APP_PROTOCOL`. `None` if `dapr.io/app-protocol` is not set or is unknown.
     protocol: Option<&'static str>,
@@ -39,12 +38,16 @@ impl Binding {
         pod: Pod,
         namespace: &str,
         names: Names,
-        mode: (Mode, SettingOrigin),
+        mode: Mode,
         config: &SidecarConfig,
         defaults: &Defaults,
     ) -> Self {
         let config = with_short_delay(config);
-        let sources = sources(&pod, &config, defaults);
+        let sources = SettingSources {
+            pod: &pod.metadata,
+            namespace: defaults,
+            cluster: &config.defaults,
+        };
         let (options, warnings) = Options::read(sources, &config);
         let protocol = sources
             .find(PROTOCOL)
@@ -62,20 +65,12 @@ impl Binding {
 
     /// Returns the mode of the shared instance.
     pub const fn mode(&self) -> Mode {
-        self.mode.0
+        self.mode
     }
 
     /// Returns the names of the shared instance's objects.
     pub const fn names(&self) -> &Names {
         &self.names
-    }
-
-    /// Returns the pod's effective shared-instance settings, and the origin of each. `namespace`
-    /// must hold the same namespace defaults that were passed to [`plan`](crate::plan).
-    pub fn settings(&self, config: &SidecarConfig, namespace: &Defaults) -> Vec<Setting> {
-        let config = with_short_delay(config);
-        let sources = sources(&self.pod, &config, namespace);
-        Options::settings(sources, &config, self.mode)
     }
 
     /// Builds the patch that binds the pod to its shared instance. The patch adds environment
@@ -168,18 +163,6 @@ fn with_short_delay(config: &SidecarConfig) -> SidecarConfig {
     SidecarConfig {
         shutdown_delay: config.shutdown_delay.map(|_| SHORT_DELAY),
         ..config.clone()
-    }
-}
-
-const fn sources<'a>(
-    pod: &'a Pod,
-    config: &'a SidecarConfig,
-    namespace: &'a Defaults,
-) -> SettingSources<'a> {
-    SettingSources {
-        pod: &pod.metadata,
-        namespace,
-        cluster: &config.defaults,
     }
 }
 
