@@ -117,7 +117,8 @@ impl AppPods {
 
     /// Returns the number of pods of the app, or `None` if the watch has none.
     pub(crate) fn count(&self, app: &Workload) -> Option<usize> {
-        Some(self.watch.count(&key(app))).filter(|count| *count > 0)
+        let count = self.watch.count(&key(app));
+        (count > 0).then_some(count)
     }
 
     /// Returns true if the watch or a recent list has a pod of the app with this Configuration.

@@ -103,7 +103,7 @@ impl Flags {
 
     /// Returns the namespace to watch, or `None` to watch all namespaces.
     pub(crate) fn watched(&self) -> Option<&str> {
-        Some(&*self.watch_namespace).filter(|namespace| !namespace.is_empty())
+        (!self.watch_namespace.is_empty()).then_some(&*self.watch_namespace)
     }
 }
 

@@ -126,7 +126,11 @@ impl Controller {
                 let text = chain(&error);
                 tracing::warn!(parent: &span(key), error = text, "failed to update Service; retrying");
                 let delay = self.queue.failed(key.clone());
-                rejection(error).filter(|_| delay >= REPORT_DELAY)
+                if delay >= REPORT_DELAY {
+                    rejection(error)
+                } else {
+                    None
+                }
             }
         }
     }

@@ -211,7 +211,9 @@ impl Controller {
     /// a restart would change the status of each resource whose app is scaled to zero.
     fn adopt_apps(&mut self, resource: &Resource) {
         let now = self.start.elapsed();
-        if let Some(apps) = self.apps.as_mut().filter(|_| now < FORGET_INTERVAL) {
+        if let Some(apps) = &mut self.apps
+            && now < FORGET_INTERVAL
+        {
             matched_apps(resource).for_each(|app| apps.remember(app, now));
         }
     }

@@ -192,11 +192,11 @@ impl Watchdog {
                 self.settled.extend(pod.uid().map(Box::from));
                 return Ok(());
             }
-            PodPlan::Missing(owner) => owner.filter(|_| may_evict),
+            PodPlan::Missing(owner) => owner,
         };
         let evicted = match owner {
-            Some(owner) => self.evict(api, pod, owner).await,
-            None => Ok(false),
+            Some(owner) if may_evict => self.evict(api, pod, owner).await,
+            _ => Ok(false),
         };
         if !matches!(evicted, Ok(true)) {
             self.warn(&pod.object_ref(&()), NOTE).await;

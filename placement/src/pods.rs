@@ -81,7 +81,7 @@ struct RunningPod {
 /// Forwards pod changes in the namespace `scope` to `on_event`. An empty scope means all
 /// namespaces.
 pub(crate) async fn watch(client: Client, scope: String, on_event: impl Fn(PodEvent)) {
-    let pods = scoped_api(client, Some(scope.as_str()).filter(|name| !name.is_empty()));
+    let pods = scoped_api(client, (!scope.is_empty()).then_some(scope.as_str()));
     let selector = ListParams::default().labels(SIDECAR_LABEL);
     let mut events = pin!(trilby_k8s::watch(pods, selector));
     while let Some(event) = events.next().await {

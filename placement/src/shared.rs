@@ -133,7 +133,11 @@ impl Shared {
 
 impl Registry {
     fn open_in(&self, namespace: &str, epoch: u64) -> Option<&OpenNamespace> {
-        self.open.get(namespace).filter(|_| epoch == self.epoch)
+        if epoch == self.epoch {
+            self.open.get(namespace)
+        } else {
+            None
+        }
     }
 
     fn queue_table(&mut self, namespace: &str, epoch: u64, rings: Arc<Rings>, version: u64) {

@@ -291,11 +291,11 @@ impl Flags {
         let path = |name: &Path| self.issuer_credentials.join(name).display().to_string();
         // Like Dapr, ignore relative names for the JWT signing key and the JWKS.
         let absolute = |name: &Path, default: &str| {
-            path(
-                Some(name)
-                    .filter(|name| name.is_absolute())
-                    .unwrap_or(Path::new(default)),
-            )
+            path(if name.is_absolute() {
+                name
+            } else {
+                Path::new(default)
+            })
         };
         Names {
             anchors: path(&self.issuer_ca_filename),

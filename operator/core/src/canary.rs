@@ -79,8 +79,7 @@ impl Namespace {
     pub fn has_loaded(&self, app_id: &str, component: &Resource) -> bool {
         let app = self.apps.get(app_id);
         let loaded = app.and_then(|app| app.loaded.get(component.name()));
-        let loaded = loaded.filter(|_| !component.kind().restarts_sidecars());
-        loaded == Some(&component.fingerprint())
+        !component.kind().restarts_sidecars() && loaded == Some(&component.fingerprint())
     }
 
     /// Returns true if the cached pod list is too old to decide whether sidecars may load

@@ -73,7 +73,11 @@ impl Change {
     /// A creation and a deletion normally cancel out. If the sidecar may already have the resource,
     /// the deletion is kept.
     pub(crate) fn followed_by(self, next: Self) -> Self {
-        let old = self.old.or(next.old.filter(|_| self.may_be_known));
+        let old = if self.may_be_known {
+            self.old.or(next.old)
+        } else {
+            self.old
+        };
         Self { old, ..next }
     }
 

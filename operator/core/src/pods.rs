@@ -50,7 +50,7 @@ impl PodSummary {
         let name = NamespacedName::new(metadata.namespace.as_ref()?, metadata.name.as_ref()?);
         let annotation = |key: &str| {
             let value = metadata.annotations.as_ref()?.get(key)?;
-            Some(value.as_str()).filter(|value| !value.is_empty())
+            (!value.is_empty()).then_some(value.as_str())
         };
         let is_enabled = annotation(ENABLED).is_some_and(trilby_config::truthy);
         let annotations = is_enabled.then(|| DaprAnnotations {

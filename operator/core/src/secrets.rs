@@ -82,7 +82,11 @@ pub fn foreign_store(kind: Kind, object: &Value) -> Option<&str> {
     let (auth, lists) = lists(kind, object);
     let is_foreign =
         !in_kubernetes(auth) && lists.iter().any(|list| !entries(object, list).is_empty());
-    auth["secretStore"].as_str().filter(|_| is_foreign)
+    if is_foreign {
+        auth["secretStore"].as_str()
+    } else {
+        None
+    }
 }
 
 /// Fills in the value of each reference to a Kubernetes Secret. The references stay in the object.
@@ -156,8 +160,13 @@ struct Reference<'a> {
 /// another secret store, because the sidecar then resolves the references itself.
 fn slots(kind: Kind, object: &Value) -> Vec<(String, Reference<'_>)> {
     let (auth, lists) = lists(kind, object);
-    let lists = lists.iter().filter(|_| in_kubernetes(auth));
-    lists.flat_map(|list| entries(object, list)).collect()
+    if !in_kubernetes(auth) {
+        return Vec::new();
+    }
+    lists
+        .iter()
+        .flat_map(|list| entries(object, list))
+        .collect()
 }
 
 /// Returns the object's `auth` section and the JSON pointers of the collections that may contain

@@ -143,7 +143,12 @@ impl Template {
             text: warning.to_string(),
             is_fatal: warning.is_fatal(),
         });
-        let configuration = self.configuration().filter(|_| !has_configuration).map(|name| {
+        let absent = if has_configuration {
+            None
+        } else {
+            self.configuration()
+        };
+        let configuration = absent.map(|name| {
             let text = format!(
                 "{CONFIG}: there is no Configuration {namespace}/{name}, and daprd does not start \
                  without it; create it, or correct the annotation"

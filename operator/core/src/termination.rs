@@ -72,11 +72,10 @@ pub fn component_names(cause: &str) -> impl Iterator<Item = &str> {
 }
 
 fn cause(termination: &ContainerStateTerminated) -> String {
-    let message = termination
-        .message
-        .as_deref()
-        .filter(|_| termination.exit_code != KILLED);
-    let message = message.unwrap_or_default();
+    let message = match &termination.message {
+        Some(message) if termination.exit_code != KILLED => message.as_str(),
+        _ => "",
+    };
     let lines = || message.lines().rev().filter(|line| !line.trim().is_empty());
     let is_error = |line: &&str| {
         ["level=fatal", "level=error"]

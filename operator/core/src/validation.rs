@@ -58,9 +58,10 @@ fn warning(mut text: String) -> String {
 fn kind(request: &Value) -> Option<Kind> {
     let kind = &request["kind"];
     let metadata = &request["object"]["metadata"];
-    let is_validated =
-        kind["group"] == trilby_crds::GROUP && metadata["deletionTimestamp"].is_null();
-    let mut kinds = Kind::ALL.into_iter().filter(|_| is_validated);
+    if kind["group"] != trilby_crds::GROUP || !metadata["deletionTimestamp"].is_null() {
+        return None;
+    }
+    let mut kinds = Kind::ALL.into_iter();
     kinds.find(|candidate| kind["kind"] == candidate.name())
 }
 

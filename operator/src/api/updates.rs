@@ -192,25 +192,24 @@ impl Subscriber {
     /// A deletion is checked only if it restarts the sidecar. The restarted sidecar exits if it
     /// needs the deleted resource.
     async fn may_load(&self, change: &Change) -> bool {
-        let new = change
-            .new
-            .as_deref()
-            .filter(|resource| resource.kind() == Kind::Component);
-        let restarting = change.resource().filter(|_| change.restarts_sidecars());
-        let (Some(canaries), Some(resource)) = (&self.api.canaries, new.or(restarting)) else {
+        let (Some(canaries), Some(resource)) = (&self.api.canaries, change.resource()) else {
             return true;
         };
+        let loads_component = change.new.is_some() && resource.kind() == Kind::Component;
+        if !loads_component && !change.restarts_sidecars() {
+            return true;
+        }
         let withheld =
             canaries.first_withheld(&self.app, self.address, std::slice::from_ref(resource));
         withheld.await.is_none()
     }
 
     async fn may_restart(&self, change: &Change) -> bool {
-        match self.replica.as_ref().filter(|_| change.restarts_sidecars()) {
-            Some(replica) => {
+        match &self.replica {
+            Some(replica) if change.restarts_sidecars() => {
                 self.has_restart_turn(replica).await && replica.may_restart(change.may_be_known)
             }
-            None => true,
+            _ => true,
         }
     }
 

@@ -50,8 +50,7 @@ pub(super) fn watch(
 /// Watches all Services named `*-dapr`. Services that the operator does not manage are included,
 /// because they may use a name that an app needs.
 fn services(client: Client, namespace: Option<&str>) -> BoxStream<'static, Observed> {
-    let read =
-        |service: Service| Some(service).filter(|service| service.name_any().ends_with("-dapr"));
+    let read = |service: Service| service.name_any().ends_with("-dapr").then_some(service);
     let api = scoped_api(client, namespace);
     let events = watch_reduced(api, "Service", ListParams::default(), read);
     events.map(Box::new).map(Observed::Services).boxed()

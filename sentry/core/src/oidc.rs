@@ -86,9 +86,10 @@ struct Document<'a> {
 pub fn prefix(text: &str) -> Result<String> {
     let prefix = text.strip_suffix('/').unwrap_or(text);
     let is_absolute = prefix.is_empty() || prefix.starts_with('/');
-    let prefix = Some(prefix).filter(|prefix| is_absolute && !prefix.contains(['?', '#']));
-    let prefix = prefix.map(str::to_owned);
-    prefix.ok_or_else(|| Error::PathPrefix(text.to_owned()))
+    if !is_absolute || prefix.contains(['?', '#']) {
+        return Err(Error::PathPrefix(text.to_owned()));
+    }
+    Ok(prefix.to_owned())
 }
 
 // === impl Oidc ===
@@ -157,8 +158,11 @@ impl Oidc {
     fn origin(&self, request: &Request<'_>) -> String {
         let scheme = if self.tls { "https" } else { "http" };
         let listed = !self.allowed_hosts.is_empty() && !self.allows_all();
-        let forwarded = request.forwarded().filter(|_| listed);
-        format!("{scheme}://{}", forwarded.unwrap_or(request.host))
+        let host = match request.forwarded() {
+            Some(forwarded) if listed => forwarded,
+            _ => request.host,
+        };
+        format!("{scheme}://{host}")
     }
 }
 
@@ -246,7 +250,7 @@ mod tests {
     ) {
         let mut oidc = oidc(prefix, &[]);
         oidc.issuer = Some(issuer.to_owned());
-        oidc.key_set_uri = Some(key_set_uri.to_owned()).filter(|uri| !uri.is_empty());
+        oidc.key_set_uri = (!key_set_uri.is_empty()).then(|| key_set_uri.to_owned());
         let path = format!("{}{DISCOVERY}", prefix.trim_end_matches('/'));
         let found = discovery_document(&oidc, &get(&path, "a", None));
         let found = ["issuer", "jwks_uri"].map(|name| found[name].as_str().unwrap());

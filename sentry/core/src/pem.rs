@@ -12,9 +12,10 @@ use crate::{Error, Result};
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>> {
     let found = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
     let found = found.map_err(Error::Pem)?;
-    Some(found)
-        .filter(|found| !found.is_empty())
-        .ok_or(Error::Text("the PEM data contains no certificate"))
+    if found.is_empty() {
+        return Err(Error::Text("the PEM data contains no certificate"));
+    }
+    Ok(found)
 }
 
 /// Encodes the certificates as concatenated PEM blocks.

@@ -145,7 +145,10 @@ fn roots<'p>(pod: &'p PodObject, own: &str) -> Option<&'p str> {
         found.value.as_deref()
     };
     let control_plane = variable("DAPR_CONTROLPLANE_NAMESPACE");
-    variable("DAPR_TRUST_ANCHORS").filter(|_| control_plane.is_none_or(|found| found == own))
+    if control_plane.is_some_and(|found| found != own) {
+        return None;
+    }
+    variable("DAPR_TRUST_ANCHORS")
 }
 
 fn identity(object: &PodObject) -> Pod {

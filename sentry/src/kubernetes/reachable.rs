@@ -26,7 +26,9 @@ pub(crate) async fn monitor_api_server(client: Client, target: Target) {
         };
         let is_reachable = error.is_none();
         target.set(is_reachable);
-        if let Some(error) = error.filter(|_| was_reachable) {
+        if let Some(error) = error
+            && was_reachable
+        {
             tracing::warn!(
                 error,
                 "failed to reach the API server; no certificates are issued until it is reachable"

@@ -94,8 +94,10 @@ fn is_former(entry: &ManagedFieldsEntry) -> bool {
 /// Returns the manager and operation of an entry, unless the entry is about a subresource.
 fn writer(entry: &ManagedFieldsEntry) -> Option<(&str, &str)> {
     let is_main = entry.subresource.as_deref().unwrap_or_default().is_empty();
-    let writer = entry.manager.as_deref().zip(entry.operation.as_deref());
-    writer.filter(|_| is_main)
+    if !is_main {
+        return None;
+    }
+    entry.manager.as_deref().zip(entry.operation.as_deref())
 }
 
 #[cfg(test)]

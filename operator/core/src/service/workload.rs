@@ -72,8 +72,11 @@ impl Workload {
         let template = &object["spec"]["template"];
         let mode = &template["metadata"]["annotations"][MODE];
         let has_sidecar_labels = has_sidecar_labels(template);
-        let mut spec =
-            WorkloadSpec::read(&object["spec"]).filter(|_| metadata["deletionTimestamp"].is_null());
+        let mut spec = if metadata["deletionTimestamp"].is_null() {
+            WorkloadSpec::read(&object["spec"])
+        } else {
+            None
+        };
         if let Some(spec) = &mut spec
             && spec.selector.is_empty()
             && !has_sidecar_labels

@@ -44,7 +44,11 @@ impl Readiness {
     /// field would block every edited resource forever. The departing operator cannot remove it,
     /// because the rollback revokes the operator's permissions first.
     pub(super) fn observed_generation(self, resource: &Resource) -> Option<i64> {
-        resource.generation().filter(|_| self == Self::Strict)
+        if self == Self::Strict {
+            resource.generation()
+        } else {
+            None
+        }
     }
 }
 

@@ -103,7 +103,9 @@ impl Namespace {
     }
 
     pub(super) fn end_replication(&mut self, version: u64) {
-        if let Some(round) = self.round.as_mut().filter(|_| version == self.version) {
+        if let Some(round) = &mut self.round
+            && version == self.version
+        {
             round.replicates_until = None;
         }
     }

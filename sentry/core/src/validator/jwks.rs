@@ -115,7 +115,10 @@ impl KeySet {
     /// this signature. Returns `None` if the header has no `kid` or has critical extensions
     /// (`crit`).
     fn key(&self, header: &Header) -> Option<&Jwk> {
-        let id = header.kid.as_deref().filter(|_| header.crit.is_none())?;
+        if header.crit.is_some() {
+            return None;
+        }
+        let id = header.kid.as_deref()?;
         let key = self.keys.keys.iter().find(|key| {
             let common = &key.common;
             let signs = common.public_key_use.as_ref();
