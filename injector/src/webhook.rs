@@ -16,12 +16,13 @@ use axum::{
 };
 use serde_json::{Value, value::RawValue};
 use tokio::sync::watch;
-use tracing::{Instrument, Span, field::Empty};
+use tracing::{Instrument, Level, Span, field::Empty};
 use trilby_identity::TrustAnchors;
-use trilby_injector_core::{Callers, Review, admit};
+use trilby_injector_core::{Callers, PodSummary, Request, Review, admit};
 use trilby_k8s::ConfigMapData;
+use trilby_model::shared::MODE;
 use trilby_sidecar::{
-    Candidate, Component, Denial, Destination, Injection, InjectionInputs, InjectionPlan,
+    Candidate, Component, Defaults, Denial, Destination, Injection, InjectionInputs, InjectionPlan,
     SidecarConfig, Skip, Warning,
     shared::{Binding, take_over},
 };
@@ -121,7 +122,7 @@ impl Webhook {
         match Review::read(body) {
             Ok(review) => {
                 let namespace = truncate(&review.request.namespace);
-                let span = tracing::info_span!("admission", namespace, app_id = Empty);
+                let span = tracing::info_span!("admission", namespace, app_id = Empty, pod = Empty);
                 self.decide(review).instrument(span).await
             }
             Err(error) => {
@@ -155,16 +156,20 @@ impl Webhook {
             .refresh(review.request.object, destination);
         let app_id = admission.app_id;
         Span::current().record("app_id", &app_id);
+        log_request(&review.request, &defaults);
         match admission.plan {
             InjectionPlan::Skip(skip, warnings) => self.skip(review, app_id, skip, &warnings),
             InjectionPlan::Deny(denial) => self.deny(review, app_id, &denial),
             InjectionPlan::Inject(candidate) => match self.inject(*candidate).await {
                 Ok(injection) => self.patch(review, app_id, &injection, |app_id| {
+                    tracing::debug!("injected sidecar");
                     self.metrics.succeeded(app_id);
                 }),
                 Err(denial) => self.deny(review, app_id, &denial),
             },
-            InjectionPlan::Amend(injection) => self.patch(review, app_id, &injection, drop),
+            InjectionPlan::Amend(injection) => self.patch(review, app_id, &injection, |_| {
+                tracing::debug!("amended pod that already has a sidecar");
+            }),
             InjectionPlan::Bind(binding) => self.bind(review, *binding),
         }
     }
@@ -203,7 +208,10 @@ impl Webhook {
     /// Functions.
     fn take_over(&self, review: Review<'_>) -> Response {
         let function = review.request.object.map(RawValue::get).unwrap_or_default();
-        let function: Value = serde_json::from_str(function).unwrap_or_default();
+        let function: Value = serde_json::from_str(function).unwrap_or_else(|error| {
+            tracing::debug!(%error, "failed to parse Function; admitting it unchanged");
+            Value::Null
+        });
         match take_over(&function) {
             Ok(injection) => self.patch(review, String::new(), &injection, drop),
             Err(error) => self.serialization_error(String::new(), &error),
@@ -218,6 +226,7 @@ impl Webhook {
                 // The patch is empty if an earlier review already bound the pod.
                 let is_new = !injection.patch.is_empty();
                 self.patch(review, app_id, &injection, |_| {
+                    tracing::debug!(%mode, "bound pod to a shared instance instead of a sidecar");
                     if is_new {
                         self.metrics.bound(mode);
                     }
@@ -238,6 +247,8 @@ impl Webhook {
             let user = truncate(&review.request.user_info.username);
             tracing::error!(user, "skipped sidecar injection: {skip}");
             self.metrics.failed(app_id, Reason::PodPatch);
+        } else {
+            tracing::debug!(reason = %skip, "skipped sidecar injection");
         }
         log_warnings(warnings);
         Json(review.allow(warnings)).into_response()
@@ -275,6 +286,23 @@ impl Webhook {
         )
             .into_response()
     }
+}
+
+/// Logs the inputs of the decision about a pod, and adds the pod's name to the current span. Does
+/// nothing unless debug logs are enabled, because the name requires parsing the pod again.
+fn log_request(request: &Request<'_>, defaults: &Defaults) {
+    if !tracing::enabled!(Level::DEBUG) {
+        return;
+    }
+    let pod = PodSummary::of(request);
+    Span::current().record("pod", pod.name.as_deref().map(truncate));
+    tracing::debug!(
+        user = truncate(&request.user_info.username),
+        enabled = pod.enabled.as_deref().map(truncate),
+        mode = pod.mode.as_deref().map(truncate),
+        namespace_mode = defaults.get(MODE),
+        "reviewing pod"
+    );
 }
 
 /// Truncates untrusted text for logging.

@@ -9,9 +9,11 @@ mod callers;
 mod glob;
 mod retries;
 mod review;
+mod summary;
 
 pub use admission::admit;
 pub use callers::{Account, Callers, PatternError};
 pub use glob::{Glob, GlobError};
 pub use retries::{Evidence, RETRIED_AT, RetrySchedule, Suspects, Workload};
 pub use review::{GroupVersionKind, Request, Response, Review, ReviewError, UserInfo};
+pub use summary::PodSummary;

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
+mod logs;
 mod namespaces;
 mod retries;
 mod startup;

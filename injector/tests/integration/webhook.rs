@@ -18,7 +18,7 @@ use trilby_runtime::CapturedLog;
 use crate::common::{Call, kubernetes, review, webhook};
 
 /// Returns a router whose fake API server panics on any call.
-fn offline_router() -> Router {
+pub(crate) fn offline_router() -> Router {
     let kubernetes = kubernetes(|call: Call| unreachable!("{}", call.line));
     router(webhook(kubernetes, true, Metrics::default()))
 }
@@ -34,7 +34,7 @@ async fn post(router: Router, path: &str, kind: &str, body: String) -> (StatusCo
     (status, String::from_utf8(body.to_vec()).unwrap())
 }
 
-async fn mutate(router: Router, review: &Value) -> Value {
+pub(crate) async fn mutate(router: Router, review: &Value) -> Value {
     let (status, body) = post(
         router,
         "/mutate?timeout=10s",
