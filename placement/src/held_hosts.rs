@@ -157,9 +157,10 @@ impl Probe {
             let _permit = self.permits.acquire().await;
             let pause = sleep(PROBE_INTERVAL);
             let attempt = timeout(PROBE_INTERVAL, TcpStream::connect(address)).await;
-            let error = attempt.ok().and_then(Result::err);
-            if error.is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
-                return;
+            match attempt.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                Ok(_) => tracing::debug!(host = %address, "unreachable host is still running"),
+                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => return,
+                Err(error) => tracing::debug!(host = %address, %error, "failed to probe host"),
             }
             pause.await;
         }

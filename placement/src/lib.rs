@@ -37,6 +37,7 @@ mod shared;
 mod start;
 mod state;
 mod stream_body;
+mod table_log;
 mod wire;
 
 pub use flags::{Flags, InvalidFlag, Keepalive, Mode, RetiredFlags};

@@ -18,6 +18,7 @@ use crate::{
     held_hosts::HeldHosts,
     send_queue::SendQueue,
     shared::{Config, Message, Shared},
+    table_log::TableLog,
     wire::Frames,
 };
 
@@ -30,6 +31,7 @@ pub(crate) struct Task {
     held: HeldHosts,
     queues: HashMap<StreamId, Arc<SendQueue>>,
     core: Namespace,
+    log: Option<TableLog>,
     frames: FrameCache,
     started: Instant,
     stopped: bool,
@@ -60,6 +62,7 @@ impl Task {
             shared,
             messages,
             queues: HashMap::new(),
+            log: TableLog::if_enabled(&core),
             core,
             frames: FrameCache::default(),
             started: Instant::now(),
@@ -151,6 +154,9 @@ impl Task {
     }
 
     fn event(&mut self, event: Event) {
+        if let Some(log) = &mut self.log {
+            log.event(&event);
+        }
         let commands = self.core.handle(self.now(), event);
         self.execute(commands);
     }
@@ -179,6 +185,9 @@ impl Task {
     }
 
     fn execute(&mut self, commands: Vec<Command>) {
+        if let Some(log) = &mut self.log {
+            log.commands(&commands, &self.core);
+        }
         for command in commands {
             match command {
                 Command::Send { stream, order } => self.send(stream, order),
@@ -227,6 +236,9 @@ impl Task {
 
     fn stop(&mut self, status: &Status) {
         self.stopped = true;
+        if let Some(log) = &mut self.log {
+            log.stop(status.message());
+        }
         for (_, queue) in self.queues.drain() {
             queue.end(status.clone());
         }

@@ -219,6 +219,11 @@ impl Namespaces {
         registry.unknown_hosts_until =
             (roster.count() == 0).then(|| Instant::now() + UNKNOWN_HOSTS_TIMEOUT);
         for (namespace, table) in roster.tables() {
+            tracing::debug!(
+                namespace,
+                knows_table = table.is_some(),
+                "took over namespace"
+            );
             let core = match table {
                 Some(table) => Namespace::with_table(settings, table, Now::ZERO, WARM_UP_TIMEOUT),
                 None => Namespace::with_unknown_hosts(settings, WARM_UP_TIMEOUT),

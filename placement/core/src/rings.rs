@@ -42,6 +42,13 @@ impl Rings {
         self.bytes <= MESSAGE_LIMIT
     }
 
+    /// Returns each pair of an actor type and a host in its ring.
+    pub fn entries(&self) -> impl Iterator<Item = (&str, &Address)> {
+        self.by_type
+            .iter()
+            .flat_map(|(actor_type, ring)| ring.iter().map(|address| (&**actor_type, &**address)))
+    }
+
     pub(crate) fn ring(&self, actor_type: &str) -> &[Arc<Address>] {
         self.by_type.get(actor_type).map_or(&[], Vec::as_slice)
     }
@@ -61,7 +68,7 @@ impl Rings {
     }
 
     /// Returns the actor types whose hash rings contain the named host.
-    pub(crate) fn types_of(&self, name: &str) -> Vec<Arc<str>> {
+    pub fn types_of(&self, name: &str) -> Vec<Arc<str>> {
         let named = self.named(name);
         named.flat_map(|(_, types)| types).cloned().collect()
     }

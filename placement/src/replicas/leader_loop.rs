@@ -121,8 +121,15 @@ impl LeaderLoop {
     /// majority must confirm this leader, and all entries of the previous leader must be applied.
     async fn become_leader(&mut self) -> bool {
         let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
-        let confirmed = matches!(timeout(VOTE_HOLDOFF, confirmed).await, Ok(Ok(_)));
-        if !(confirmed && self.migration.leave_dapr()) {
+        let error = match timeout(VOTE_HOLDOFF, confirmed).await {
+            Ok(result) => result.err().map(|error| error.to_string()),
+            Err(elapsed) => Some(elapsed.to_string()),
+        };
+        if let Some(error) = error {
+            tracing::debug!(error, "failed to confirm leadership with a majority");
+            return false;
+        }
+        if !self.migration.leave_dapr() {
             return false;
         }
         self.renew_lease();
@@ -138,9 +145,10 @@ impl LeaderLoop {
     }
 
     fn set_role(&self, role: Role) {
-        self.election
-            .role
-            .send_if_modified(|current| std::mem::replace(current, role) != role);
+        let replace = |current: &mut Role| std::mem::replace(current, role) != role;
+        if self.election.role.send_if_modified(replace) {
+            tracing::debug!(?role, "changed role");
+        }
     }
 
     /// Renews the lease as long as a majority responds. Returns the reason why leadership ended.
@@ -148,12 +156,19 @@ impl LeaderLoop {
         let mut metrics = self.raft.metrics();
         loop {
             if metrics.borrow_and_update().state != ServerState::Leader {
+                tracing::debug!(
+                    reason = "another replica has a newer term",
+                    "leadership ended"
+                );
                 return ReplicasError::Lost;
             }
             self.migration.leave_dapr();
             self.renew_lease();
             tokio::select! {
-                () = self.election.lease.expired() => return ReplicasError::Lost,
+                () = self.election.lease.expired() => {
+                    tracing::debug!(reason = "no majority responded in time", "leadership ended");
+                    return ReplicasError::Lost;
+                }
                 changed = metrics.changed() => {
                     if changed.is_err() {
                         return stopped();
@@ -182,9 +197,13 @@ impl LeaderLoop {
         for target in self.transfer_targets() {
             tracing::info!("transferring leadership to {target}");
             // The target rejects the transfer if it has just started.
-            let requested = self.raft.trigger().transfer_leader(target).await.is_ok();
-            if requested && timeout(TRANSFER_TIMEOUT, self.transferred()).await.is_ok() {
-                return;
+            if let Err(error) = self.raft.trigger().transfer_leader(target).await {
+                tracing::debug!(%error, "failed to transfer leadership");
+                continue;
+            }
+            match timeout(TRANSFER_TIMEOUT, self.transferred()).await {
+                Ok(()) => return,
+                Err(error) => tracing::debug!(%error, "failed to transfer leadership"),
             }
         }
         if led {

@@ -141,8 +141,9 @@ impl Migration {
         let mut dapr_peers = self.probe().await.into_iter();
         if let Some(mut leader) = dapr_peers.find(|peer| peer.leads == Some(true)) {
             tracing::info!("taking over from the Dapr leader, whose container will restart");
-            if leader.step_down().await.is_ok() {
-                self.state.lock().follower.forget_leader();
+            match leader.step_down().await {
+                Ok(()) => self.state.lock().follower.forget_leader(),
+                Err(error) => tracing::debug!(%error, "failed to make the Dapr leader step down"),
             }
         }
     }

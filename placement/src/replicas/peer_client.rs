@@ -95,7 +95,14 @@ impl PeerClient {
         let reply = reply.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         self.log_reachability(reply.as_ref().err());
         match reply {
-            Ok(Reply::Failed(reason)) => Err(unreachable(&io::Error::other(reason))),
+            Ok(Reply::Failed(reason)) => {
+                tracing::debug!(
+                    replica = self.target,
+                    reason,
+                    "replica refused a Raft request"
+                );
+                Err(unreachable(&io::Error::other(reason)))
+            }
             Ok(reply) => Ok(reply),
             Err(error) => Err(unreachable(&error)),
         }

@@ -71,8 +71,12 @@ impl DaprPeer {
     /// Connects to a peer. Returns `None` if the peer is not a Dapr replica or does not respond.
     pub(super) async fn probe(address: PeerAddress) -> Option<Self> {
         let connected = timeout(REQUEST_TIMEOUT, connect(&address)).await;
-        let (connection, term) = connected.ok()?.ok()?;
+        let connected = connected.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        let (connection, term) = connected
+            .inspect_err(|error| log_failure(&address, error))
+            .ok()?;
         let leads = timeout(REQUEST_TIMEOUT, leads(&address)).await;
+        let leads = leads.inspect_err(|error| log_failure(&address, error));
         Some(Self {
             leads: leads.ok().flatten(),
             term,
@@ -114,15 +118,28 @@ async fn connect(address: &PeerAddress) -> io::Result<(DaprConnection, u64)> {
 async fn leads(address: &PeerAddress) -> Option<bool> {
     let channel =
         trilby_identity::channel(&address.api, address.tls.clone(), REQUEST_TIMEOUT).await;
+    let channel = channel.inspect_err(|error| log_failure(address, error));
     let mut client = PlacementClient::new(channel.ok()?);
     let empty = stream::iter([Host::default()]);
     let response = match client.report_dapr_status(empty).await {
         Ok(mut responses) => responses.get_mut().message().await.err(),
         Err(status) => Some(status),
     };
-    match response?.code() {
+    let status = response?;
+    match status.code() {
         Code::FailedPrecondition => Some(false),
         Code::InvalidArgument => Some(true),
-        _ => None,
+        _ => {
+            log_failure(address, &status);
+            None
+        }
     }
+}
+
+fn log_failure(address: &PeerAddress, error: &(dyn std::error::Error + 'static)) {
+    tracing::debug!(
+        peer = address.api,
+        error,
+        "failed to probe for a Dapr replica"
+    );
 }
