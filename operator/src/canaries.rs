@@ -17,6 +17,7 @@ use trilby_k8s::Events;
 use trilby_operator_core::{canary::Namespace, resource::Resource};
 use trilby_runtime::now;
 
+use crate::resource_log::log_resource;
 use crate::sidecars;
 
 /// How long the canary state of a namespace is kept without any request from its sidecars. Running
@@ -73,6 +74,16 @@ impl Canaries {
             .into_iter()
             .find(|resource| !namespace.lock().may_load(&app.app_id, address, resource))?;
         let hold = namespace.lock().hold(&app.app_id, withheld);
+        let reason = hold
+            .as_deref()
+            .unwrap_or("the canary sidecar must load it first");
+        log_resource!(
+            debug,
+            withheld,
+            app_id = app.app_id,
+            reason,
+            "delayed resource"
+        );
         if let Some(note) = hold {
             let about = withheld.object_ref();
             // Boxed to keep the futures small for the thousands of streams that never get here.

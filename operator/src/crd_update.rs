@@ -37,6 +37,9 @@ pub(crate) async fn run(client: Client, namespace: String) {
 async fn are_current(api: &Api) -> bool {
     for name in trilby_crds::names() {
         let existing = api.get_metadata(&name).await;
+        let existing = existing.inspect_err(|error| {
+            tracing::debug!(name, error = chain(error), "failed to read CRD");
+        });
         let version = existing.as_ref().ok().map(ResourceExt::annotations);
         let version =
             version.and_then(|annotations| annotations.get(trilby_crds::VERSION_ANNOTATION));

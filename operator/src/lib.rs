@@ -23,6 +23,7 @@ mod metrics;
 mod object;
 mod operator_replicas;
 mod pods;
+mod resource_log;
 mod secrets;
 mod services;
 mod sidecars;

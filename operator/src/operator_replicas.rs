@@ -64,7 +64,8 @@ impl OperatorReplicas {
     async fn find(&self) -> Option<TimeSlot> {
         let params = ListParams::default().labels(LABEL);
         let listed = timeout(READ_TIMEOUT, self.pods.list_metadata(&params)).await;
-        let pods = listed.ok()?.ok()?;
+        let listed = listed.inspect_err(|error| log_failure(error)).ok()?;
+        let pods = listed.inspect_err(|error| log_failure(error)).ok()?;
         let mut names: Vec<String> = pods.iter().map(ResourceExt::name_any).collect();
         names.sort_unstable();
         Some(TimeSlot {
@@ -72,6 +73,10 @@ impl OperatorReplicas {
             count: names.len(),
         })
     }
+}
+
+fn log_failure(error: &(dyn std::error::Error + 'static)) {
+    tracing::debug!(error, "failed to list the operator's pods");
 }
 
 #[cfg(test)]

@@ -16,6 +16,8 @@ use trilby_operator_core::{
 };
 use trilby_runtime::now;
 
+use crate::resource_log::{self, log_resource};
+
 /// Maximum number of deleted resources that are kept, so that missed deletions can be replayed to
 /// sidecars.
 const MAX_DELETED: usize = 100;
@@ -148,6 +150,7 @@ impl Store {
 
     /// Replaces all resources with the result of a list.
     pub fn reset(&self, resources: Vec<Resource>) {
+        resources.iter().for_each(resource_log::observed);
         let mut state = self.state.lock();
         let resources = resources.into_iter();
         let resources = resources.map(|resource| state.receive(resource)).collect();
@@ -166,6 +169,7 @@ impl Store {
 
     /// Adds or replaces a resource.
     pub fn apply(&self, resource: Resource) {
+        resource_log::observed(&resource);
         let mut state = self.state.lock();
         state.notify(&resource);
         let resource = state.receive(resource);
@@ -176,6 +180,7 @@ impl Store {
 
     /// Removes a resource.
     pub fn delete(&self, resource: &Resource) {
+        log_resource!(debug, resource, "observed deletion of resource");
         let mut state = self.state.lock();
         state.notify(resource);
         if let Some(change) = state.index.delete(resource) {
@@ -342,9 +347,11 @@ impl State {
         {
             self.remember_deleted(old);
         }
-        tracing::debug!("{resource:?} changed");
         for queue in self.queues(resource.namespace()) {
             queue.push(change.clone());
+            let pending = || queue.changes.lock().pending();
+            let peer = &queue.address;
+            log_resource!(debug, resource, %peer, pending = pending(), "queued resource");
         }
     }
 }

@@ -24,6 +24,11 @@ pub(crate) async fn follow(client: Client, store: Arc<Store>, namespace: Option<
         }
         resource
     };
+    tracing::debug!(
+        kind = kind.name(),
+        namespace = namespace.as_deref(),
+        "watching resources"
+    );
     let params = ListParams::default();
     let mut events = pin!(watch_optional(api, kind.name(), params, is_missing, read));
     while let Some(event) = events.next().await {

@@ -74,7 +74,9 @@ fn handle_review(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Re
     if trilby_net::tree_exceeds(&body, MAX_TREE_BYTES) {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     }
-    match serde_json::from_slice(&body).ok().and_then(decide) {
+    let review = serde_json::from_slice(&body);
+    let review = review.inspect_err(|error| tracing::debug!(%error, "failed to parse review"));
+    match review.ok().and_then(decide) {
         Some(response) => Json(response).into_response(),
         None => StatusCode::BAD_REQUEST.into_response(),
     }

@@ -98,6 +98,11 @@ impl ChangeQueue {
         None
     }
 
+    /// Returns the number of resources that have a pending change.
+    pub fn pending(&self) -> usize {
+        self.changes.len()
+    }
+
     fn order_of(&mut self, change: &Change) -> &mut VecDeque<Box<str>> {
         if is_deferred(change) {
             &mut self.deferred

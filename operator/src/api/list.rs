@@ -19,6 +19,7 @@ use trilby_runtime::chain;
 use super::caller::{Caller, Stage};
 use super::render::{RenderError, response};
 use super::{Api, unread};
+use crate::resource_log::{log_resource, out_of_scope};
 
 /// Maximum time that a list request waits while its namespace has too much unsent response data.
 /// Requests wait only if some sidecars do not read their responses promptly.
@@ -56,7 +57,13 @@ impl Api {
         let app = &caller.app;
         let mut resources = store.map_or_else(Vec::new, |store| store.list(&app.namespace));
         // Filter first, so that only the Secrets of visible resources are read.
-        resources.retain(|resource| resource.is_visible_to(&app.app_id));
+        resources.retain(|resource| {
+            let is_visible = resource.is_visible_to(&app.app_id);
+            if !is_visible {
+                out_of_scope(resource, &app.app_id);
+            }
+            is_visible
+        });
         if kind == Kind::Component && caller.stage == Stage::Starting {
             self.await_canaries(caller, &resources).await?;
         }
@@ -70,6 +77,7 @@ impl Api {
                         let secrets = json.len().saturating_sub(resource.json().len());
                         shares.push(self.count(&app.namespace, secrets)?);
                     }
+                    log_resource!(debug, resource, app_id = app.app_id, "listed resource");
                     documents.push(json);
                 }
                 Entry::Withheld(cause) => {
@@ -79,6 +87,14 @@ impl Api {
                 Entry::Omitted => {}
             }
         }
+        tracing::debug!(
+            kind = kind.name(),
+            namespace = app.namespace,
+            app_id = app.app_id,
+            stage = ?caller.stage,
+            count = documents.len(),
+            "sent list"
+        );
         if is_discarded {
             self.stores.of(kind).resend(&app.namespace, caller.address);
         }
@@ -98,18 +114,24 @@ impl Api {
             Ok(json) => return Ok(Entry::Complete(json)),
             Err(error) => error,
         };
-        let cause = chain(&error);
-        match error {
-            error if is_running && error.is_permanent() => Ok(Entry::Withheld(cause)),
-            RenderError::Secret(_) => Err(Status::new(error.code(), cause)),
-            RenderError::Unresolved(_) if self.is_essential(&caller.app, resource).await => Err(
-                Status::unavailable(format!("the app needs {resource:?} to start: {cause}")),
-            ),
-            RenderError::Unresolved(_) => {
-                tracing::warn!("not sending {resource:?} to sidecars: {cause}");
-                Ok(Entry::Omitted)
+        let app_id = &caller.app.app_id;
+        let reason = chain(&error);
+        let status = match error {
+            error if is_running && error.is_permanent() => {
+                log_resource!(debug, resource, app_id, reason, "withheld resource");
+                return Ok(Entry::Withheld(reason));
             }
-        }
+            RenderError::Secret(_) => Status::new(error.code(), &reason),
+            RenderError::Unresolved(_) if self.is_essential(&caller.app, resource).await => {
+                Status::unavailable(format!("the app needs {resource:?} to start: {reason}"))
+            }
+            RenderError::Unresolved(_) => {
+                log_resource!(warn, resource, app_id, reason, "skipped resource");
+                return Ok(Entry::Omitted);
+            }
+        };
+        log_resource!(debug, resource, app_id, reason, "failed to list resource");
+        Err(status)
     }
 
     /// Returns true if it is unsafe for the app's sidecars to start without the resource.
@@ -123,14 +145,16 @@ impl Api {
         let mut configurations = self.stores.of(Kind::Configuration).list(&app.namespace);
         configurations.retain(|configuration| uses_middleware(configuration, resource));
         for configuration in configurations {
-            // If the pods are unknown, assume that the app uses the Configuration.
-            if self
-                .pods
-                .refer_to(app, configuration.name())
-                .await
-                .unwrap_or(true)
-            {
-                return true;
+            match self.pods.refer_to(app, configuration.name()).await {
+                Ok(false) => {}
+                Ok(true) => return true,
+                Err(error) => {
+                    tracing::debug!(
+                        error = chain(&*error),
+                        "failed to list pods; assuming that the app uses the middleware"
+                    );
+                    return true;
+                }
             }
         }
         is_actor_store(resource)

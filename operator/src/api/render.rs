@@ -9,6 +9,7 @@ use trilby_operator_core::{
     secrets::{Unresolved, resolve},
 };
 
+use crate::resource_log;
 use crate::secrets::{SecretError, Secrets};
 
 /// Error that prevents a resource from being sent to a sidecar.
@@ -71,6 +72,7 @@ async fn complete(resource: &Resource, secrets: &Secrets) -> Result<Option<Value
             known.insert(name.clone(), secret);
         }
     }
+    resource_log::missing_key(resource, &known);
     let mut object = resource.to_value();
     resolve(resource.kind(), &mut object, &known)?;
     Ok(Some(object))

@@ -16,6 +16,7 @@ use super::Api;
 use super::caller::{Caller, authorize};
 use super::render::response;
 use super::updates::Update;
+use crate::resource_log::{log_resource, out_of_scope};
 
 /// How long a read from the API server may take before the operator disconnects a starting sidecar.
 /// daprd sets a deadline of five seconds on each call (Dapr: `pkg/config`).
@@ -51,9 +52,11 @@ impl Api {
     async fn get(&self, caller: &Workload, kind: Kind, name: &str) -> RpcResult<Vec<u8>> {
         let store = self.available(kind).await?;
         let found = store.and_then(|store| store.get(&caller.namespace, name));
-        let Some(resource) = found.filter(|resource| resource.is_visible_to(&caller.app_id)) else {
+        let resource = found.ok_or_else(|| not_found(kind, &caller.namespace, name))?;
+        if !resource.is_visible_to(&caller.app_id) {
+            out_of_scope(&resource, &caller.app_id);
             return Err(not_found(kind, &caller.namespace, name));
-        };
+        }
         let json = response(&resource, &self.secrets).await;
         let json = json.map_err(|error| {
             let place = format!("{}/{name}", caller.namespace);
@@ -61,6 +64,7 @@ impl Api {
             Status::new(error.code(), text)
         })?;
         let share = self.count(&caller.namespace, json.len())?;
+        log_resource!(debug, resource, app_id = caller.app_id, "sent resource");
         Ok(holding(json, share))
     }
 

@@ -1,6 +1,6 @@
 //! The streams that send resource updates to sidecars.
 
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use async_stream::try_stream;
 use futures::Stream;
 use tokio::time::sleep;
 use tonic::Status;
+use tracing::Level;
 use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_operator_core::{
@@ -23,7 +24,7 @@ use super::caller::Caller;
 use super::render::event;
 use super::rolling_restarts::Replica;
 use super::{Api, stopping};
-use crate::secrets::Secrets;
+use crate::resource_log::{log_resource, out_of_scope};
 use crate::store::Subscription;
 
 /// Delay before retrying a failed pod list.
@@ -38,7 +39,8 @@ pub(super) type Update = (Vec<u8>, ResourceEventType);
 /// The sidecar that receives an update stream.
 struct Subscriber {
     app: Workload,
-    address: IpAddr,
+    kind: Kind,
+    address: SocketAddr,
     /// Handle for coordinating the sidecar's restart with other replicas. Set only for resource
     /// kinds whose changes restart the sidecar.
     replica: Option<Replica>,
@@ -63,10 +65,12 @@ impl Api {
         let subscription = store.subscribe(&caller.app.namespace, caller.address, since);
         let subscriber = Subscriber {
             app: caller.app,
-            address: caller.address.ip(),
+            kind,
+            address: caller.address,
             replica,
             api: self.clone(),
         };
+        subscriber.log("opened update stream");
         Ok(stream(subscription, subscriber))
     }
 }
@@ -79,7 +83,7 @@ fn stream(
 ) -> impl Stream<Item = Result<Update, Status>> + Send {
     try_stream! {
         while let Some(change) = subscriber.unless_stopping(subscription.next()).await {
-            let Some((event_type, resource)) = change.clone().for_app(&subscriber.app.app_id) else {
+            let Some((event_type, resource)) = subscriber.visible(&change) else {
                 continue;
             };
             if !subscriber.may_read(&resource).await {
@@ -89,8 +93,10 @@ fn stream(
                 subscription.put_back(change);
                 continue;
             }
-            if let Some(json) = json(&resource, event_type, &subscriber.api.secrets).await? {
+            if let Some(json) = subscriber.json(&resource, event_type).await? {
                 let _share = subscriber.api.count(resource.namespace(), json.len())?;
+                let app_id = &subscriber.app.app_id;
+                log_resource!(debug, resource, app_id, event = ?event_type, "sent resource");
                 yield (json, resource_event_type(event_type));
             }
         }
@@ -105,31 +111,87 @@ fn resource_event_type(event_type: EventType) -> ResourceEventType {
     }
 }
 
-/// Renders the JSON for an update.
-///
-/// A deletion is sent even if the resource's secrets cannot be resolved. For other updates, returns
-/// `None` if a Secret is missing or forbidden. The sidecar then gets the resource after a later list
-/// request. Returns an error if a Secret cannot be read for another reason. The error makes the
-/// sidecar list the resources again immediately.
-async fn json(
-    resource: &Resource,
-    event_type: EventType,
-    secrets: &Secrets,
-) -> Result<Option<Vec<u8>>, Status> {
-    match event(resource, secrets).await {
-        Ok(json) => Ok(Some(json)),
-        Err(_) if event_type == EventType::Deleted => Ok(Some(resource.json().to_vec())),
-        Err(error) if error.is_permanent() => {
-            tracing::warn!("not sending {resource:?} to sidecars: {}", chain(&error));
-            Ok(None)
-        }
-        Err(error) => Err(Status::unavailable(chain(&error))),
+// === impl Subscriber ===
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        self.log("closed update stream");
     }
 }
 
-// === impl Subscriber ===
-
 impl Subscriber {
+    fn log(&self, message: &str) {
+        tracing::debug!(
+            kind = self.kind.name(),
+            namespace = self.app.namespace,
+            app_id = self.app.app_id,
+            peer = %self.address,
+            "{message}"
+        );
+    }
+
+    fn log_delay(&self, change: &Change, reason: &str) {
+        if let Some(resource) = change.resource() {
+            log_resource!(
+                debug,
+                resource,
+                app_id = self.app.app_id,
+                reason,
+                "delayed resource"
+            );
+        }
+    }
+
+    /// Returns the event for the app, or `None` if the resource's scopes exclude the app.
+    fn visible(&self, change: &Change) -> Option<(EventType, Arc<Resource>)> {
+        if let Some(resource) = change.resource()
+            && tracing::enabled!(Level::DEBUG)
+            && !resource.is_visible_to(&self.app.app_id)
+        {
+            out_of_scope(resource, &self.app.app_id);
+        }
+        change.clone().for_app(&self.app.app_id)
+    }
+
+    /// Renders the JSON for an update.
+    ///
+    /// A deletion is sent even if the resource's secrets cannot be resolved. For other updates,
+    /// returns `None` if a Secret is missing or forbidden. The sidecar then gets the resource after
+    /// a later list request. Returns an error if a Secret cannot be read for another reason. The
+    /// error makes the sidecar list the resources again immediately.
+    async fn json(
+        &self,
+        resource: &Resource,
+        event_type: EventType,
+    ) -> Result<Option<Vec<u8>>, Status> {
+        let error = match event(resource, &self.api.secrets).await {
+            Ok(json) => return Ok(Some(json)),
+            Err(error) => error,
+        };
+        let app_id = &self.app.app_id;
+        if error.is_permanent() && event_type != EventType::Deleted {
+            log_resource!(
+                warn,
+                resource,
+                app_id,
+                reason = chain(&error),
+                "skipped resource"
+            );
+            return Ok(None);
+        }
+        log_resource!(
+            debug,
+            resource,
+            app_id,
+            error = chain(&error),
+            "failed to resolve Secrets"
+        );
+        match event_type {
+            EventType::Deleted => Ok(Some(resource.json().to_vec())),
+            _ => Err(Status::unavailable(chain(&error))),
+        }
+    }
+
     /// Returns true if the app may read the resource. A Configuration must be referenced by one of
     /// the app's pods, regardless of what the sidecar claims.
     ///
@@ -142,7 +204,18 @@ impl Subscriber {
         loop {
             let listing = self.api.pods.refer_to(&self.app, resource.name());
             match self.unless_stopping(listing).await {
-                Some(Ok(is_referenced)) => return is_referenced,
+                Some(Ok(true)) => return true,
+                Some(Ok(false)) => {
+                    let reason = "no pod of the app uses the Configuration";
+                    log_resource!(
+                        debug,
+                        resource,
+                        app_id = self.app.app_id,
+                        reason,
+                        "skipped resource"
+                    );
+                    return false;
+                }
                 Some(Err(error)) => {
                     let error = chain(&*error);
                     tracing::warn!(
@@ -162,6 +235,9 @@ impl Subscriber {
     /// other replicas. In that case, this method sleeps for one poll interval before it returns.
     async fn may_send(&self, change: &Change, event: EventType) -> bool {
         let is_harmless = !change.restarts_sidecars() || self.keeps_components().await;
+        if !is_harmless {
+            self.log_delay(change, "after a restart, a Component would lack its Secret");
+        }
         let may_load = async || self.unless_stopping(self.may_load(change)).await == Some(true);
         if is_harmless && may_load().await && self.may_restart(change).await {
             return true;
@@ -200,17 +276,19 @@ impl Subscriber {
             return true;
         }
         let withheld =
-            canaries.first_withheld(&self.app, self.address, std::slice::from_ref(resource));
+            canaries.first_withheld(&self.app, self.address.ip(), std::slice::from_ref(resource));
         withheld.await.is_none()
     }
 
     async fn may_restart(&self, change: &Change) -> bool {
-        match &self.replica {
-            Some(replica) if change.restarts_sidecars() => {
-                self.has_restart_turn(replica).await && replica.may_restart(change.may_be_known)
-            }
-            _ => true,
+        if let Some(replica) = &self.replica
+            && change.restarts_sidecars()
+            && !(self.has_restart_turn(replica).await && replica.may_restart(change.may_be_known))
+        {
+            self.log_delay(change, "the sidecars of the app restart one at a time");
+            return false;
         }
+        true
     }
 
     /// Returns true if a Secret is missing or unreadable for a Component that the app's sidecars may
@@ -219,7 +297,13 @@ impl Subscriber {
         let has_any =
             |component: &Arc<Resource>| !component.secrets().is_empty() && had_secrets(component);
         for component in self.components().filter(has_any) {
-            if event(&component, &self.api.secrets).await.is_err() {
+            if let Err(error) = event(&component, &self.api.secrets).await {
+                log_resource!(
+                    debug,
+                    component,
+                    error = chain(&error),
+                    "failed to resolve Secrets"
+                );
                 return true;
             }
         }

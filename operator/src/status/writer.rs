@@ -77,6 +77,7 @@ impl StatusWriter {
     ) {
         let last = self.logged.get(&kind);
         if last.is_some_and(|last| last.elapsed() < LOG_INTERVAL) {
+            tracing::debug!(error, "failed to update status; retrying in {wait:?}");
             return;
         }
         self.logged.insert(kind, Instant::now());

@@ -1,5 +1,7 @@
 //! In-memory tests of the operator API: authorization, list responses and update streams.
 
+mod logs;
+
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
