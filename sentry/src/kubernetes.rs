@@ -79,6 +79,13 @@ impl Kubernetes {
         caller.check()?;
         let name = kubernetes::pod_name(token, &self.audiences, trilby_runtime::now())?;
         let account = self.review(token, source).await?;
+        tracing::debug!(
+            namespace = account.namespace,
+            pod = name,
+            account = account.name,
+            app_id = caller.app_id,
+            "authenticated token"
+        );
         let pod = self.pods.find(&account, &name).await;
         let failed = "failed to get pod of identity";
         let pod = pod.context(failed)?.context(failed)?;

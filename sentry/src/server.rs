@@ -50,11 +50,16 @@ impl Ca for Signer {
         let request = request.into_inner();
         let response = self.sign(&request, source).await;
         self.metrics.record_request(response.is_ok());
-        if let Err(status) = &response {
-            let namespace = &request.namespace;
-            let app_id = &request.id;
-            let reason = status.message();
-            tracing::debug!(namespace, app_id, "rejected signing request: {reason}");
+        let namespace = &request.namespace;
+        let app_id = &request.id;
+        match &response {
+            Ok(_) => tracing::debug!(namespace, app_id, "signed certificate"),
+            Err(status) => tracing::debug!(
+                namespace,
+                app_id,
+                reason = status.message(),
+                "rejected signing request"
+            ),
         }
         response.map(Response::new)
     }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use tonic::{Code, Status};
 use trilby_proto::sentry::v1::{SignCertificateRequest, sign_certificate_request::TokenValidator};
 use trilby_sentry_core::{
+    Error,
     settings::Method,
     validator::{Grant, SigningCaller, insecure},
 };
@@ -64,7 +65,17 @@ impl Validators {
                 return Err(Status::invalid_argument(text));
             }
         };
-        granted.map_err(|error| Status::new(code(&error), format!("{error:#}")))
+        granted.map_err(|error| {
+            if let Some(reason) = error.downcast_ref().and_then(Error::concealed_cause) {
+                tracing::debug!(
+                    namespace = caller.namespace,
+                    app_id = caller.app_id,
+                    reason,
+                    "rejected token"
+                );
+            }
+            Status::new(code(&error), format!("{error:#}"))
+        })
     }
 }
 

@@ -101,10 +101,14 @@ pub enum Error {
     SpiffeId(#[from] WorkloadError),
     #[error("the data is not a valid JSON Web Key Set")]
     NoKeySet(#[source] serde_json::Error),
+    /// The field is the [concealed cause](Self::concealed_cause).
+    #[error("authentication failed")]
+    Unauthenticated(&'static str),
+    /// The field is the [concealed cause](Self::concealed_cause).
     #[error(
         "token validation failed: could not verify message using any of the signatures or keys"
     )]
-    Unverified,
+    Unverified(&'static str),
     #[error("token validation failed: \"{0}\" not satisfied")]
     Claim(&'static str),
     #[error("token validation failed: the token was revoked")]
@@ -122,6 +126,14 @@ pub enum Error {
 // === impl Error ===
 
 impl Error {
+    /// Returns why a token was rejected, if the message for the caller omits the cause.
+    pub const fn concealed_cause(&self) -> Option<&'static str> {
+        match self {
+            Self::Unauthenticated(cause) | Self::Unverified(cause) => Some(cause),
+            _ => None,
+        }
+    }
+
     /// Wraps this error with a description of the operation that failed.
     pub(crate) fn during(self, context: impl Into<String>) -> Self {
         Self::While(context.into(), Box::new(self))

@@ -31,7 +31,13 @@ where
     loop {
         match send().await {
             Ok(response) => return Ok(response),
-            Err(_) if Instant::now() < deadline => backoff.wait().await,
+            Err(error) if Instant::now() < deadline => {
+                tracing::debug!(
+                    error = chain(&error),
+                    "failed to call the API server; retrying"
+                );
+                backoff.wait().await;
+            }
             Err(error) => {
                 tracing::warn!(error = chain(&error), "failed to authenticate a sidecar");
                 return Err(Unavailable("the API server is unavailable".to_owned()));

@@ -49,9 +49,10 @@ pub(crate) async fn until_ready<T, F: Future<Output = Result<T>>>(
 async fn notify(client: &Client, namespace: &str, note: &str) -> Option<bool> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let own = rustix::system::uname();
-    let pod = pods.get(own.nodename().to_str().ok()?).await.ok()?;
+    let pod = pods.get(own.nodename().to_str().ok()?).await;
+    let pod = pod.inspect_err(|error| tracing::debug!(%error, "failed to get sentry's own pod"));
     let events = Events::new(client.clone(), "dapr-sentry");
-    let own = pod.object_ref(&());
+    let own = pod.ok()?.object_ref(&());
     Some(
         events
             .publish(&own, "Start", Reason::SentryNotReady, note)

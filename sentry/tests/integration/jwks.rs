@@ -12,8 +12,17 @@ use serde_json::json;
 use tempfile::TempDir;
 use trilby_identity::Listener;
 use trilby_identity_core::SpiffeId;
+use trilby_proto::sentry::v1::ca_server::Ca as _;
+use trilby_runtime::CapturedLog;
 use trilby_sentry::{jwks::Jwks, random::SystemRandom};
-use trilby_sentry_core::{Random as _, key, key_source::KeySource, validator::SigningCaller};
+use trilby_sentry_core::{
+    Random as _, key, key_source::KeySource, settings::Method, validator::SigningCaller,
+};
+
+use crate::{
+    cluster::config,
+    server::{request, signer},
+};
 
 const SENTRY: &str = "spiffe://localhost/ns/default/dapr-sentry";
 
@@ -131,6 +140,30 @@ async fn trusts_only_the_inline_key_set() {
     let open_error = async |source| open(options(source, "")).await.unwrap_err().to_string();
     assert!(open_error("").await.ends_with("is empty"));
     assert!(open_error("/no/such/file").await.contains("must be a URL"));
+}
+
+#[tokio::test]
+async fn logs_why_a_token_is_rejected_but_tells_the_caller_less() {
+    let log = CapturedLog::start();
+    let folder = TempDir::new().unwrap();
+    let mut signer = signer(&folder, Some(Method::Jwks), config()).await;
+    signer.validators.jwks = Some(open(options(&issuer().set, "")).await.unwrap());
+    for (token, cause) in [
+        (issuer().token, "signature is invalid"),
+        ("hunter2".into(), "not a JWT"),
+    ] {
+        let mut request = request(&rcgen::PKCS_ED25519);
+        request.token.clone_from(&token);
+        let status = signer
+            .sign_certificate(tonic::Request::new(request))
+            .await
+            .unwrap_err();
+        assert!(!status.message().contains(cause), "{status}");
+        let line = log.find_all("rejected token").pop().unwrap();
+        assert!(line["reason"].as_str().unwrap().contains(cause), "{line}");
+        assert_eq!(line["app_id"], "myapp");
+        assert!(!log.text().contains(&token));
+    }
 }
 
 #[tokio::test]

@@ -97,16 +97,20 @@ impl KeySet {
     }
 
     fn verify(&self, token: &str) -> Result<Claims> {
-        let header = jsonwebtoken::decode_header(token).map_err(|_| Error::Unverified)?;
-        let key = self.key(&header).ok_or(Error::Unverified)?;
-        let key = DecodingKey::from_jwk(key).map_err(|_| Error::Unverified)?;
+        let header = jsonwebtoken::decode_header(token);
+        let header = header.map_err(|_| Error::Unverified("the token is not a JWT"))?;
+        let key = self.key(&header).ok_or(Error::Unverified(
+            "no key in the JWKS matches the token's header",
+        ))?;
+        let key = DecodingKey::from_jwk(key)
+            .map_err(|_| Error::Unverified("the key in the JWKS is invalid"))?;
         let verified = jsonwebtoken::decode(token, &key, &signature_only(&header));
         let verified = verified.map_err(|error| match error.kind() {
             ErrorKind::Json(error) => Error::Detail(
                 "token validation failed: failed to parse token",
                 error.to_string(),
             ),
-            _ => Error::Unverified,
+            _ => Error::Unverified("the token's signature is invalid"),
         });
         Ok(verified?.claims)
     }

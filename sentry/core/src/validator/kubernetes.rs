@@ -95,7 +95,7 @@ pub fn service_account(status: &TokenReviewStatus) -> Result<ServiceAccount> {
         return Err(Error::Detail("invalid token", error.to_owned()));
     }
     if !status.authenticated.unwrap_or_default() {
-        return Err(Error::Text("authentication failed"));
+        return Err(Error::Unauthenticated("the API server rejected the token"));
     }
     let user = status.user.as_ref();
     let name = user
@@ -127,8 +127,11 @@ fn pod_uid(user: &UserInfo) -> Option<String> {
 pub fn pod_name(token: &str, audiences: &[String], now: Timestamp) -> Result<String> {
     let claims = claims(token).ok_or(Error::Text("failed to parse Kubernetes token"))?;
     let is_accepted = |aud: &Audience| audiences.iter().any(|audience| aud.contains(audience));
-    if !claims.aud.as_ref().is_none_or(is_accepted) || !claims.is_current(seconds(now)) {
-        return Err(Error::Text("authentication failed"));
+    if !claims.aud.as_ref().is_none_or(is_accepted) {
+        return Err(Error::Unauthenticated("the token is for another audience"));
+    }
+    if !claims.is_current(seconds(now)) {
+        return Err(Error::Unauthenticated("the token has expired"));
     }
     let name = claims.kubernetes["pod"]["name"].as_str();
     let name = name.filter(|name| is_subdomain(name)).map(str::to_owned);
