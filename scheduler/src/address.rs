@@ -38,7 +38,7 @@ pub(crate) fn broadcast(flags: &Flags) -> Result<String> {
         Some(host_ip) => host_ip
             .parse()
             .context("DAPR_HOST_IP is not a valid IP address")?,
-        None if flags.etcd.etcd_in_process || flags.postgres.is_selected() => bound_ip
+        None if flags.store.requirements().allows_loopback => bound_ip
             .or_else(default_route_address)
             .unwrap_or_else(loopback),
         None => bound_ip.or_else(default_route_address).context(

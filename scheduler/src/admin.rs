@@ -11,12 +11,8 @@ mod pause;
 mod restores;
 
 use anyhow::Result;
-use tonic::service::Routes;
 use trilby_net::unix_incoming;
-use trilby_proto::backup::v1::{
-    exports_server::ExportsServer, recoveries_server::RecoveriesServer,
-    restores_server::RestoresServer,
-};
+use trilby_proto::backup::v1::{exports_server::ExportsServer, restores_server::RestoresServer};
 use trilby_runtime::Process;
 use trilby_scheduler_backup::{MAX_MESSAGE_BYTES, admin};
 
@@ -24,7 +20,7 @@ use self::restores::Restorer;
 pub(crate) use self::{
     exports::Exporter, origin::installation, pause::Pause, restores::report_unfinished_restores,
 };
-use crate::{etcd::socket, flags::Flags, replicas::Recovery, store::Store};
+use crate::{flags::Flags, socket, store::Store};
 
 /// Starts the endpoint that the flags select, if any.
 ///
@@ -35,15 +31,13 @@ pub(crate) async fn start(
     flags: &Flags,
     store: &Store,
     exporter: Exporter,
-    recovery: Option<Recovery>,
 ) -> Result<()> {
     let service = Restorer::new(store.clone(), installation(flags), exporter.pause.clone());
     let restores = RestoresServer::new(service);
-    let mut routes = Routes::new(restores.max_decoding_message_size(MAX_MESSAGE_BYTES))
-        .add_service(ExportsServer::new(exporter.with_recovery(recovery.clone())));
-    if let Some(recovery) = recovery {
-        routes = routes.add_service(RecoveriesServer::new(recovery));
-    }
+    let routes = store
+        .admin_services()
+        .add_service(restores.max_decoding_message_size(MAX_MESSAGE_BYTES))
+        .add_service(ExportsServer::new(exporter));
     if let Some(port) = flags.admin_port {
         admin::serve(process, admin::listen(port).await?, routes);
     } else if let Some(path) = &flags.admin_socket {

@@ -120,42 +120,37 @@ mod tests {
     use std::net::IpAddr;
 
     use futures::future::join_all;
-    use jiff::{SignedDuration, Timestamp};
+    use jiff::Timestamp;
     use tokio::{
         sync::watch,
         time::{Instant, sleep},
     };
     use tonic::{service::Routes, transport::server::TcpIncoming};
-    use trilby_k8s::PodEvents;
-    use trilby_scheduler_core::{Event, Partition, Quorum};
+    use trilby_scheduler_core::{Ownership, Partition, PartitionEvent, Quorum};
 
     use super::*;
-    use crate::{dispatcher::Dispatcher, inventory::Inventory, metrics::Metrics};
+    use crate::{dispatcher::Dispatcher, inventory::Inventory, store};
 
     const OWN: &str = "127.0.0.1:1";
 
     /// Returns the server of a replica without jobs. The replica is the first of `hosts`.
     fn server(hosts: &[&str]) -> Server {
         let hosts: Vec<_> = hosts.iter().map(ToString::to_string).collect();
-        let (dispatcher, handle, _) = Dispatcher::new(
-            SignedDuration::ZERO,
-            Metrics::default(),
-            PodEvents::default(),
-        );
+        let (dispatcher, handle) = Dispatcher::for_tests(Ownership::Partitioned);
         tokio::spawn(dispatcher.run());
         let partition = Partition {
             index: 0,
             count: hosts.len() as u64,
         };
         handle.leased(Timestamp::MAX);
-        handle.send_now(Event::Quorum(Quorum {
+        handle.send_now(PartitionEvent::Quorum(Quorum {
             partition,
             hosts: hosts.clone(),
             share: partition,
         }));
-        handle.send_now(Event::Loaded);
+        handle.send_now(PartitionEvent::Loaded);
         let (_, hosts) = watch::channel(Some(hosts));
-        let inventory = Inventory::new(&handle, None);
+        let inventory = Inventory::new(store::unreachable(), &handle);
         Server::new(Collector::new(OWN.to_owned(), inventory, hosts, None))
     }
 

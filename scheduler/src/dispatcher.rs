@@ -31,11 +31,8 @@ use trilby_model::{
 };
 use trilby_runtime::{chain, now};
 use trilby_scheduler_core::{
-    Command, Event, Outcome, Scheduler, StreamId, Subscription, Trigger, Write,
-    backlog::Share,
-    engine::Delivery,
-    horizon::{Limits, Read},
-    streams::SubscriptionError,
+    Command, Event, LeaderEvent, Outcome, Ownership, Scheduler, StreamId, Subscription, Trigger,
+    Write, backlog::Share, engine::Delivery, horizon::Read, streams::SubscriptionError,
 };
 
 use self::mailbox::{Delivered, Mailbox};
@@ -92,7 +89,8 @@ pub(crate) struct Dispatcher {
     messages: UnboundedReceiver<Message>,
     streams: HashMap<StreamId, Arc<Mailbox>>,
     writes: UnboundedSender<Write>,
-    /// Set while this replica is the leader of a store that has one.
+    ownership: Ownership,
+    /// The destination of the reads of the latest term. It is closed when that term ends.
     reads: Option<UnboundedSender<Read>>,
     metrics: Metrics,
     pod_events: PodEvents,
@@ -112,15 +110,15 @@ impl DispatcherHandle {
     }
 
     /// Sends an event. Waits first if this source has too many unhandled events.
-    pub(crate) async fn send(&self, event: Event) {
+    pub(crate) async fn send(&self, event: impl Into<Event>) {
         let room = Arc::clone(&self.room).acquire_owned().await;
-        let _ = self.messages.send(Message::Event(event, room.ok()));
+        let _ = self.messages.send(Message::Event(event.into(), room.ok()));
     }
 
     /// Sends an event immediately, ignoring the limit on unhandled events.
-    pub(crate) fn send_now(&self, event: Event) {
+    pub(crate) fn send_now(&self, event: impl Into<Event>) {
         // Sending fails only if the dispatcher has stopped, so the process is about to exit.
-        let _ = self.messages.send(Message::Event(event, None));
+        let _ = self.messages.send(Message::Event(event.into(), None));
     }
 
     /// Reports that the replica may fire jobs until this time.
@@ -131,7 +129,7 @@ impl DispatcherHandle {
     }
 
     /// Reports that this replica has become the only leader. Returns the reads that the store must
-    /// answer until it sends [`Event::QuorumLost`].
+    /// answer until it sends [`LeaderEvent::Resigned`].
     pub(crate) fn elected(&self) -> UnboundedReceiver<Read> {
         let (sender, reads) = mpsc::unbounded_channel();
         let _ = self.messages.send(Message::Elected(sender));
@@ -230,6 +228,7 @@ impl Dispatcher {
     /// Returns a new dispatcher, a handle for sending it events, and a receiver for the writes that
     /// it requests. The dispatcher does nothing until [`Self::run`] is called.
     pub(crate) fn new(
+        ownership: Ownership,
         reminder_retry_time: SignedDuration,
         metrics: Metrics,
         pod_events: PodEvents,
@@ -243,15 +242,28 @@ impl Dispatcher {
             leased_until: Arc::default(),
         };
         let dispatcher = Self {
-            scheduler: ManuallyDrop::new(Scheduler::new(reminder_retry_time)),
+            scheduler: ManuallyDrop::new(Scheduler::new(ownership, reminder_retry_time)),
             messages,
             streams: HashMap::new(),
             writes,
+            ownership,
             reads: None,
             metrics,
             pod_events,
         };
         (dispatcher, handle, written)
+    }
+
+    /// Returns a dispatcher whose writes are discarded, and its handle.
+    #[cfg(test)]
+    pub(crate) fn for_tests(ownership: Ownership) -> (Self, DispatcherHandle) {
+        let (dispatcher, handle, _) = Self::new(
+            ownership,
+            SignedDuration::ZERO,
+            Metrics::default(),
+            PodEvents::default(),
+        );
+        (dispatcher, handle)
     }
 
     /// Handles events and delivers jobs when they are due.
@@ -299,7 +311,7 @@ impl Dispatcher {
     /// Updates the job count metrics and returns the total number of jobs. A leader has only some
     /// jobs in memory, so its store counts them instead.
     fn count(&self) -> u32 {
-        if self.reads.is_some() {
+        if let Ownership::Leader(_) = self.ownership {
             return 0;
         }
         let summaries = self.scheduler.summaries(now());
@@ -323,7 +335,7 @@ impl Dispatcher {
             Message::Event(event, _room) => event,
             Message::Elected(reads) => {
                 self.reads = Some(reads);
-                Event::Elected(Limits::default())
+                LeaderEvent::Elected.into()
             }
             Message::Consumers(sender) => {
                 let _ = sender.send(self.scheduler.consumers().map(str::to_owned).collect());
@@ -346,10 +358,8 @@ impl Dispatcher {
                 }
             }
         };
-        match &event {
-            Event::Closed { stream } => drop(self.streams.remove(stream)),
-            Event::QuorumLost => self.reads = None,
-            _ => {}
+        if let Event::Closed { stream } = &event {
+            self.streams.remove(stream);
         }
         let commands = self.scheduler.handle(now(), event);
         self.execute(commands);

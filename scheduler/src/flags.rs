@@ -1,8 +1,5 @@
 //! Command-line flags of the scheduler, compatible with those of Dapr's scheduler.
 
-mod etcd;
-mod postgres;
-
 use std::{env, path::PathBuf, time::Duration};
 
 use anyhow::{Result, ensure};
@@ -10,9 +7,7 @@ use clap::{ArgAction, Parser, ValueEnum};
 use jiff::SignedDuration;
 use trilby_config::{GoDuration, args::boolean};
 
-pub use self::etcd::EtcdFlags;
-use self::postgres::PostgresFlags;
-use crate::LimitFlags;
+use crate::{limits::LimitFlags, store::StoreFlags};
 
 /// Time that placement may need to detect an unreachable host and to disseminate a table without it.
 const HOST_DETECTION_TIME: Duration = Duration::from_secs(30);
@@ -44,7 +39,7 @@ pub struct Flags {
     pub admin_port: Option<u16>,
     /// Serve the API of --admin-port on this Unix socket instead; the socket's directory must have
     /// mode 0700
-    #[arg(long, value_name = "FILE", value_parser = crate::etcd::socket::parse,
+    #[arg(long, value_name = "FILE", value_parser = crate::socket::parse,
           conflicts_with = "admin_port")]
     pub admin_socket: Option<PathBuf>,
     /// Let the pod that takes scheduled backups read all jobs; requires mTLS
@@ -85,9 +80,6 @@ pub struct Flags {
     /// ID of this replica
     #[arg(long, default_value = "dapr-scheduler-server-0")]
     pub id: String,
-    /// Directory in which to write the certificate that etcd members use for mTLS with each other
-    #[arg(long, hide = true)]
-    identity_directory_write: Option<PathBuf>,
     /// Approximate number of jobs whose progress is written to the store concurrently
     #[arg(long, default_value_t = 2048)]
     pub workers: u32,
@@ -99,15 +91,12 @@ pub struct Flags {
     /// another store
     #[arg(long)]
     pub paused: bool,
-    /// PostgreSQL settings
-    #[command(flatten)]
-    pub(crate) postgres: PostgresFlags,
     /// Per-namespace limits
     #[command(flatten)]
     pub limits: LimitFlags,
     /// Job store settings
     #[command(flatten)]
-    pub etcd: EtcdFlags,
+    pub(crate) store: StoreFlags,
     /// Logging, health check and metrics settings
     #[command(flatten)]
     process: trilby_runtime::Flags,
@@ -148,15 +137,7 @@ impl Flags {
             !self.serve_backups || self.has_mtls(),
             "--serve-backups requires --tls-enabled"
         );
-        if self.postgres.is_selected() {
-            return self.postgres.check(self.is_in_kubernetes());
-        }
-        self.etcd.check()
-    }
-
-    /// Returns true if this replica runs an etcd member or the in-process store.
-    pub(crate) fn runs_store(&self) -> bool {
-        self.etcd.etcd_embed && !self.postgres.is_selected()
+        self.store.check(self.is_in_kubernetes())
     }
 
     /// Returns true if the gRPC server uses mTLS.
@@ -196,14 +177,6 @@ impl Flags {
         let default = || format!("dapr-sentry.{}.svc:443", Self::namespace());
         self.sentry_address.clone().unwrap_or_else(default)
     }
-
-    /// Returns the directory in which etcd's peer certificate is written.
-    pub fn identity_directory(&self) -> PathBuf {
-        let default = || env::temp_dir().join("secrets/dapr.io/tls");
-        self.identity_directory_write
-            .clone()
-            .unwrap_or_else(default)
-    }
 }
 
 #[cfg(test)]
@@ -223,38 +196,14 @@ mod tests {
         assert_eq!((flags.port, flags.workers), (50006, 2048));
         assert_eq!(flags.id, "dapr-scheduler-server-0");
         assert_eq!(flags.process().metrics_port, 9090);
-        let etcd = flags.etcd;
-        assert!(etcd.etcd_embed && !etcd.etcd_initial_election_tick_advance);
-        assert_eq!(
-            etcd.etcd_space_quota.units(),
-            Some(9_200_000_000_000_000_000)
-        );
-        let cluster = ["dapr-scheduler-server-0=http://localhost:2380"];
-        assert_eq!(etcd.etcd_initial_cluster, cluster);
     }
 
-    /// Checks that the etcd password can be set through `ETCD_CLIENT_PASSWORD`. The Helm chart sets
-    /// this variable from a Secret.
+    /// Dapr's integration suite expects this message.
     #[test]
-    fn the_etcd_password_can_come_from_the_environment() {
-        let command = <Flags as clap::CommandFactory>::command();
-        let mut arguments = command.get_arguments();
-        let password = arguments.find(|argument| argument.get_id() == "etcd_client_password");
-        assert_eq!(password.unwrap().get_env().unwrap(), "ETCD_CLIENT_PASSWORD");
-    }
-
-    /// Checks the error messages for conflicting flags. Dapr's integration suite expects these
-    /// messages.
-    #[rstest]
-    #[case(&["--etcd-client-endpoints=x"], "cannot use --etcd-client-endpoints with --etcd-embed")]
-    #[case(&["--etcd-client-username=x"], "cannot use --etcd-client-username with --etcd-embed")]
-    #[case(&["--etcd-client-password=x"], "cannot use --etcd-client-password with --etcd-embed")]
-    #[case(&["--etcd-embed=false"],
-        "must specify --etcd-client-endpoints when not using embedded etcd")]
-    #[case(&["--kubeconfig=x"], "--kubeconfig is only valid with --mode=kubernetes")]
-    fn rejects_conflicting_flags(#[case] args: &[&str], #[case] text: &str) {
-        let error = flags(args).unwrap().check().unwrap_err();
-        assert_eq!(error.to_string(), text);
+    fn rejects_a_kubeconfig_outside_kubernetes() {
+        let error = flags(&["--kubeconfig=x"]).unwrap().check().unwrap_err();
+        let expected = "--kubeconfig is only valid with --mode=kubernetes";
+        assert_eq!(error.to_string(), expected);
     }
 
     #[rstest]

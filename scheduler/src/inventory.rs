@@ -6,39 +6,30 @@ use trilby_model::{
 };
 use trilby_scheduler_core::backlog::Share;
 
-use crate::{dispatcher::DispatcherHandle, store::postgres::Reports};
+use crate::{dispatcher::DispatcherHandle, store::Store};
 
-/// The source of job lists and backlogs.
+/// The source of job lists and backlogs. All clones share one limit on unhandled requests.
 #[derive(Clone, Debug)]
 pub(crate) struct Inventory {
+    store: Store,
     dispatcher: DispatcherHandle,
-    /// Set if the dispatcher holds only the jobs that are due soon.
-    reports: Option<Reports>,
 }
 
 impl Inventory {
-    pub(crate) fn new(dispatcher: &DispatcherHandle, reports: Option<Reports>) -> Self {
+    pub(crate) fn new(store: Store, dispatcher: &DispatcherHandle) -> Self {
         Self {
+            store,
             dispatcher: dispatcher.source(),
-            reports,
         }
     }
 
     /// Returns the jobs that match `search`, or `None` if they cannot be read.
     pub(crate) async fn list(&self, search: JobSearch) -> Option<JobList> {
-        match &self.reports {
-            Some(reports) => reports.search(&search, &self.dispatcher).await.ok(),
-            None => self.dispatcher.list(search).await,
-        }
+        self.store.search(search, &self.dispatcher).await
     }
 
     /// Returns this replica's share of an app's backlog, or `None` if the count could be too low.
     pub(crate) async fn backlog(&self, app: NamespacedName) -> Option<Share> {
-        let mut share = self.dispatcher.backlog(app.clone()).await?;
-        if let Some(reports) = &self.reports {
-            // Only the dispatcher knows about deleted jobs that are still running.
-            share.jobs = share.jobs.max(reports.backlog(&app).await.ok()?);
-        }
-        Some(share)
+        self.store.backlog(app, &self.dispatcher).await
     }
 }

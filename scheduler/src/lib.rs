@@ -13,16 +13,15 @@
 //! ```
 //!
 //! The scheduling logic is in `trilby-scheduler-core`; this crate does the I/O. The dispatcher
-//! learns about jobs only from the store. With etcd, it therefore does not matter which replica a
-//! sidecar calls, or whether a client writes to etcd directly. With PostgreSQL, sidecars call only
-//! the leader.
+//! learns about jobs only from the store. If the jobs are partitioned, it therefore does not matter
+//! which replica a sidecar calls, or whether a client writes to the store directly. If one leader
+//! owns all jobs, sidecars call only the leader.
 
 mod address;
 mod admin;
 mod api;
 mod backlog;
 mod dispatcher;
-mod etcd;
 mod events;
 mod flags;
 mod inventory;
@@ -30,18 +29,17 @@ mod job_list;
 mod limits;
 mod metrics;
 mod namespaces;
-mod peer_certificate;
-mod replicas;
 mod security;
 mod server;
+mod socket;
 mod start;
 mod store;
 mod writer;
 
-pub use etcd::launch;
-pub use flags::{EtcdFlags, Flags, Mode};
+pub use flags::{Flags, Mode};
 pub use limits::LimitFlags;
 pub use start::start;
+pub use store::launch;
 
 /// Runs the scheduler with this process's command-line arguments until it is asked to shut down.
 pub fn run() -> std::process::ExitCode {
@@ -51,11 +49,7 @@ pub fn run() -> std::process::ExitCode {
         flags: flags.process(),
         routes: axum::Router::new(),
     };
-    let cores = if flags.runs_store() && flags.etcd.has_members() {
-        etcd::half_of_cores()
-    } else {
-        trilby_runtime::cores()
-    };
+    let cores = flags.store.requirements().cores;
     trilby_runtime::run_on(cores, service, async move |process| {
         start(process, flags).await
     })

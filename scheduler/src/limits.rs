@@ -39,11 +39,6 @@ pub(crate) struct MemoryBounds {
     pub(crate) subscriptions: usize,
     /// Total size of the jobs that are being written to a namespace's streams.
     pub(crate) deliveries: usize,
-    /// Average size of etcd's Raft log entries ([`trilby_scheduler_core::maintenance::padding`]).
-    pub(crate) log_entry: usize,
-    /// Number of empty log entries that are appended concurrently. Large jobs wait for these entries,
-    /// so this times `log_entry` is the size of the large jobs that pass in one commit of etcd.
-    pub(crate) padding_concurrency: usize,
 }
 
 // === impl LimitFlags ===
@@ -77,21 +72,16 @@ impl MemoryBounds {
         requests: 2 * GIB,
         subscriptions: GIB,
         deliveries: 256 * MIB,
-        log_entry: 128 * KIB,
-        padding_concurrency: 64,
     };
     const TIGHT: Self = Self {
         requests: 64 * MIB,
         subscriptions: 64 * MIB,
         deliveries: 32 * MIB,
-        log_entry: 8 * KIB,
-        // With more, large jobs delayed the writes of other namespaces by over 2 seconds.
-        padding_concurrency: 8,
     };
 }
 
 /// Converts a flag value to bytes. Returns `u64::MAX` (unlimited) if the value is not positive or
-/// overflows. As with etcd's quota, 0 does not mean "zero bytes".
+/// overflows.
 fn bytes(quantity: Quantity) -> u64 {
     let positive = quantity.units().filter(|bytes| *bytes > 0);
     positive.map_or(u64::MAX, i64::unsigned_abs)

@@ -1,5 +1,5 @@
-//! The scheduler binary. It also acts as the launcher for the scheduler's etcd process, and runs the
-//! service that takes scheduled backups.
+//! The scheduler binary. It also acts as the launcher for the process of the job store, and runs
+//! the service that takes scheduled backups.
 
 use std::{env, process::ExitCode};
 

@@ -106,10 +106,7 @@ async fn delete_jobs(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    };
+    use std::sync::atomic::{AtomicBool, Ordering};
 
     use bytes::Bytes;
     use rstest::rstest;
@@ -118,7 +115,7 @@ mod tests {
     use trilby_scheduler_core::Priority;
 
     use super::*;
-    use crate::{etcd::with_test_store, store::etcd::EtcdStore};
+    use crate::store::with_empty_store;
 
     const OLD: &str = "app||staging||shop||old";
     const NEW: &str = "actorreminder||staging||cart||1||new";
@@ -131,8 +128,7 @@ mod tests {
         #[case] code: u16,
         #[case] survives: bool,
     ) {
-        with_test_store(async |etcd| {
-            let store: Store = Arc::new(EtcdStore::for_tests(etcd));
+        with_empty_store(async |store| {
             store
                 .create(OLD, Bytes::new(), Priority::NewWork)
                 .await
@@ -153,8 +149,7 @@ mod tests {
     #[rstest]
     #[tokio::test]
     async fn a_failed_check_is_repeated_and_deletes_nothing(#[values(403, 429, 500)] code: u16) {
-        with_test_store(async |etcd| {
-            let store: Store = Arc::new(EtcdStore::for_tests(etcd));
+        with_empty_store(async |store| {
             store
                 .create(OLD, Bytes::new(), Priority::NewWork)
                 .await
@@ -175,8 +170,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_job_stored_after_the_namespace_was_found_absent_survives() {
-        with_test_store(async |etcd| {
-            let store: Store = Arc::new(EtcdStore::for_tests(etcd));
+        with_empty_store(async |store| {
             store
                 .create(OLD, Bytes::new(), Priority::NewWork)
                 .await

@@ -5,18 +5,17 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Status, service::interceptor::InterceptedService};
+use tonic::{
+    Request, Status,
+    service::{Routes, interceptor::InterceptedService},
+};
 use trilby_identity::{
     Listener,
     tls::{self, Clients},
 };
 use trilby_net::{CallLimit, http2::Windows};
 use trilby_proto::{
-    backup::v1::exports_server::ExportsServer,
-    replicas::v1::{
-        backlogs_server::BacklogsServer, election_server::ElectionServer,
-        replicas_server::ReplicasServer,
-    },
+    backup::v1::exports_server::ExportsServer, replicas::v1::backlogs_server::BacklogsServer,
     scheduler::v1::scheduler_server::SchedulerServer,
 };
 
@@ -26,9 +25,7 @@ use crate::{
     backlog::BacklogApi,
     flags::Flags,
     limits::MemoryBounds,
-    replicas::ReplicasApi,
     security::Security,
-    store::postgres::Peers,
 };
 
 /// Maximum number of in-flight calls per app and method. Further calls wait. Each sidecar keeps up
@@ -55,10 +52,8 @@ pub(crate) struct Services {
     /// If true, `api` rejects all calls.
     pub(crate) is_paused: bool,
     pub(crate) backlogs: BacklogApi,
-    /// Set if this replica runs an etcd member with mTLS.
-    pub(crate) replicas: Option<ReplicasServer<ReplicasApi>>,
-    /// Set if the replicas elect one leader.
-    pub(crate) peers: Option<Peers>,
+    /// The services that the job store offers to other replicas.
+    pub(crate) store: Routes,
     /// Set if scheduled backups are enabled.
     pub(crate) exporter: Option<Exporter>,
 }
@@ -93,11 +88,10 @@ pub(crate) async fn serve(
     let server = trilby_net::grpc(limit, WINDOWS)
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
+        .add_routes(services.store)
         .add_optional_service((!is_paused).then(|| api.clone()))
         .add_optional_service(is_paused.then(|| InterceptedService::new(api, reject_while_paused)))
         .add_service(BacklogsServer::new(services.backlogs))
-        .add_optional_service(services.replicas)
-        .add_optional_service(services.peers.map(ElectionServer::new))
         .add_optional_service(services.exporter.map(ExportsServer::new))
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
     let drain_timeout = async {

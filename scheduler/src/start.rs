@@ -1,5 +1,7 @@
 //! Starts the scheduler's tasks and connects them to each other.
 
+mod identity;
+
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use anyhow::Result;
@@ -24,13 +26,9 @@ use crate::{
     job_list,
     metrics::{Metrics, NamespaceUsage},
     namespaces,
-    security::{self, Security},
+    security::Security,
     server::{self, Services},
-    store::{
-        Hosts, Member, Opened, Store, Subscribers,
-        etcd::{self, Environment},
-        postgres::{self, Peers, PostgresStore},
-    },
+    store::{Environment, Hosts, Member, Store, Subscribers},
     writer::Writer,
 };
 
@@ -54,7 +52,7 @@ struct Scheduler {
 
 /// Signals that put the shutdown steps in order. `written` is canceled when job progress has been
 /// stored. Other replicas can then take over the jobs. `left` is canceled when sidecars have had
-/// time to move to other replicas. The gRPC port and etcd can then be closed.
+/// time to move to other replicas. The gRPC port and the store can then be closed.
 #[derive(Clone, Default)]
 struct ShutdownTokens {
     written: CancellationToken,
@@ -68,15 +66,11 @@ struct ShutdownTokens {
 /// or the store cannot be set up.
 pub async fn start(process: Process, flags: Flags) -> Result<()> {
     flags.check()?;
-    let store_target = if flags.postgres.is_selected() {
-        postgres::HEALTH_TARGET
-    } else {
-        etcd::health_target(&flags)
-    };
+    let store_target = flags.store.requirements().health_target;
     let targets = ["security-provider", "scheduler-server", store_target];
     let [identified, serving, _] = targets.map(|name| process.health().target(name));
     let client = kubernetes(&process, &flags).await?;
-    let security = security::start(&process, &flags, client.clone())?;
+    let security = identity::request(&process, &flags, client.clone())?;
     if let Some(security) = &security {
         let ready = security.identity.ready();
         if process
@@ -131,7 +125,7 @@ fn report_workers(flags: &Flags) {
 
 impl Scheduler {
     async fn run(self, serving: &Target) -> Result<()> {
-        if !self.flags.etcd.etcd_in_process {
+        if !self.flags.store.requirements().is_in_process {
             report_workers(&self.flags);
         }
         if self.flags.paused {
@@ -139,35 +133,31 @@ impl Scheduler {
         }
         let stops = ShutdownTokens::default();
         let listener = server::listen(&self.flags, self.security.as_ref()).await?;
-        let opened = self.open_store(&stops).await?;
-        let store = opened.store;
+        let store = self.open_store(&stops).await?;
         let dispatcher = self.dispatch(&store, &stops);
-        let inventory = Inventory::new(&dispatcher, opened.reports);
+        let inventory = Inventory::new(store.clone(), &dispatcher);
         if let Some(port) = self.flags.job_list_port {
             job_list::start(&self.process, port, inventory.clone())?;
         }
         let hosts = self.join(&store, &dispatcher, &stops);
         self.follow_namespaces(&store);
-        let exporter = self.exporter(&store, &hosts, opened.peers.clone());
-        admin::start(
-            &self.process,
-            &self.flags,
-            &store,
-            exporter.clone(),
-            opened.recovery,
-        )
-        .await?;
+        let exporter = self.exporter(&store, &hosts);
+        admin::start(&self.process, &self.flags, &store, exporter.clone()).await?;
         let watching = admin::report_unfinished_restores(store.clone(), self.pod_events.clone());
         self.spawn("restores", watching);
 
-        let security = self.security.clone().filter(|_| self.flags.serve_backups);
+        let exporter = match &self.security {
+            Some(security) if self.flags.serve_backups => {
+                Some(exporter.only_for_backups(security.clone()))
+            }
+            _ => None,
+        };
         let services = Services {
             backlogs: self.serve_backlogs(inventory, hosts.clone())?,
+            store: store.replica_services(),
             api: self.api(store, dispatcher, hosts),
             is_paused: self.flags.paused,
-            replicas: opened.replicas,
-            peers: opened.peers,
-            exporter: security.map(|security| exporter.only_for_backups(security)),
+            exporter,
         };
         let memory = self.flags.limits.limits().memory;
         let served = server::serve(listener, services, memory, stops.left);
@@ -176,46 +166,31 @@ impl Scheduler {
         Ok(())
     }
 
-    async fn open_store(&self, stops: &ShutdownTokens) -> Result<Opened> {
-        let member = Member {
-            id: self.flags.id.clone(),
-            is_unique: self.flags.runs_store(),
-            address: self.address.clone(),
-            health: self.process.health().clone(),
-            pod_events: self.pod_events.clone(),
-        };
-        let client = self.client.as_ref();
-        if let Some(settings) = self.flags.postgres.settings(client, &Flags::namespace()) {
-            let usage = self.usage.clone();
-            let store = PostgresStore::new(
-                settings,
-                member,
-                self.security.clone(),
-                usage,
-                self.metrics.clone(),
-            );
-            self.process.metrics(|registry| store.register(registry));
-            return Ok(Opened {
-                reports: Some(store.reports()),
-                peers: Some(store.peers()),
-                ..Opened::new(Arc::new(store))
-            });
-        }
-        etcd::open(Environment {
+    async fn open_store(&self, stops: &ShutdownTokens) -> Result<Store> {
+        let environment = Environment {
             process: &self.process,
-            flags: &self.flags,
-            client,
+            client: self.client.as_ref(),
             security: self.security.as_ref(),
-            member,
+            member: Member {
+                id: self.flags.id.clone(),
+                address: self.address.clone(),
+                health: self.process.health().clone(),
+                pod_events: self.pod_events.clone(),
+            },
+            port: self.flags.port,
+            namespace: Flags::namespace(),
+            has_tenant_limits: self.flags.limits.limits().are_enforced,
             usage: self.usage.clone(),
+            metrics: self.metrics.clone(),
             closing: stops.left.clone(),
-        })
-        .await
+        };
+        self.flags.store.open(&environment).await
     }
 
     /// Starts the tasks that deliver jobs and store their progress.
     fn dispatch(&self, store: &Store, stops: &ShutdownTokens) -> DispatcherHandle {
         let (dispatcher, handle, progress) = Dispatcher::new(
+            store.ownership(),
             self.flags.reminder_retry_time(),
             self.metrics.clone(),
             self.pod_events.clone(),
@@ -241,7 +216,7 @@ impl Scheduler {
             store.run(subscribers.clone(), stops.written).await;
             // In daprd, one call that cannot connect blocks all other calls for up to 30 s. Keep the
             // port open and redirect calls to other replicas until every sidecar has received the
-            // new replica list. etcd also stays up, because the others need it to reach a quorum.
+            // new replica list. A local store also stays up, because the others need it for a quorum.
             let has_others = subscribers.hosts.borrow().is_some();
             if has_others {
                 sleep(delay).await;
@@ -252,11 +227,11 @@ impl Scheduler {
         hosts
     }
 
-    fn exporter(&self, store: &Store, hosts: &Hosts, peers: Option<Peers>) -> Exporter {
+    fn exporter(&self, store: &Store, hosts: &Hosts) -> Exporter {
         let pause = Pause {
             is_paused: self.flags.paused,
             hosts: hosts.clone(),
-            peers,
+            store: store.clone(),
             security: self.security.clone(),
         };
         let installation = admin::installation(&self.flags);
@@ -306,8 +281,9 @@ impl Scheduler {
     }
 
     fn follow_namespaces(&self, store: &Store) {
-        let client = self.client.clone();
-        if let Some(client) = client.filter(|_| self.flags.follow_namespaces) {
+        if self.flags.follow_namespaces
+            && let Some(client) = self.client.clone()
+        {
             let synced = self.process.health().target(NAMESPACES_TARGET);
             let follow = namespaces::follow(client, store.clone(), synced, self.pod_events.clone());
             self.spawn("namespaces", follow);

@@ -29,7 +29,7 @@ const INSTRUMENTED: [&str; 16] = [
     "trilby-operator-core",
     "trilby-proxy-core",
     "trilby-scheduler-core",
-    "trilby-scheduler-store",
+    "trilby-scheduler-file-store",
     "trilby-sentry-core",
     "trilby-sidecar",
     "asn1-rs",

@@ -9,7 +9,11 @@ use trilby_cluster::output;
 use crate::helpers;
 
 /// The packages whose tests start the services, etcd, PostgreSQL or daprd.
-const PROCESS_TESTS: [&str; 3] = ["trilby-e2e", "trilby-scheduler", "trilby-scheduler-store"];
+const PROCESS_TESTS: [&str; 3] = [
+    "trilby-e2e",
+    "trilby-scheduler",
+    "trilby-scheduler-file-store",
+];
 
 /// The tests of the changed packages.
 pub(crate) struct Tests {

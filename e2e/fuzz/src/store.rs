@@ -20,7 +20,7 @@ use trilby_proto::etcd::{
     WatchRequest, kv_client::KvClient, response_op::Response, watch_client::WatchClient,
     watch_request::RequestUnion,
 };
-use trilby_scheduler_store::{Store, serve};
+use trilby_scheduler_file_store::{Store, serve};
 
 use self::{model::Model, requests::Requests};
 

@@ -9,7 +9,7 @@ use std::{collections::HashMap, sync::Arc};
 use jiff::{SignedDuration, Timestamp};
 use trilby_model::NamespacedName;
 
-use crate::membership::Partition;
+use crate::partition::Partition;
 
 /// Time after its last delivery during which an app still counts as busy.
 ///

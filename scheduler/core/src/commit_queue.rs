@@ -10,7 +10,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use crate::{Write, engine::Change, progress_queue::ProgressQueue};
 
-/// Maximum number of writes per transaction. An external etcd allows 128 operations by default.
+/// Maximum number of writes per transaction. Some stores allow only 128 operations.
 pub const MAX_WRITES: usize = 100;
 /// How long the deletion of a finished job is delayed, so that it can share a transaction with
 /// other writes. No client waits for the deletion.

@@ -48,8 +48,9 @@ pub use self::write::{Change, Version, Write};
 use crate::{
     backlog::{Backlogs, Share},
     job::Outcome,
-    membership::Partition,
-    name, restore,
+    name,
+    partition::Partition,
+    restore,
 };
 
 /// The result of a [`Write`].

@@ -62,8 +62,9 @@ pub(crate) struct Evicted(pub(crate) Vec<Arc<str>>);
 /// The queues of the leader. See the [module documentation](self).
 #[derive(Debug, Default)]
 pub(crate) struct Horizon {
-    /// Set while this replica is the leader.
-    limits: Option<Limits>,
+    limits: Limits,
+    /// True during a term of this replica.
+    is_leading: bool,
     /// The number of streams of each consumer that has any.
     streams: HashMap<String, usize>,
     /// The consumers whose queues must be read.
@@ -80,16 +81,24 @@ pub(crate) struct Horizon {
 // === impl Horizon ===
 
 impl Horizon {
+    /// Creates the horizon of a replica that is not the leader yet.
+    pub(crate) fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            ..Self::default()
+        }
+    }
+
     /// Begins a term as the leader. Call [`Self::set_streams`] for each consumer afterward.
-    pub(crate) fn start(&mut self, limits: Limits) {
-        self.limits = Some(limits);
+    pub(crate) fn start(&mut self) {
+        self.is_leading = true;
     }
 
     /// Ends the term, and evicts all jobs that are not sent. Another leader may change them.
     pub(crate) fn stop(&mut self) -> Evicted {
         let unsent = self.jobs.iter().filter(|(_, job)| job.stage != Stage::Sent);
         let evicted = unsent.map(|(name, _)| name.clone()).collect();
-        let previous = std::mem::take(self);
+        let previous = std::mem::replace(self, Self::new(self.limits));
         for (name, mut job) in previous.jobs {
             if job.stage == Stage::Sent {
                 job.is_inherited = true;
@@ -106,7 +115,7 @@ impl Horizon {
         consumer: &str,
         streams: usize,
     ) -> Evicted {
-        if self.limits.is_none() {
+        if !self.is_leading {
             return Evicted::default();
         }
         if streams == 0 {
@@ -212,14 +221,16 @@ impl Horizon {
     /// Returns the time of the next page, unless the store must first take another read.
     pub(crate) fn deadline(&self) -> Option<Timestamp> {
         let (time, _) = self.pages.first()?;
-        (self.limits.is_some() && self.waiting_reads < MAX_READS).then_some(*time)
+        self.can_read().then_some(*time)
     }
 
     /// Returns the next read that the store must execute, if there is one.
     pub(crate) fn next_read(&mut self, now: Timestamp) -> Option<Read> {
-        let limits = self.limits.filter(|_| self.waiting_reads < MAX_READS)?;
+        if !self.can_read() {
+            return None;
+        }
         let read = if self.unknown.is_empty() {
-            Read::Page(self.next_page(now, &limits)?)
+            Read::Page(self.next_page(now)?)
         } else {
             let consumers = std::iter::from_fn(|| self.unknown.pop_first());
             Read::Queues(consumers.take(MAX_CONSUMERS).collect())
@@ -228,7 +239,11 @@ impl Horizon {
         Some(read)
     }
 
-    fn next_page(&mut self, now: Timestamp, limits: &Limits) -> Option<PageRequest> {
+    fn can_read(&self) -> bool {
+        self.is_leading && self.waiting_reads < MAX_READS
+    }
+
+    fn next_page(&mut self, now: Timestamp) -> Option<PageRequest> {
         self.pages.first().filter(|(time, _)| *time <= now)?;
         let (_, id) = self.pages.pop_first()?;
         let queue = self.queues.get_mut(&id)?;
@@ -238,14 +253,14 @@ impl Horizon {
             queue: id,
             from,
             until: (now + KEEP_AHEAD).as_microsecond(),
-            max: limits.fill_to(self.unsent).half(),
+            max: self.limits.fill_to(self.unsent).half(),
         })
     }
 
     /// Evicts the jobs that a queue has no room for, and schedules its next page.
     fn settle(&mut self, now: Timestamp, id: &QueueId) -> Evicted {
         let streams = self.streams.get(id.consumer()).copied().unwrap_or(0);
-        let limits = self.limits.unwrap_or_default();
+        let limits = self.limits;
         let max_sent = limits.sent_per_stream.times(streams);
         let until = (now + KEEP_AHEAD).as_microsecond();
         let mut evicted = Evicted::default();

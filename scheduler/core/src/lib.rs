@@ -6,11 +6,10 @@
 //!                              a due job  its outcome
 //!                                      ▼  │
 //!  stream opened, ack, closed ──►  [Streams]: routes, gates ──────► send a job to a stream
-//!
-//!  leadership keys ──► [Replica]: write its key, wait, or own a partition of the jobs
 //! ```
 //!
-//! With a store that has one leader ([`election`]), the engine holds only the jobs that are due soon
+//! The job store determines the [`Ownership`] of the jobs. Either each replica holds one partition
+//! of the jobs in memory, or one leader ([`election`]) holds only the jobs that are due soon
 //! ([`horizon`]).
 //!
 //! This is a *core* crate: it performs no I/O, reads no clock and generates no random numbers. The
@@ -23,17 +22,15 @@ pub mod backlog;
 pub mod commit_queue;
 pub mod election;
 pub mod engine;
+pub mod etcd;
 pub mod horizon;
 pub mod job;
 mod load;
-pub mod maintenance;
-pub mod membership;
 pub mod name;
-pub mod pagination;
+mod partition;
 mod priority;
 mod progress_queue;
 pub mod record;
-pub mod recovery;
 pub mod restore;
 pub mod retention;
 pub mod schedule;
@@ -44,10 +41,10 @@ pub mod usage;
 pub use engine::{Engine, StoredCounter, StoredJob, Trigger, Version, Write, WriteResult};
 pub use job::Outcome;
 pub use load::Load;
-pub use membership::{Partition, Quorum, Replica, Step};
+pub use partition::{Partition, Quorum};
 pub use priority::Priority;
 pub use record::{JobMetadata, Spec};
 pub use restore::Restore;
-pub use scheduler::{Command, Event, Scheduler};
+pub use scheduler::{Command, Event, LeaderEvent, Ownership, PartitionEvent, Scheduler};
 pub use streams::{StreamId, Streams, Subscription};
 pub use usage::Usage;

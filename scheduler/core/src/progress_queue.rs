@@ -41,7 +41,7 @@ impl ProgressQueue {
     /// Removes and returns the writes of up to `jobs` jobs, for one transaction.
     ///
     /// A job can have two pending writes. This happens if the job moved to another replica and back
-    /// before the first write was stored. Only the later write is returned, because etcd rejects a
+    /// before the first write was stored. Only the later write is returned, because a store rejects a
     /// transaction that writes a key twice.
     pub(crate) fn batch(&mut self, jobs: usize) -> Vec<Write> {
         let mut batch = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! The protobuf messages stored in etcd. The encoding is byte for byte the same as in Dapr's
+//! The protobuf messages in the job store. The encoding is byte for byte the same as in Dapr's
 //! scheduler (`github.com/diagridio/go-etcd-cron`, `proto/stored`, `proto/api`).
 //!
 //! [`JobMetadata`] and [`FailurePolicy`] have the same field numbers as the corresponding gRPC

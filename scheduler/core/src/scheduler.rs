@@ -1,18 +1,20 @@
 //! The state machine of one scheduler replica. It connects the replica's jobs to the sidecars'
 //! streams.
 
+mod jobs;
+mod leader;
 mod messages;
-mod paging;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use trilby_model::NamespacedName;
 
-pub use self::messages::{Command, Event};
+pub use self::messages::{Command, Event, LeaderEvent, Ownership, PartitionEvent};
+use self::{jobs::Jobs, leader::Leader};
 use crate::{
     backlog::Share,
-    engine::{Change, Engine, StoredJob, Summary, Trigger, Write, WriteResult},
+    engine::{Change, Engine, Summary, Trigger, Write, WriteResult},
     horizon::{Horizon, Stage},
     job::Outcome,
     streams::{Output, StreamId, Streams, Subscription, TargetType},
@@ -27,11 +29,17 @@ const MAX_WAIT: SignedDuration = SignedDuration::from_secs(1);
 /// The state machine of one replica. It consumes [`Event`]s and returns [`Command`]s.
 #[derive(Debug)]
 pub struct Scheduler {
-    engine: Engine,
+    mode: Mode,
+    jobs: Jobs,
     streams: Streams,
-    horizon: Horizon,
     leased_until: Timestamp,
-    commands: Vec<Command>,
+}
+
+/// The state that depends on the [`Ownership`].
+#[derive(Debug)]
+enum Mode {
+    Partitioned,
+    Leader(Box<Horizon>),
 }
 
 // === impl Scheduler ===
@@ -39,44 +47,33 @@ pub struct Scheduler {
 impl Scheduler {
     /// Creates the state machine of a replica. A failing actor reminder is retried for
     /// `reminder_retry_time` after the retries of its failure policy are used up.
-    pub fn new(reminder_retry_time: SignedDuration) -> Self {
+    pub fn new(ownership: Ownership, reminder_retry_time: SignedDuration) -> Self {
+        let mut streams = Streams::default();
+        let mode = match ownership {
+            Ownership::Partitioned => Mode::Partitioned,
+            Ownership::Leader(limits) => {
+                streams.avoid_above(limits.sent_per_stream);
+                Mode::Leader(Box::new(Horizon::new(limits)))
+            }
+        };
         Self {
-            engine: Engine::new(reminder_retry_time),
-            streams: Streams::default(),
-            horizon: Horizon::default(),
+            mode,
+            jobs: Jobs::new(Engine::new(reminder_retry_time)),
+            streams,
             leased_until: Timestamp::default(),
-            commands: Vec::new(),
         }
     }
 
-    /// Handles one event, and returns the commands that the caller must execute.
+    /// Handles one event, and returns the commands that the caller must execute. Ignores the events
+    /// of the other [`Ownership`].
     pub fn handle(&mut self, now: Timestamp, event: Event) -> Vec<Command> {
         match event {
             Event::Leased { until } => self.leased_until = until,
-            Event::QuorumLost => {
-                self.engine.stop();
-                let evicted = self.horizon.stop();
-                self.evict(evicted);
-            }
-            Event::Quorum(quorum) => {
-                self.engine.load(quorum.partition);
-                self.streams.set_share(now, quorum.share);
-            }
-            Event::Loaded => self.engine.finish_load(),
-            Event::Elected(limits) => self.lead(now, limits),
-            Event::Indexed(job) => self.put_indexed(now, job),
-            Event::ReadTaken => self.horizon.read_taken(),
-            Event::Queues(queues) => self.add_queues(now, &queues),
-            Event::Page(page) => self.add_page(now, page),
-            Event::Restore(restore) => {
-                self.engine.set_restore(restore);
-                let evicted = self.horizon.refresh(now);
-                self.evict(evicted);
-            }
-            Event::Put(job) => self.put(job),
+            Event::Partition(event) => self.handle_partition(now, event),
+            Event::Leader(event) => self.with_horizon(|leader| leader.handle(now, event)),
             Event::Deleted { name } => {
-                self.engine.delete(&name);
-                self.forget(now, &name);
+                self.jobs.engine.delete(&name);
+                self.with_horizon(|leader| leader.forget(now, &name));
             }
             Event::Written { write, result } => self.written(now, write, result),
             Event::Opened {
@@ -94,7 +91,7 @@ impl Scheduler {
             }
         }
         self.settle(now);
-        std::mem::take(&mut self.commands)
+        std::mem::take(&mut self.jobs.commands)
     }
 
     /// Fires due jobs, and returns the commands that the caller must execute.
@@ -106,13 +103,21 @@ impl Scheduler {
             self.fire_queued(now);
         }
         self.settle(now);
-        std::mem::take(&mut self.commands)
+        std::mem::take(&mut self.jobs.commands)
     }
 
     /// Returns how long the caller may wait for an event before it calls [`Scheduler::fire_due`].
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
-        let due = self.engine.deadline().filter(|_| self.is_leased(now));
-        let due = due.into_iter().chain(self.horizon.deadline()).min();
+        let due = if self.is_leased(now) {
+            self.jobs.engine.deadline()
+        } else {
+            None
+        };
+        let read = match &self.mode {
+            Mode::Partitioned => None,
+            Mode::Leader(horizon) => horizon.deadline(),
+        };
+        let due = due.into_iter().chain(read).min();
         let wait = due.map_or(MAX_WAIT, |due| now.duration_until(due).min(MAX_WAIT));
         wait.try_into().unwrap_or_default()
     }
@@ -122,8 +127,8 @@ impl Scheduler {
     pub fn sweep(&mut self, now: Timestamp) -> Vec<Command> {
         self.streams.sweep(now);
         self.settle(now);
-        self.engine.sweep(now);
-        std::mem::take(&mut self.commands)
+        self.jobs.engine.sweep(now);
+        std::mem::take(&mut self.jobs.commands)
     }
 
     /// Returns the number of open streams.
@@ -141,15 +146,16 @@ impl Scheduler {
     /// Returns `None` if the count could be too low: the replica has no lease or quorum, is loading
     /// its jobs, or has more due jobs than it could fire at once.
     pub fn backlog(&self, app: &NamespacedName, now: Timestamp) -> Option<Share> {
-        self.engine
-            .backlog(app, now)
-            .filter(|_| self.is_leased(now))
+        if !self.is_leased(now) {
+            return None;
+        }
+        self.jobs.engine.backlog(app, now)
     }
 
     /// Returns a summary of this replica's jobs for each app and actor type
     /// ([`crate::name::consumer`]).
     pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
-        self.engine.summaries(now)
+        self.jobs.engine.summaries(now)
     }
 
     /// Returns the `limit` jobs that are due first among those that match a namespace and a text,
@@ -160,28 +166,51 @@ impl Scheduler {
         limit: usize,
         now: Timestamp,
     ) -> (Vec<crate::engine::JobStatus<'_>>, usize) {
-        self.engine.earliest(search, limit, now)
+        self.jobs.engine.earliest(search, limit, now)
     }
 
     fn is_leased(&self, now: Timestamp) -> bool {
         now < self.leased_until
     }
 
-    fn fire_queued(&mut self, now: Timestamp) {
-        for _ in 0..MAX_FIRED_PER_BATCH {
-            let Some(trigger) = self.engine.next_due(now) else {
-                return;
-            };
-            self.set_stage(now, &trigger.version.name, Stage::Throttled);
-            self.streams.deliver(now, trigger);
+    fn handle_partition(&mut self, now: Timestamp, event: PartitionEvent) {
+        let Mode::Partitioned = self.mode else { return };
+        match event {
+            PartitionEvent::Quorum(quorum) => {
+                self.jobs.engine.load(quorum.partition);
+                self.streams.set_share(now, quorum.share);
+            }
+            PartitionEvent::QuorumLost => self.jobs.engine.stop(),
+            PartitionEvent::Put(job) => self.jobs.put(job),
+            PartitionEvent::Loaded => self.jobs.engine.finish_load(),
+            PartitionEvent::Restore(restore) => self.jobs.engine.set_restore(restore),
         }
     }
 
-    fn put(&mut self, job: StoredJob) {
-        let name = job.name.clone();
-        match self.engine.put(job) {
-            Ok(write) => self.commands.extend(write.map(Command::Write)),
-            Err(error) => self.commands.push(Command::Skip { name, error }),
+    /// Runs `update` only with [`Ownership::Leader`].
+    fn with_horizon(&mut self, update: impl FnOnce(&mut Leader<'_>)) {
+        if let Mode::Leader(horizon) = &mut self.mode {
+            update(&mut Leader {
+                horizon,
+                jobs: &mut self.jobs,
+                streams: &self.streams,
+            });
+        }
+    }
+
+    fn count_streams(&mut self, now: Timestamp, consumers: &BTreeSet<String>) {
+        self.with_horizon(|leader| leader.count_streams(now, consumers.iter().map(String::as_str)));
+    }
+
+    fn fire_queued(&mut self, now: Timestamp) {
+        for _ in 0..MAX_FIRED_PER_BATCH {
+            let Some(trigger) = self.jobs.engine.next_due(now) else {
+                return;
+            };
+            self.with_horizon(|leader| {
+                leader.set_stage(now, &trigger.version.name, Stage::Throttled);
+            });
+            self.streams.deliver(now, trigger);
         }
     }
 
@@ -192,12 +221,12 @@ impl Scheduler {
             (Change::Count { due, .. }, WriteResult::Applied { .. }) => Some(due),
             _ => None,
         };
-        let next = self.engine.written(write, result);
+        let next = self.jobs.engine.written(write, result);
         match next {
             Some(next) => self.write(now, next),
             // The other writer has stored a position that this replica does not know.
-            None if has_conflicted => self.reload(now, &name),
-            None => self.track(now, &name, stored_due),
+            None if has_conflicted => self.with_horizon(|leader| leader.reload(now, &name)),
+            None => self.with_horizon(|leader| leader.track(now, &name, stored_due)),
         }
     }
 
@@ -207,18 +236,18 @@ impl Scheduler {
         if let Change::Count { due, .. } = &mut write.change {
             *due = now.max(*due);
         }
-        self.commands.push(Command::Write(write));
+        self.jobs.commands.push(Command::Write(write));
     }
 
     fn open(&mut self, now: Timestamp, stream: StreamId, subscription: Subscription) {
         match self.streams.open(now, stream, subscription) {
             Ok(consumers) => {
                 for consumer in &consumers {
-                    self.engine.release(consumer);
+                    self.jobs.engine.release(consumer);
                 }
                 self.count_streams(now, &consumers);
             }
-            Err(error) => self.commands.push(Command::Reject { stream, error }),
+            Err(error) => self.jobs.commands.push(Command::Reject { stream, error }),
         }
     }
 
@@ -228,7 +257,7 @@ impl Scheduler {
         loop {
             let outputs = self.streams.take_outputs();
             if outputs.is_empty() {
-                return self.request_reads(now);
+                return self.with_horizon(|leader| leader.request_reads(now));
             }
             for output in outputs {
                 self.execute(now, output);
@@ -243,7 +272,7 @@ impl Scheduler {
                 stream,
                 id,
                 trigger,
-            } if !(self.is_leased(now) && self.engine.is_deliverable(&trigger)) => {
+            } if !(self.is_leased(now) && self.jobs.engine.is_deliverable(&trigger)) => {
                 self.streams
                     .acknowledge(now, stream, id, Outcome::Undeliverable);
             }
@@ -252,8 +281,10 @@ impl Scheduler {
                 id,
                 trigger,
             } => {
-                self.set_stage(now, &trigger.version.name, Stage::Sent);
-                self.commands.push(Command::Send {
+                self.with_horizon(|leader| {
+                    leader.set_stage(now, &trigger.version.name, Stage::Sent);
+                });
+                self.jobs.commands.push(Command::Send {
                     stream,
                     id,
                     trigger,
@@ -264,8 +295,8 @@ impl Scheduler {
                 outcome,
                 latency,
             } => self.resolve(now, &trigger, outcome, latency),
-            Output::Abandoned(trigger) => self.engine.abandon(&trigger),
-            Output::Gate(metric) => self.commands.push(Command::Gate(metric)),
+            Output::Abandoned(trigger) => self.jobs.engine.abandon(&trigger),
+            Output::Gate(metric) => self.jobs.commands.push(Command::Gate(metric)),
         }
     }
 
@@ -276,14 +307,14 @@ impl Scheduler {
         outcome: Outcome,
         latency: SignedDuration,
     ) {
-        if let Some(write) = self.engine.resolve(now, trigger, outcome) {
+        if let Some(write) = self.jobs.engine.resolve(now, trigger, outcome) {
             self.write(now, write);
         }
-        self.track(now, &trigger.version.name, None);
+        self.with_horizon(|leader| leader.track(now, &trigger.version.name, None));
         if outcome == Outcome::Undeliverable && self.streams.is_served(trigger.consumer()) {
-            self.engine.release(trigger.consumer());
+            self.jobs.engine.release(trigger.consumer());
         }
-        self.commands.push(Command::Count {
+        self.jobs.commands.push(Command::Count {
             target: TargetType::of(trigger.consumer()),
             outcome,
             latency,

@@ -21,7 +21,7 @@ use self::{
     route::Route,
     subscription::MAX_LIMITS,
 };
-use crate::{engine::Trigger, horizon::Size, job::Outcome, membership::Partition};
+use crate::{engine::Trigger, horizon::Size, job::Outcome, partition::Partition};
 
 /// Number of obsolete deliveries that a stream may keep in flight. A deleted reminder can still be
 /// running, so its delivery keeps counting toward the concurrency limits.

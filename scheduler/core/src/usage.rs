@@ -1,7 +1,7 @@
 //! Tracks the storage that the jobs of each namespace use.
 //!
-//! With etcd, every replica watches all jobs, so each one computes the usage without asking the
-//! others. With PostgreSQL, the leader periodically reads the totals.
+//! If the jobs are partitioned, every replica watches all jobs and computes the usage without asking
+//! the others. A leader that owns all jobs periodically reads the totals from its store.
 
 use std::{
     collections::{BTreeMap, HashMap},

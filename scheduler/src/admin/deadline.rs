@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
 
-/// This is longer than a leader election or a defragmentation of etcd.
+/// This is longer than a leader election or a defragmentation of the store.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Runs a request to the store. Fails with `UNAVAILABLE` if the store does not respond in time.

@@ -12,7 +12,6 @@ use trilby_scheduler_core::Usage;
 
 use super::{deadline::in_time, pause::Pause};
 use crate::{
-    replicas::Recovery,
     security::Security,
     store::{Store, exported},
 };
@@ -26,8 +25,6 @@ pub(crate) struct Exporter {
     pub(super) pause: Pause,
     /// Set if callers must be authorized by their SPIFFE ID.
     security: Option<Security>,
-    /// Set if callers may read this replica's volume while it has no quorum.
-    recovery: Option<Recovery>,
 }
 
 // === impl Exporter ===
@@ -46,13 +43,7 @@ impl Exporter {
             installation,
             pause,
             security: None,
-            recovery: None,
         }
-    }
-
-    /// Lets callers read the volume of this replica, if it runs an etcd member.
-    pub(super) fn with_recovery(self, recovery: Option<Recovery>) -> Self {
-        Self { recovery, ..self }
     }
 
     /// Restricts the service to the pod that takes the scheduled backups.
@@ -77,16 +68,16 @@ impl Exports for Exporter {
         }
         let mut installation = self.installation.clone();
         if let Some(id) = &request.get_ref().replica {
-            let no_member = "this scheduler does not run an etcd cluster of its own; omit --from";
-            let recovery = self.recovery.as_ref();
-            let recovery = recovery.ok_or_else(|| Status::failed_precondition(no_member))?;
-            let responses = recovery
-                .export(id)
-                .await?
-                .map_ok(move |response| ExportResponse {
-                    installation: mem::take(&mut installation),
-                    ..response
-                });
+            if self.security.is_some() {
+                return Err(Status::failed_precondition(
+                    "only the admin endpoint can read the volume of a replica",
+                ));
+            }
+            let responses = self.store.export_volume(id).await?;
+            let responses = responses.map_ok(move |response| ExportResponse {
+                installation: mem::take(&mut installation),
+                ..response
+            });
             return Ok(Response::new(responses.boxed()));
         }
         self.pause.check().await?;

@@ -12,7 +12,7 @@ use trilby_proto::scheduler::v1::{WatchHostsRequest, scheduler_client::Scheduler
 
 use crate::{
     security::{Security, connect_to_replica},
-    store::{Hosts, postgres::Peers},
+    store::{Hosts, Store},
 };
 
 /// Timeout for the call to one replica. Sidecars cannot use a replica that takes longer.
@@ -23,8 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Pause {
     pub(crate) is_paused: bool,
     pub(crate) hosts: Hosts,
-    /// Set if the hosts include only the leader.
-    pub(crate) peers: Option<Peers>,
+    pub(crate) store: Store,
     pub(crate) security: Option<Security>,
 }
 
@@ -35,7 +34,7 @@ impl Pause {
             return Ok(());
         }
         let mut addresses = BTreeSet::from_iter(self.hosts.borrow().clone().unwrap_or_default());
-        addresses.extend(self.peers.iter().flat_map(Peers::addresses));
+        addresses.extend(self.store.standbys());
         let calls = addresses.into_iter().map(async |address| {
             let called = timeout(TIMEOUT, self.call_as_sidecar(&address)).await;
             matches!(called, Ok(Ok(()))).then_some(address)

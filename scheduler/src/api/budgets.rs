@@ -21,10 +21,10 @@ pub(crate) const QUEUE_TIMEOUT: Duration = Duration::from_mins(5);
 const REJECTION_DELAY: Duration = Duration::from_secs(1);
 /// Minimum interval between log lines about rejected requests.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum number of writes that one namespace can have in etcd's queue. This limits how long one
+/// Maximum number of writes that one namespace can have in the store's queue. This limits how long one
 /// namespace can delay the writes of other namespaces.
 const MAX_WRITES: usize = 128;
-/// A job counts as one more write toward [`MAX_WRITES`] for each this many bytes. etcd renews leases
+/// A job counts as one more write toward [`MAX_WRITES`] for each this many bytes. The store renews leases
 /// only after its queued writes, so a burst of large jobs could otherwise cost a replica its lease.
 const BYTES_PER_WRITE: usize = 128 * 1024;
 /// Weight of one bulk delete: it counts as this many writes toward [`MAX_WRITES`].
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_burst_of_large_jobs_waits_outside_etcd() {
+    async fn a_burst_of_large_jobs_waits_outside_the_store() {
         let budgets = budgets("--tenant-limits=false", true);
         let admit = |_| budgets.schedule(JOB, LARGE, NewWork).now_or_never();
         let in_progress: Vec<_> = (0..100).map_while(admit).collect();

@@ -17,13 +17,10 @@ use trilby_proto::scheduler::v1::{
 
 use std::time::Duration;
 
+use trilby_scheduler_core::Ownership;
+
 use super::*;
-use crate::{
-    Flags,
-    dispatcher::Dispatcher,
-    etcd::{Client, Credentials},
-    store::etcd::EtcdStore,
-};
+use crate::{Flags, dispatcher::Dispatcher, store};
 
 const CALLER_ID: &str = "spiffe://elsewhere/ns/default/app";
 
@@ -73,15 +70,10 @@ fn request(rpc: &str, namespace: String, app_id: String) -> Vec<u8> {
     }
 }
 
-/// Returns an API whose etcd is unreachable.
+/// Returns an API whose store is unreachable.
 fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let metrics = Metrics::default();
-    let (_dispatcher, handle, _writes) = Dispatcher::new(
-        jiff::SignedDuration::ZERO,
-        metrics.clone(),
-        PodEvents::default(),
-    );
-    let etcd = Client::new(&["127.0.0.1:1".to_owned()], Credentials::default(), None).unwrap();
+    let (_dispatcher, handle) = Dispatcher::for_tests(Ownership::Partitioned);
     let stopping = CancellationToken::new();
     let arguments = [
         "scheduler",
@@ -92,7 +84,7 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let flags: Flags = trilby_config::args::parse_from(arguments).unwrap();
     let limits = flags.limits.limits();
     Api::new(
-        Arc::new(EtcdStore::for_tests(etcd)),
+        store::unreachable(),
         Budgets::new(limits, true, Arc::default(), PodEvents::default()),
         handle,
         hosts.subscribe(),

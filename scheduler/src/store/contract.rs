@@ -14,7 +14,7 @@ use trilby_scheduler_core::{
 };
 
 use self::backend::Backend;
-use super::{Import, JobStore, exported};
+use super::interface::{Import, JobStore, exported};
 
 /// Returns the jobs whose names start with `prefix`, with their progress.
 async fn list(store: &dyn JobStore, prefix: &str) -> Vec<StoredJob> {

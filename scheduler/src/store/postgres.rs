@@ -14,7 +14,9 @@
 mod batch;
 mod connection;
 mod database;
+mod events;
 mod fault;
+mod flags;
 mod leadership;
 mod lease;
 mod lookout;
@@ -28,13 +30,14 @@ mod rows;
 mod schema;
 mod session;
 mod storage;
+#[cfg(test)]
+pub(super) mod testing;
 mod url;
 mod writes;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use prometheus_client::registry::Registry;
 use prost::Message;
 use tokio::sync::{
     Mutex,
@@ -45,33 +48,42 @@ use tokio_postgres::{
     types::{FromSqlOwned, Type},
 };
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
-use trilby_proto::backup::v1::Job as ExportedJob;
-use trilby_scheduler_core::{Priority, Restore, Usage, Version, Write, WriteResult, usage::size};
+use tonic::{Status, service::Routes};
+use trilby_model::{
+    NamespacedName,
+    job_list::{JobList, JobSearch},
+};
+use trilby_proto::{backup::v1::Job as ExportedJob, replicas::v1::election_server::ElectionServer};
+use trilby_scheduler_core::{
+    Ownership, Priority, Restore, Usage, Version, Write, WriteResult, backlog::Share,
+    horizon::Limits, usage::size,
+};
 
+pub(super) use self::flags::PostgresFlags;
 use self::{
     batch::Request,
     connection::only,
-    database::Database,
+    database::{Database, Settings},
     fault::Fault,
     leadership::Leadership,
     lookout::Lookout,
     operation::{Operation, Reply},
+    peers::Peers,
     pool::Pool,
+    reports::Reports,
     role::{Role, Roles},
     rows::Held,
     session::Session,
     writes::Writes,
 };
-pub(crate) use self::{
-    connection::Connector, database::Settings, peers::Peers, reports::Reports,
-    storage::WatermarkStorage,
+use super::{
+    environment::{Environment, Member, Requirements},
+    interface::{Batches, Export, Import, JobStore, Mark, Store, Subscribers},
 };
-use super::{Batches, Import, JobStore, Mark, Member, Subscribers};
-use crate::{metrics::Metrics, security::Security};
+use crate::{dispatcher::DispatcherHandle, metrics::Metrics, security::Security};
 
 /// The name of the readiness condition for the database.
-pub(crate) const HEALTH_TARGET: &str = "scheduler-database";
+const HEALTH_TARGET: &str = "scheduler-database";
 /// Maximum length of an imported name, in bytes. PostgreSQL cannot index much longer names. Neither
 /// Dapr's scheduler nor this one stores such a name.
 const MAX_NAME_BYTES: usize = 2_000;
@@ -80,7 +92,7 @@ const POOL_CONNECTIONS: usize = 4;
 
 /// A [`JobStore`] that uses a PostgreSQL database. Its methods work while [`JobStore::run`] runs.
 #[derive(Debug)]
-pub(crate) struct PostgresStore {
+struct PostgresStore {
     database: Database,
     member: Member,
     roles: Roles,
@@ -93,12 +105,36 @@ pub(crate) struct PostgresStore {
     queued: Mutex<UnboundedReceiver<Request>>,
 }
 
+/// Returns what the store needs from the process.
+pub(super) fn requirements() -> Requirements {
+    Requirements {
+        health_target: HEALTH_TARGET,
+        cores: trilby_runtime::cores(),
+        allows_loopback: true,
+        is_in_process: false,
+    }
+}
+
+/// Creates the store without connecting to the database. Returns `None` if the flags name no
+/// database.
+pub(super) fn open(flags: &PostgresFlags, environment: &Environment<'_>) -> Option<Store> {
+    let store = PostgresStore::new(
+        flags.settings(environment.client, &environment.namespace)?,
+        environment.member.clone(),
+        environment.security.cloned(),
+        environment.usage.clone(),
+        environment.metrics.clone(),
+    );
+    let process = environment.process;
+    process.metrics(|registry| store.roles.register(registry));
+    Some(Arc::new(store))
+}
+
 // === impl PostgresStore ===
 
 impl PostgresStore {
-    /// Creates the store without connecting to the database. The leader writes the totals of all
-    /// jobs to `usage` and `metrics`.
-    pub(crate) fn new(
+    /// Creates the store. The leader writes the totals of all jobs to `usage` and `metrics`.
+    fn new(
         settings: Settings,
         member: Member,
         security: Option<Security>,
@@ -137,20 +173,6 @@ impl PostgresStore {
         }
     }
 
-    /// Registers the metrics of the connection and the lease.
-    pub(crate) fn register(&self, registry: &mut Registry) {
-        self.roles.register(registry);
-    }
-
-    pub(crate) fn reports(&self) -> Reports {
-        self.reports.clone()
-    }
-
-    /// Returns the service that answers the probes of other replicas.
-    pub(crate) fn peers(&self) -> Peers {
-        self.peers.clone()
-    }
-
     /// Deletes those of the jobs that are still stored in these versions, and returns their number.
     async fn delete_versions(&self, jobs: &[Version]) -> Result<usize, Status> {
         let delete = |job: &Version| Operation::delete(&job.name, Some(job.revision));
@@ -161,6 +183,10 @@ impl PostgresStore {
 
 #[tonic::async_trait]
 impl JobStore for PostgresStore {
+    fn ownership(&self) -> Ownership {
+        Ownership::Leader(Limits::default())
+    }
+
     async fn create(&self, name: &str, record: Bytes, priority: Priority) -> Result<bool, Status> {
         self.writes.require_leader().await?;
         let bytes = size(name, &record);
@@ -305,6 +331,32 @@ impl JobStore for PostgresStore {
                 _ => Import::RestoreEnded,
             },
         )
+    }
+
+    async fn search(&self, search: JobSearch, dispatcher: &DispatcherHandle) -> Option<JobList> {
+        // The pool logs a failure.
+        self.reports.search(&search, dispatcher).await.ok()
+    }
+
+    async fn backlog(&self, app: NamespacedName, dispatcher: &DispatcherHandle) -> Option<Share> {
+        let mut share = dispatcher.backlog(app.clone()).await?;
+        // Only the dispatcher knows about deleted jobs that are still running.
+        share.jobs = share.jobs.max(self.reports.backlog(&app).await.ok()?);
+        Some(share)
+    }
+
+    async fn export_volume(&self, _: &str) -> Result<Export, Status> {
+        Err(Status::failed_precondition(
+            "this scheduler stores its jobs in PostgreSQL; omit --from",
+        ))
+    }
+
+    fn replica_services(&self) -> Routes {
+        Routes::new(ElectionServer::new(self.peers.clone()))
+    }
+
+    fn standbys(&self) -> Vec<String> {
+        self.peers.addresses()
     }
 
     async fn confirm_hosts(&self) {

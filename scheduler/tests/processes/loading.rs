@@ -5,7 +5,7 @@ use trilby_proto::{
     etcd::{PutRequest, RequestOp, TxnRequest, kv_client::KvClient, request_op::Request},
     scheduler::v1::DeleteJobRequest,
 };
-use trilby_scheduler_core::name::COUNTERS;
+use trilby_scheduler_core::etcd::keys::COUNTERS;
 
 use crate::{
     replica::{Replica, http},

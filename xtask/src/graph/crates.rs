@@ -39,7 +39,7 @@ const RESTRICTED: [(&str, &[&str]); 7] = [
     ("trilby-runtime", &["trilby-config", "trilby-net"]),
     // The store implements part of etcd's API and must not depend on the format of jobs.
     (
-        "trilby-scheduler-store",
+        "trilby-scheduler-file-store",
         &["trilby-identity", "trilby-net", "trilby-proto"],
     ),
 ];

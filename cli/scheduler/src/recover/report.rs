@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use trilby_proto::backup::v1::{
     ArchivedBackup, DatabaseSummary, RecoveryPlan, ReplicaReport, replica_report::State,
 };
-use trilby_scheduler_core::recovery::MAX_COUNTED_DELIVERIES;
+use trilby_scheduler_core::etcd::recovery::MAX_COUNTED_DELIVERIES;
 
 use crate::{
     archive,

@@ -10,8 +10,8 @@ use super::write::{Change, Version, Write};
 use crate::{
     backlog::{App, Backlogs},
     job::{Outcome, Ticks},
-    membership::Partition,
     name::{self, NameError},
+    partition::Partition,
     record::{Counter, Job, JobMetadata, Spec, partition_id},
     schedule::ScheduleError,
 };

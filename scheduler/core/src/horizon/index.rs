@@ -60,13 +60,13 @@ pub struct IndexedJob {
     pub due: i64,
 }
 
-/// A read that the store must execute, and confirm with [`Event::ReadTaken`](crate::Event::ReadTaken).
+/// A read that the store must execute, and confirm with [`LeaderEvent::ReadTaken`](crate::LeaderEvent::ReadTaken).
 #[derive(Clone, Debug)]
 pub enum Read {
     /// Find the queues of these consumers, except for those of an unfinished restore. Report the
-    /// result as [`Event::Queues`](crate::Event::Queues).
+    /// result as [`LeaderEvent::Queues`](crate::LeaderEvent::Queues).
     Queues(Vec<String>),
-    /// Read a page, and report it as [`Event::Page`](crate::Event::Page).
+    /// Read a page, and report it as [`LeaderEvent::Page`](crate::LeaderEvent::Page).
     Page(PageRequest),
 }
 

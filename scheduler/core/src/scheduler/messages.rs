@@ -6,14 +6,26 @@ use crate::{
     engine::{JobError, StoredJob, Trigger, Write, WriteResult},
     horizon::{IndexedJob, Limits, Page, Position, QueueId, Read},
     job::Outcome,
-    membership::Quorum,
+    partition::Quorum,
     streams::{GateMetric, StreamId, Subscription, SubscriptionError, TargetType},
 };
+
+/// The way in which replicas own jobs. It depends on the job store, and never changes while a
+/// replica runs.
+#[derive(Clone, Copy, Debug)]
+pub enum Ownership {
+    /// Each replica owns one partition of the jobs, and holds all of those jobs in memory. The store
+    /// reports [`PartitionEvent`]s.
+    Partitioned,
+    /// One elected replica owns all jobs, and holds only those within its [horizon](crate::horizon)
+    /// in memory. The store reports [`LeaderEvent`]s, and executes each [`Command::Read`].
+    Leader(Limits),
+}
 
 /// An input that the caller reports to the [`Scheduler`](super::Scheduler).
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The lease of the leadership key was granted or renewed.
+    /// The lease of this replica was granted or renewed.
     ///
     /// No job fires at or after `until`. This also protects against a frozen process, which may not
     /// know that other replicas have taken over its jobs.
@@ -21,33 +33,11 @@ pub enum Event {
         /// Expiration time of the lease, measured from when the request was sent.
         until: Timestamp,
     },
-    /// The quorum was lost or has changed, or this replica is no longer the leader. Firing stops,
-    /// but streams stay open. The caller must not answer earlier reads.
-    QuorumLost,
-    /// A quorum was reached. The caller must report each stored job as an [`Event::Put`], and then
-    /// send [`Event::Loaded`]. Each job can fire as soon as it has been reported.
-    Quorum(Quorum),
-    /// The load is complete: the caller has reported all stored jobs.
-    Loaded,
-    /// This replica became the only leader. It owns all jobs, but reads only those within its
-    /// [horizon](crate::horizon). The caller must report each later write as an [`Event::Indexed`]
-    /// or an [`Event::Deleted`].
-    Elected(Limits),
-    /// The leader has created or replaced a job.
-    Indexed(IndexedJob),
-    /// The store has executed a [`Read`] or has deferred it, and can take another one.
-    ReadTaken,
-    /// The response to [`Read::Queues`], or a part of it: each queue, with the position of its first
-    /// job.
-    Queues(Vec<(QueueId, Position)>),
-    /// The response to [`Read::Page`].
-    Page(Page),
-    /// A restore began or ended. The value is the ID of the unfinished restore, if there is one. The
-    /// caller must report a restore before it reports any of the restore's jobs.
-    Restore(Option<u64>),
-    /// A job was loaded, created or changed. Jobs of other replicas are ignored.
-    Put(StoredJob),
-    /// A job's key was deleted.
+    /// An event that is valid only with [`Ownership::Partitioned`].
+    Partition(PartitionEvent),
+    /// An event that is valid only with [`Ownership::Leader`].
+    Leader(LeaderEvent),
+    /// A job was deleted from the store, or now belongs to another replica.
     Deleted {
         /// The composed name of the job.
         name: String,
@@ -80,6 +70,45 @@ pub enum Event {
         /// The closed stream.
         stream: StreamId,
     },
+}
+
+/// A report of a store whose jobs are partitioned among the replicas.
+#[derive(Clone, Debug)]
+pub enum PartitionEvent {
+    /// A quorum was reached. The caller must report each stored job as a [`Self::Put`], and then
+    /// send [`Self::Loaded`]. Each job can fire as soon as it has been reported.
+    Quorum(Quorum),
+    /// The quorum was lost or has changed. Firing stops, but streams stay open.
+    QuorumLost,
+    /// A job was loaded, created or changed. Jobs of other replicas are ignored.
+    Put(StoredJob),
+    /// The load is complete: the caller has reported all stored jobs.
+    Loaded,
+    /// A restore began or ended. The value is the ID of the unfinished restore, if there is one. The
+    /// caller must report a restore before it reports any of the restore's jobs.
+    Restore(Option<u64>),
+}
+
+/// A report of a store whose jobs all belong to one leader.
+#[derive(Clone, Debug)]
+pub enum LeaderEvent {
+    /// This replica became the leader. The caller must report each later write as a
+    /// [`Self::Indexed`] or an [`Event::Deleted`].
+    Elected,
+    /// This replica is no longer the leader. Firing stops, but streams stay open. The caller must
+    /// not answer earlier reads.
+    Resigned,
+    /// The leader has created or replaced a job.
+    Indexed(IndexedJob),
+    /// The store has executed a [`Read`] or has deferred it, and can take another one.
+    ReadTaken,
+    /// The response to [`Read::Queues`], or a part of it: each queue, with the position of its first
+    /// job.
+    Queues(Vec<(QueueId, Position)>),
+    /// The response to [`Read::Page`].
+    Page(Page),
+    /// A restore began or ended. The store itself hides the jobs of an unfinished restore.
+    RestoreChanged,
 }
 
 /// An action that the caller must perform for the [`Scheduler`](super::Scheduler).
@@ -125,4 +154,16 @@ pub enum Command {
     },
     /// Update a metric of a concurrency limit.
     Gate(GateMetric),
+}
+
+impl From<PartitionEvent> for Event {
+    fn from(event: PartitionEvent) -> Self {
+        Self::Partition(event)
+    }
+}
+
+impl From<LeaderEvent> for Event {
+    fn from(event: LeaderEvent) -> Self {
+        Self::Leader(event)
+    }
 }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Limit;
-use crate::membership::Partition;
+use crate::partition::Partition;
 
 /// Enforces the concurrency limits of one actor type. `T` is a waiting reminder.
 #[derive(Debug)]

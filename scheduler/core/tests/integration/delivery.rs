@@ -11,9 +11,8 @@ use jiff::SignedDuration;
 use prost::Message;
 use prost_types::Any;
 use trilby_scheduler_core::{
-    Command, Event, Outcome, Spec, StoredCounter, StoredJob,
+    Command, Event, Outcome, Partition, PartitionEvent, Spec, StoredCounter, StoredJob,
     engine::{Change, JobState},
-    membership::Partition,
     record::Counter,
     streams::{SubscriptionError, TargetType},
 };
@@ -173,13 +172,13 @@ fn in_flight_jobs_survive_a_membership_change() {
     let stored = replica.put("a", job("app"));
     let taken = replica.put("b", job("app"));
     assert_eq!(replica.names().len(), 2);
-    replica.handle(Event::QuorumLost);
+    replica.handle(PartitionEvent::QuorumLost);
     replica.load(Partition { index: 1, count: 2 }, [stored.clone()]);
     assert_eq!(replica.names(), [], "an in-flight job is not sent again");
-    replica.handle(Event::QuorumLost);
+    replica.handle(PartitionEvent::QuorumLost);
     replica.put("c", job("app"));
     assert_eq!(replica.names(), [], "another replica may own the job");
-    replica.handle(Event::Loaded);
+    replica.handle(PartitionEvent::Loaded);
     assert_eq!(replica.names(), [], "Loaded is ignored without a quorum");
     replica.acknowledge(stream, 1, Outcome::Success);
     replica.acknowledge(stream, 2, Outcome::Success);
@@ -245,7 +244,7 @@ fn resumes_only_from_a_counter_of_the_same_version() {
         let counter = counter(id);
         let revision = i64::try_from(id).unwrap();
         let stored = stored.clone();
-        replica.handle(Event::Put(StoredJob {
+        replica.handle(PartitionEvent::Put(StoredJob {
             counter,
             revision,
             ..stored
@@ -271,7 +270,7 @@ fn a_record_that_cannot_be_fired_is_reported() {
     };
     for job in [renamed, broken] {
         let expected = job.name.clone();
-        replica.handle(Event::Put(job));
+        replica.handle(PartitionEvent::Put(job));
         let reported = replica.others.pop();
         assert!(
             matches!(&reported, Some(Command::Skip { name, .. }) if *name == expected),

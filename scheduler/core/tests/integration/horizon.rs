@@ -5,7 +5,7 @@ mod leader;
 use proptest::prelude::*;
 use prost_types::Any;
 use trilby_scheduler_core::{
-    Event, JobMetadata, Outcome, Spec, StreamId,
+    Event, JobMetadata, LeaderEvent, Outcome, Spec, StreamId,
     horizon::Limits,
     record::{Constant, FailurePolicy, Policy},
 };
@@ -55,7 +55,7 @@ fn a_job_that_another_replica_has_deleted_to_undo_a_restore_does_not_fire() {
     }
     leader.wait(0);
     leader.stored.retain(|name, _| name.ends_with("kept"));
-    leader.handle(Event::Restore(None));
+    leader.handle(LeaderEvent::RestoreChanged);
     leader.wait(10);
     assert_eq!(drain(&mut leader), ["kept"]);
 }
@@ -89,8 +89,7 @@ fn more_streams_can_run_more_jobs_at_once() {
 
 /// Returns a leader with the real limits, whose one sidecar has begun to receive a large backlog.
 fn with_a_large_backlog() -> Leader {
-    let mut leader = Leader::new();
-    leader.handle(Event::Elected(Limits::default()));
+    let mut leader = Leader::with_limits(Limits::default());
     for number in 0..8_000 {
         leader.put(&number.to_string(), job("app"));
     }
@@ -349,7 +348,7 @@ fn take(step: Step, leader: &mut Leader, streams: &mut Vec<StreamId>) {
         Step::FinishDeferred => _ = leader.finish_deferred(),
         Step::Write => _ = leader.write(),
         Step::Report => _ = leader.report(),
-        Step::Restore => leader.handle(Event::Restore(None)),
+        Step::Restore => leader.handle(LeaderEvent::RestoreChanged),
         Step::Fire => leader.fire(),
         Step::Wait(seconds) => leader.now += jiff::SignedDuration::from_secs(seconds),
         Step::Reconnect(name, shape) => {

@@ -3,41 +3,45 @@
 use std::{convert::Infallible, sync::Arc};
 
 use anyhow::{Context as _, Result};
-use parking_lot::Mutex;
-use tokio_util::sync::CancellationToken;
-use trilby_runtime::{Process, Target};
-use trilby_scheduler_core::Usage;
+use trilby_runtime::Target;
 
-use super::{EtcdStore, migration::Migration};
+use super::{
+    client::{self, Client},
+    flags::{EtcdFlags, Settings},
+    jobs::{EtcdStore, Migration},
+    replicas::{ReplicasApi, Topology},
+    server::{self, Capacity, InProcess, Maintenance, peer_certificate::PeerCertificate, program},
+    supervisor::Server,
+};
 use crate::{
-    etcd::{self, Capacity, Client, InProcess, Maintenance, Server},
-    flags::Flags,
-    peer_certificate::PeerCertificate,
-    replicas::{Recovery, ReplicasApi, Topology},
     security::Security,
-    store::{Member, Opened, Store},
+    store::{
+        environment::{Environment, Requirements},
+        interface::Store,
+    },
 };
 
-/// The parts of the scheduler that the store depends on.
-pub(crate) struct Environment<'e> {
-    pub(crate) process: &'e Process,
-    pub(crate) flags: &'e Flags,
-    /// The Kubernetes API client. Set only in kubernetes mode.
-    pub(crate) client: Option<&'e kube::Client>,
-    pub(crate) security: Option<&'e Security>,
-    pub(crate) member: Member,
-    /// Receives the size of each namespace's jobs.
-    pub(crate) usage: Arc<Mutex<Usage>>,
-    /// Canceled when the local etcd may stop.
-    pub(crate) closing: CancellationToken,
+/// Starts the parts of the store.
+struct Opener<'o> {
+    environment: &'o Environment<'o>,
+    settings: Settings,
 }
 
-/// Returns the name of the readiness condition for the store.
-pub(crate) fn health_target(flags: &Flags) -> &'static str {
-    if flags.etcd.etcd_embed {
-        "scheduler-etcd-embed"
-    } else {
-        "scheduler-etcd-external"
+/// Returns what the store needs from the process.
+pub(crate) fn requirements(flags: &EtcdFlags) -> Requirements {
+    Requirements {
+        health_target: if flags.etcd_embed {
+            "scheduler-etcd-embed"
+        } else {
+            "scheduler-etcd-external"
+        },
+        cores: if flags.has_members() {
+            program::half_of_cores()
+        } else {
+            trilby_runtime::cores()
+        },
+        allows_loopback: flags.etcd_in_process,
+        is_in_process: flags.etcd_in_process,
     }
 }
 
@@ -45,59 +49,84 @@ pub(crate) fn health_target(flags: &Flags) -> &'static str {
 ///
 /// # Errors
 /// Returns an error if the etcd flags are invalid, or if etcd or the store's file cannot be opened.
-pub(crate) async fn open(environment: Environment<'_>) -> Result<Opened> {
-    let flags = environment.flags;
-    let ready = environment.process.health().target(health_target(flags));
-    if flags.etcd.has_members() {
-        return environment.start_member(ready).await;
-    }
-    let etcd = if flags.etcd.etcd_embed {
-        let store = InProcess::open(flags).await?;
-        let client = store.client()?;
-        let running = store.run(ready, environment.closing.clone());
-        environment.process.spawn("store", running);
-        client
+pub(crate) async fn open(flags: &EtcdFlags, environment: &Environment<'_>) -> Result<Store> {
+    let settings = Settings {
+        flags: flags.clone(),
+        id: environment.member.id.clone(),
+        port: environment.port,
+        namespace: environment.namespace.clone(),
+        is_in_kubernetes: environment.client.is_some(),
+        has_tenant_limits: environment.has_tenant_limits,
+    };
+    let opener = Opener {
+        environment,
+        settings,
+    };
+    let health = environment.process.health();
+    let ready = health.target(requirements(flags).health_target);
+    let store = if flags.has_members() {
+        opener.start_member(ready).await?
+    } else if flags.etcd_embed {
+        opener.start_in_process(ready).await?
     } else {
         ready.ready();
-        etcd::external(&flags.etcd)?
+        opener.store(client::external(flags)?)
     };
-    Ok(Opened::new(environment.store(etcd, None)))
+    Ok(Arc::new(store))
 }
 
-// === impl Environment ===
+// === impl Opener ===
 
-impl Environment<'_> {
-    async fn start_member(&self, ready: Target) -> Result<Opened> {
-        let flags = self.flags;
-        let topology = Topology::new(self.process, flags, self.security, self.client)?;
-        if let Some(security) = self.security {
+impl Opener<'_> {
+    async fn start_in_process(&self, ready: Target) -> Result<EtcdStore> {
+        let store = InProcess::open(&self.settings).await?;
+        let etcd = store.client()?;
+        let running = store.run(ready, self.environment.closing.clone());
+        self.environment.process.spawn("store", running);
+        Ok(self.store(etcd))
+    }
+
+    async fn start_member(&self, ready: Target) -> Result<EtcdStore> {
+        let Environment {
+            process,
+            client,
+            security,
+            member,
+            closing,
+            ..
+        } = self.environment;
+        let mut topology = None;
+        if let Some(security) = security {
+            topology = Some(Topology::new(process, &self.settings, security, *client)?);
             self.write_peer_certificate(security).await?;
         }
-        let server = Server::new(flags, topology.clone())?;
+        let server = Server::new(&self.settings, topology.clone())?;
         let etcd = server.client();
-        let mut opened = Opened::new(self.store(etcd.clone(), Some(self.maintain(&etcd))));
-        if let Some(topology) = topology {
-            let recovery = Recovery::new(self.process, &server, topology.clone());
-            opened.replicas = Some(ReplicasApi::server(etcd, topology, recovery.clone(), flags));
-            opened.recovery = Some(recovery);
-        }
+        let store = EtcdStore {
+            capacity: Some(self.maintain(&etcd)),
+            replicas: topology.map(|topology| {
+                let recovery = server.recovery(process, topology.clone());
+                ReplicasApi::new(etcd.clone(), topology, recovery, &self.settings)
+            }),
+            ..self.store(etcd)
+        };
         let address = server.address();
-        self.process
-            .append_metrics(move || etcd::metrics(address.clone()));
-        let running = server.run(ready, self.member.pod_events.clone(), self.closing.clone());
-        self.process.spawn::<Infallible>("etcd", async move {
+        process.append_metrics(move || server::metrics(address.clone()));
+        let running = server.run(ready, member.pod_events.clone(), closing.clone());
+        process.spawn::<Infallible>("etcd", async move {
             Box::pin(running).await;
             Ok(())
         });
-        Ok(opened)
+        Ok(store)
     }
 
     async fn write_peer_certificate(&self, security: &Security) -> Result<()> {
-        let directory = self.flags.identity_directory();
+        let process = self.environment.process;
+        let directory = self.settings.flags.identity_directory();
         let certificate = PeerCertificate::new(security.clone(), directory).await;
         let certificate = certificate.context("failed to write the etcd peer certificate")?;
-        let stopping = self.process.stopping();
-        self.process.spawn("peer-certificate", async move {
+        let stopping = process.stopping();
+        process.spawn("peer-certificate", async move {
             let followed = stopping.run_until_cancelled(certificate.follow()).await;
             followed.transpose().map(drop)
         });
@@ -106,33 +135,38 @@ impl Environment<'_> {
 
     /// Starts the maintenance of this replica's etcd member.
     fn maintain(&self, etcd: &Client) -> Capacity {
-        let has_space = self.process.health().target("scheduler-etcd-space");
-        let pod_events = self.member.pod_events.clone();
-        let maintenance = Maintenance::new(etcd.clone(), self.flags, has_space, pod_events);
+        let process = self.environment.process;
+        let has_space = process.health().target("scheduler-etcd-space");
+        let pod_events = self.environment.member.pod_events.clone();
+        let maintenance = Maintenance::new(etcd.clone(), &self.settings, has_space, pod_events);
         let capacity = maintenance.capacity();
-        self.process.spawn_until_stopping("maintenance", async {
+        process.spawn_until_stopping("maintenance", async {
             maintenance.run().await;
         });
         capacity
     }
 
     fn migrate(&self, etcd: &Client) -> Option<Migration> {
-        let root = self.flags.etcd.etcd_migrate_from.clone()?;
+        let process = self.environment.process;
+        let root = self.settings.flags.etcd_migrate_from.clone()?;
         let migration = Migration::new(etcd.clone());
         let running = migration.clone().run(root);
-        self.process.spawn_until_stopping("migration", async {
+        process.spawn_until_stopping("migration", async {
             running.await;
         });
         Some(migration)
     }
 
-    fn store(&self, etcd: Client, capacity: Option<Capacity>) -> Store {
-        Arc::new(EtcdStore {
+    /// Returns a store that has none of the services of an etcd member.
+    fn store(&self, etcd: Client) -> EtcdStore {
+        EtcdStore {
             migration: self.migrate(&etcd),
             etcd,
-            member: self.member.clone(),
-            usage: self.usage.clone(),
-            capacity,
-        })
+            member: self.environment.member.clone(),
+            is_unique: self.settings.flags.etcd_embed,
+            usage: self.environment.usage.clone(),
+            capacity: None,
+            replicas: None,
+        }
     }
 }

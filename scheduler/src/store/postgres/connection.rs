@@ -53,9 +53,9 @@ pub(super) type Parameters<'p> = &'p [Parameter<'p>];
 /// The files that describe how to connect. They are read for each connection, so that a changed
 /// password or CA needs no restart.
 #[derive(Clone, Debug)]
-pub(crate) struct Connector {
-    pub(crate) url_file: PathBuf,
-    pub(crate) ca_file: Option<PathBuf>,
+pub(super) struct Connector {
+    pub(super) url_file: PathBuf,
+    pub(super) ca_file: Option<PathBuf>,
 }
 
 /// An open connection. Dropping it closes the socket.

@@ -28,11 +28,11 @@ const STORAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings of the store.
 #[derive(Debug)]
-pub(crate) struct Settings {
-    pub(crate) connector: Connector,
-    pub(crate) storage: WatermarkStorage,
+pub(super) struct Settings {
+    pub(super) connector: Connector,
+    pub(super) storage: WatermarkStorage,
     /// The [`Watermark::last_write`] up to which an operator has accepted the loss of writes.
-    pub(crate) accepted_loss: i64,
+    pub(super) accepted_loss: i64,
 }
 
 /// The database that this replica uses. Clones share it.

@@ -5,13 +5,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use trilby_runtime::now;
 use trilby_scheduler_core::{
-    Event,
+    LeaderEvent,
     election::{Candidate, Decision, EXPIRY, Lease, RENEW_INTERVAL, Standing, TERM},
 };
 
 use super::{
     connection::Connection,
     database::Database,
+    events,
     fault::{Cause, Fault},
     lease::{self, Fence, Record},
     lookout::Lookout,
@@ -20,10 +21,7 @@ use super::{
     reads::{Reads, Step},
     role::{Role, Roles},
 };
-use crate::{
-    events,
-    store::{Member, Subscribers},
-};
+use crate::store::{environment::Member, interface::Subscribers};
 
 /// Interval at which a standby reads the lease. It bounds the pause of a graceful handover.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -294,8 +292,7 @@ impl<'l> Leadership<'l> {
         let dispatcher = &self.subscribers.dispatcher;
         if previous.restore_changes != term.record.restore_changes {
             self.has_written = true;
-            // The database hides the jobs of an unfinished restore, so the engine holds none back.
-            dispatcher.send_now(Event::Restore(None));
+            dispatcher.send_now(LeaderEvent::RestoreChanged);
         }
         if self.peers.leader().is_some() {
             return Err(self.other_copy());
@@ -343,7 +340,7 @@ impl<'l> Leadership<'l> {
         if self.term.take().is_some() {
             let dispatcher = &self.subscribers.dispatcher;
             dispatcher.leased(now());
-            dispatcher.send_now(Event::QuorumLost);
+            dispatcher.send_now(LeaderEvent::Resigned);
             self.peers.lead_until(None);
         }
     }

@@ -9,7 +9,7 @@ use tokio_postgres::{Row, types::Type};
 use trilby_proto::backup::v1::Job as ExportedJob;
 use trilby_runtime::now;
 use trilby_scheduler_core::{
-    Event, Restore, StoredCounter, StoredJob, Write, WriteResult,
+    Event, LeaderEvent, Restore, StoredCounter, StoredJob, Write, WriteResult,
     engine::Change,
     horizon::{IndexEntry, IndexedJob, QueueId},
 };
@@ -196,7 +196,7 @@ impl Operation {
     /// reports the results of [`Self::advance`] itself.
     pub(super) fn event(&self, reply: &Reply) -> Option<Event> {
         match *reply {
-            Reply::Stored { revision } => Some(Event::Indexed(IndexedJob {
+            Reply::Stored { revision } => Some(Event::Leader(LeaderEvent::Indexed(IndexedJob {
                 job: StoredJob {
                     name: self.name.clone(),
                     revision,
@@ -205,7 +205,7 @@ impl Operation {
                 },
                 queue: self.queue.clone()?,
                 due: self.due,
-            })),
+            }))),
             Reply::Deleted if self.kind == "delete" => Some(Event::Deleted {
                 name: self.name.clone(),
             }),

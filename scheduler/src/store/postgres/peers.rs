@@ -36,7 +36,7 @@ const MIN_STREAM_TIME: Duration = Duration::from_secs(3);
 
 /// This replica's view of the other replicas. Clones share it.
 #[derive(Clone, Debug)]
-pub(crate) struct Peers(Arc<Shared>);
+pub(super) struct Peers(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
@@ -86,7 +86,7 @@ impl Peers {
     }
 
     /// Returns the addresses of the other replicas that this replica knows.
-    pub(crate) fn addresses(&self) -> Vec<String> {
+    pub(super) fn addresses(&self) -> Vec<String> {
         self.0.known.lock().addresses()
     }
 

@@ -10,7 +10,7 @@ use tokio::{sync::mpsc::UnboundedReceiver, task::JoinSet};
 use tokio_postgres::{Row, types::Type};
 use trilby_runtime::Backoff;
 use trilby_scheduler_core::{
-    Event,
+    LeaderEvent,
     horizon::{IndexedJob, Page, PageRequest, Position, QueueId, Read},
 };
 
@@ -82,7 +82,7 @@ impl Reads {
             Step::Requested(read) => {
                 let result = execute(connection, &read).await;
                 self.finish(read, result).await?;
-                self.dispatcher.send(Event::ReadTaken).await;
+                self.dispatcher.send(LeaderEvent::ReadTaken).await;
                 Ok(())
             }
             Step::Separate(consumer) => {
@@ -101,7 +101,11 @@ impl Reads {
         }
     }
 
-    async fn finish(&mut self, read: Read, result: Result<Event, Fault>) -> Result<(), Fault> {
+    async fn finish(
+        &mut self,
+        read: Read,
+        result: Result<LeaderEvent, Fault>,
+    ) -> Result<(), Fault> {
         match (result, read) {
             (Ok(event), _) => self.dispatcher.send(event).await,
             (Err(fault), _) if !fault.is_rejection() => return Err(fault),
@@ -117,7 +121,7 @@ impl Reads {
     }
 }
 
-async fn execute(connection: &Connection, read: &Read) -> Result<Event, Fault> {
+async fn execute(connection: &Connection, read: &Read) -> Result<LeaderEvent, Fault> {
     let query = async |statement: &str, parameters: Parameters<'_>| {
         connection.query_within(QUICK, statement, parameters).await
     };
@@ -129,7 +133,7 @@ async fn execute(connection: &Connection, read: &Read) -> Result<Event, Fault> {
             let arguments = PageArguments::of(request);
             let rows = query(PAGE, &arguments.parameters()).await?;
             let (jobs, next) = split(&rows)?;
-            Ok(Event::Page(page(request, jobs, next)?))
+            Ok(LeaderEvent::Page(page(request, jobs, next)?))
         }
     }
 }
@@ -161,7 +165,7 @@ async fn fetch(
     connection: &Connection,
     request: &PageRequest,
     found: &[Row],
-) -> Result<Event, Fault> {
+) -> Result<LeaderEvent, Fault> {
     let (found, next) = split(found)?;
     let names = found.iter().map(|row| row.try_get("name"));
     let names: Vec<&[u8]> = names.collect::<Result<_, _>>()?;
@@ -179,7 +183,7 @@ async fn fetch(
     let jobs = connection
         .query_within(FETCH, statement, parameters)
         .await?;
-    Ok(Event::Page(Page {
+    Ok(LeaderEvent::Page(Page {
         was_deferred: true,
         ..page(request, &jobs, next)?
     }))
@@ -190,11 +194,11 @@ fn prefixes(consumers: &[String]) -> Vec<Vec<u8>> {
     prefixes.map(String::into_bytes).collect()
 }
 
-fn queues(rows: &[Row]) -> Result<Event, Fault> {
+fn queues(rows: &[Row]) -> Result<LeaderEvent, Fault> {
     let queues = rows
         .iter()
         .map(|row| Ok((rows::queue(row)?, position(row)?)));
-    Ok(Event::Queues(queues.collect::<Result<_, Fault>>()?))
+    Ok(LeaderEvent::Queues(queues.collect::<Result<_, Fault>>()?))
 }
 
 /// Splits the rows of `trilby.page` into the jobs of the page and the position after it.

@@ -54,7 +54,7 @@ const MAX_CENSUS_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Runs the queries. Only the leader reports jobs, so that sums over all replicas are correct.
 #[derive(Clone, Debug)]
-pub(crate) struct Reports {
+pub(super) struct Reports {
     pub(super) pool: Pool,
     pub(super) roles: Roles,
     pub(super) usage: Arc<Mutex<Usage>>,
@@ -77,7 +77,7 @@ struct Group {
 
 impl Reports {
     /// Counts an app's due jobs, whether or not they are in memory.
-    pub(crate) async fn backlog(&self, app: &NamespacedName) -> Result<u64, Status> {
+    pub(super) async fn backlog(&self, app: &NamespacedName) -> Result<u64, Status> {
         let rows = self
             .pool
             .query(
@@ -94,7 +94,7 @@ impl Reports {
     }
 
     /// Returns the matching jobs that are due first.
-    pub(crate) async fn search(
+    pub(super) async fn search(
         &self,
         search: &JobSearch,
         dispatcher: &DispatcherHandle,
@@ -130,16 +130,26 @@ impl Reports {
         let mut undeliverable = Undeliverable::new();
         loop {
             self.roles.wait_for(|role| role == Role::Leader).await;
+            tokio::select! {
+                never = self.repeat_census(&dispatcher, &mut undeliverable) => match never {},
+                _ = self.roles.wait_for(|role| role != Role::Leader) => {}
+            }
+            *self.usage.lock() = Usage::default();
+            self.metrics.stored.set(BTreeMap::new());
+        }
+    }
+
+    async fn repeat_census(
+        &self,
+        dispatcher: &DispatcherHandle,
+        undeliverable: &mut Undeliverable,
+    ) -> Infallible {
+        loop {
             let started = Instant::now();
             // The pool logs a failure, and the previous counts remain.
-            let _ = self.take_census(&dispatcher, &mut undeliverable).await;
+            let _ = self.take_census(dispatcher, undeliverable).await;
             let pause = started.elapsed() * CENSUS_PAUSE_FACTOR;
-            tokio::select! {
-                () = sleep(pause.clamp(CENSUS_INTERVAL, MAX_CENSUS_INTERVAL)) => {}
-                _ = self.roles.wait_for(|role| role != Role::Leader) => {
-                    *self.usage.lock() = Usage::default();
-                }
-            }
+            sleep(pause.clamp(CENSUS_INTERVAL, MAX_CENSUS_INTERVAL)).await;
         }
     }
 

@@ -21,8 +21,10 @@ use tonic::Status;
 use trilby_k8s::PodEvents;
 use trilby_runtime::Target;
 
-use super::fault::{Cause, Fault};
-use crate::events;
+use super::{
+    events,
+    fault::{Cause, Fault},
+};
 
 /// How long a request waits for the end of an outage. A reconnection takes less time.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(3);

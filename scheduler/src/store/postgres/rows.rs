@@ -7,7 +7,7 @@ use tonic::Status;
 use trilby_scheduler_core::{StoredCounter, StoredJob, Version, horizon::QueueId, usage::size};
 
 use super::{connection::Parameters, fault::Fault, pool::Pool};
-use crate::store::{Batches, Mark};
+use crate::store::interface::{Batches, Mark};
 
 /// Maximum number of jobs that [`names`] returns.
 pub(super) const MAX_NAMES: usize = 500;

@@ -21,6 +21,7 @@ use super::{
     batch::{self, Request},
     connection::Connection,
     database::Database,
+    events::database_not_durable,
     fault::{Cause, Fault},
     leadership::Leadership,
     operation::{self, Operation, Reply},
@@ -111,7 +112,7 @@ impl Session<'_> {
     async fn check_durability(&self, connection: &Connection) -> Result<(), Fault> {
         match schema::durability_warning(connection).await {
             Ok(None) => {}
-            Ok(Some(warning)) => events::database_not_durable(self.pod_events, warning),
+            Ok(Some(warning)) => database_not_durable(self.pod_events, warning),
             Err(fault) if fault.is_rejection() => self.roles.reject(&fault),
             Err(fault) => return Err(fault),
         }

@@ -23,7 +23,7 @@ const KEY: &str = "watermark.json";
 
 /// The place that keeps the watermark.
 #[derive(Debug)]
-pub(crate) enum WatermarkStorage {
+pub(super) enum WatermarkStorage {
     /// Only the running replicas know the watermark.
     Memory,
     /// A file of this replica. It may be missing or empty.

@@ -15,7 +15,7 @@ use super::{
     operation::{Operation, Reply},
     role::{Role, Roles},
 };
-use crate::store::REDIRECT_DELAY;
+use crate::store::interface::REDIRECT_DELAY;
 
 /// How long a call repeats an operation whose job or table is locked.
 const LOCK_PATIENCE: Duration = Duration::from_secs(5);

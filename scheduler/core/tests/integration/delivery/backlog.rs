@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use rstest::rstest;
 use trilby_model::NamespacedName;
 use trilby_scheduler_core::{
-    Event, JobMetadata, Outcome, Partition, Quorum, Spec, StreamId, backlog::total,
+    Event, JobMetadata, Outcome, Partition, PartitionEvent, Quorum, Spec, StreamId, backlog::total,
     engine::JobState,
 };
 
@@ -89,14 +89,14 @@ fn an_app_stays_busy_for_thirty_seconds_after_its_last_job() {
 }
 
 #[rstest]
-#[case::no_quorum(Event::QuorumLost)]
+#[case::no_quorum(PartitionEvent::QuorumLost)]
 #[case::no_lease(Event::Leased { until: jiff::Timestamp::UNIX_EPOCH })]
-#[case::loading(Event::Quorum(Quorum {
+#[case::loading(PartitionEvent::Quorum(Quorum {
     partition: Partition::default(),
     hosts: Vec::new(),
     share: Partition::default(),
 }))]
-fn a_replica_that_may_lack_jobs_reports_no_backlog(#[case] event: Event) {
+fn a_replica_that_may_lack_jobs_reports_no_backlog(#[case] event: impl Into<Event>) {
     let mut replica = Fixture::new();
     replica.handle(event);
     assert_eq!(jobs(&replica, "app"), None);

@@ -4,10 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 use prost::Message;
 use prost_types::Any;
 use trilby_scheduler_core::{
-    Command, Event, JobMetadata, Outcome, Quorum, Scheduler, Spec, StoredJob, StreamId,
-    Subscription, Trigger, Write, WriteResult,
-    membership::Partition,
-    name,
+    Command, Event, JobMetadata, Outcome, Ownership, Partition, PartitionEvent, Quorum, Scheduler,
+    Spec, StoredJob, StreamId, Subscription, Trigger, Write, WriteResult, name,
     record::{Job, JobTargetMetadata, Target, TargetActorReminder, TargetJob},
     streams::{GateMetric, Limit, TargetType},
 };
@@ -95,7 +93,7 @@ impl Fixture {
 
     pub(crate) fn with_reminder_retry_time(time: SignedDuration) -> Self {
         let mut fixture = Self {
-            scheduler: Scheduler::new(time),
+            scheduler: Scheduler::new(Ownership::Partitioned, time),
             now: "2026-01-01T00:00:00Z".parse().unwrap(),
             revision: 0,
             streams: 0,
@@ -114,13 +112,13 @@ impl Fixture {
     pub(crate) fn load(&mut self, part: Partition, jobs: impl IntoIterator<Item = StoredJob>) {
         self.begin_load(part);
         for job in jobs {
-            self.handle(Event::Put(job));
+            self.handle(PartitionEvent::Put(job));
         }
-        self.handle(Event::Loaded);
+        self.handle(PartitionEvent::Loaded);
     }
 
     pub(crate) fn begin_load(&mut self, part: Partition) {
-        self.handle(Event::Quorum(Quorum {
+        self.handle(PartitionEvent::Quorum(Quorum {
             partition: part,
             hosts: Vec::new(),
             share: part,
@@ -129,7 +127,7 @@ impl Fixture {
 
     pub(crate) fn put(&mut self, name: &str, job: (JobMetadata, Spec)) -> StoredJob {
         let stored = self.store(name, job);
-        self.handle(Event::Put(stored.clone()));
+        self.handle(PartitionEvent::Put(stored.clone()));
         stored
     }
 
@@ -174,8 +172,8 @@ impl Fixture {
     }
 
     /// Handles an event, and then fires all due jobs.
-    pub(crate) fn handle(&mut self, event: Event) {
-        let commands = self.scheduler.handle(self.now, event);
+    pub(crate) fn handle(&mut self, event: impl Into<Event>) {
+        let commands = self.scheduler.handle(self.now, event.into());
         self.execute(commands);
         self.wait(0);
     }

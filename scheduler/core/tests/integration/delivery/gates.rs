@@ -1,7 +1,7 @@
 //! Tests for concurrency limits.
 
 use rstest::rstest;
-use trilby_scheduler_core::{Event, Outcome, membership::Partition, streams::GateMetric};
+use trilby_scheduler_core::{Event, Outcome, Partition, streams::GateMetric};
 
 use crate::delivery::fixture::{Fixture, limited, reminder, subscription};
 

@@ -1,6 +1,6 @@
 //! Tests of the jobs that fire while the replica is loading, and while a restore is unfinished.
 
-use trilby_scheduler_core::{Event, Outcome, Partition, Restore, StoredJob};
+use trilby_scheduler_core::{Outcome, Partition, PartitionEvent, Restore, StoredJob};
 
 use super::fixture::{Fixture, every_second, job, subscription};
 
@@ -42,7 +42,7 @@ fn a_known_job_fires_only_after_it_was_loaded_again() {
     replica.write();
     replica.wait(1);
     assert_eq!(sent(&mut replica), [""; 0]);
-    replica.handle(Event::Put(kept));
+    replica.handle(PartitionEvent::Put(kept));
     assert_eq!(sent(&mut replica), ["kept"]);
 }
 
@@ -56,26 +56,26 @@ fn a_job_that_finished_while_its_page_was_in_flight_does_not_fire_again() {
     replica.begin_load(Partition::default());
     replica.acknowledge(stream, 1, Outcome::Success);
     replica.write();
-    replica.handle(Event::Put(page));
-    replica.handle(Event::Loaded);
+    replica.handle(PartitionEvent::Put(page));
+    replica.handle(PartitionEvent::Loaded);
     assert_eq!(sent(&mut replica), [""; 0]);
 }
 
 #[test]
 fn only_the_jobs_of_an_unfinished_restore_are_held() {
     let mut replica = Fixture::new();
-    replica.handle(Event::Restore(Some(2)));
+    replica.handle(PartitionEvent::Restore(Some(2)));
     let held = restored(&mut replica, "held", 2);
     let earlier = restored(&mut replica, "earlier", 1);
-    replica.handle(Event::Put(held));
-    replica.handle(Event::Put(earlier));
+    replica.handle(PartitionEvent::Put(held));
+    replica.handle(PartitionEvent::Put(earlier));
     replica.put("new", job("app"));
     replica.open(subscription("app", &[]));
     assert_eq!(sent(&mut replica), ["earlier", "new"]);
 
-    replica.handle(Event::Restore(Some(2)));
+    replica.handle(PartitionEvent::Restore(Some(2)));
     assert_eq!(sent(&mut replica), [""; 0]);
-    replica.handle(Event::Restore(None));
+    replica.handle(PartitionEvent::Restore(None));
     assert_eq!(sent(&mut replica), ["held"]);
 }
 
@@ -83,12 +83,12 @@ fn only_the_jobs_of_an_unfinished_restore_are_held() {
 fn a_held_job_that_was_deleted_during_a_reload_does_not_fire() {
     let mut replica = Fixture::new();
     replica.open(subscription("app", &[]));
-    replica.handle(Event::Restore(Some(1)));
+    replica.handle(PartitionEvent::Restore(Some(1)));
     let held = restored(&mut replica, "held", 1);
-    replica.handle(Event::Put(held));
+    replica.handle(PartitionEvent::Put(held));
 
     replica.begin_load(Partition::default());
-    replica.handle(Event::Restore(None));
-    replica.handle(Event::Loaded);
+    replica.handle(PartitionEvent::Restore(None));
+    replica.handle(PartitionEvent::Loaded);
     assert_eq!(sent(&mut replica), [""; 0]);
 }

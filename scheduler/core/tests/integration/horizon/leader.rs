@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use jiff::{SignedDuration, Timestamp};
 use prost::Message;
 use trilby_scheduler_core::{
-    Command, Event, JobMetadata, Outcome, Scheduler, Spec, StoredCounter, StoredJob, StreamId,
-    Subscription, Trigger, Write, WriteResult,
+    Command, Event, JobMetadata, LeaderEvent, Outcome, Ownership, Scheduler, Spec, StoredCounter,
+    StoredJob, StreamId, Subscription, Trigger, Write, WriteResult,
     engine::Change,
     horizon::{IndexEntry, IndexedJob, Limits, Page, PageRequest, Position, QueueId, Read, Size},
     name,
@@ -44,8 +44,12 @@ pub(super) struct Leader {
 
 impl Leader {
     pub(super) fn new() -> Self {
+        Self::with_limits(LIMITS)
+    }
+
+    pub(super) fn with_limits(limits: Limits) -> Self {
         let mut leader = Self {
-            scheduler: Scheduler::new(SignedDuration::ZERO),
+            scheduler: Scheduler::new(Ownership::Leader(limits), SignedDuration::ZERO),
             now: "2026-01-01T00:00:00Z".parse().unwrap(),
             stored: BTreeMap::new(),
             revision: 0,
@@ -59,12 +63,16 @@ impl Leader {
         leader.handle(Event::Leased {
             until: Timestamp::MAX,
         });
-        leader.handle(Event::Elected(LIMITS));
+        leader.handle(LeaderEvent::Elected);
         leader
     }
 
     /// Stores a job. Returns the event that reports it.
-    pub(super) fn store(&mut self, name: &str, (metadata, spec): (JobMetadata, Spec)) -> Event {
+    pub(super) fn store(
+        &mut self,
+        name: &str,
+        (metadata, spec): (JobMetadata, Spec),
+    ) -> LeaderEvent {
         self.revision += 1;
         let name = name::compose(&metadata, name).unwrap();
         let value = Job::new(spec, self.now, 7).unwrap().encode_to_vec();
@@ -77,7 +85,7 @@ impl Leader {
         };
         let job = IndexedJob { job, queue, due };
         self.stored.insert(name, job.clone());
-        Event::Indexed(job)
+        LeaderEvent::Indexed(job)
     }
 
     pub(super) fn put(&mut self, name: &str, job: (JobMetadata, Spec)) {
@@ -102,11 +110,11 @@ impl Leader {
 
     /// Ends the term, lets `meanwhile` change the store, and begins a new term.
     pub(super) fn reconnect(&mut self, meanwhile: impl FnOnce(&mut Self)) {
-        self.handle(Event::QuorumLost);
+        self.handle(LeaderEvent::Resigned);
         self.reads.clear();
         self.deferred.clear();
         meanwhile(self);
-        self.handle(Event::Elected(LIMITS));
+        self.handle(LeaderEvent::Elected);
     }
 
     /// Acknowledges the oldest delivery, and returns the job's plain name.
@@ -145,12 +153,12 @@ impl Leader {
     /// Answers the oldest read, if there is one.
     pub(super) fn read(&mut self) -> bool {
         let event = match self.reads.pop_front() {
-            Some(Read::Queues(consumers)) => Event::Queues(self.queues(&consumers)),
-            Some(Read::Page(request)) => Event::Page(self.page(request)),
+            Some(Read::Queues(consumers)) => LeaderEvent::Queues(self.queues(&consumers)),
+            Some(Read::Page(request)) => LeaderEvent::Page(self.page(request)),
             None => return false,
         };
         self.handle(event);
-        self.handle(Event::ReadTaken);
+        self.handle(LeaderEvent::ReadTaken);
         true
     }
 
@@ -159,7 +167,7 @@ impl Leader {
         if let Some(Read::Page(request)) = self.reads.front().cloned() {
             self.reads.pop_front();
             self.deferred.push_back(self.page(request));
-            self.handle(Event::ReadTaken);
+            self.handle(LeaderEvent::ReadTaken);
         }
     }
 
@@ -174,7 +182,7 @@ impl Leader {
         };
         page.jobs = page.jobs.iter().filter_map(current).collect();
         page.was_deferred = true;
-        self.handle(Event::Page(page));
+        self.handle(LeaderEvent::Page(page));
         true
     }
 
@@ -203,8 +211,8 @@ impl Leader {
         result.map(|event| self.handle(event)).is_some()
     }
 
-    pub(super) fn handle(&mut self, event: Event) {
-        let commands = self.scheduler.handle(self.now, event);
+    pub(super) fn handle(&mut self, event: impl Into<Event>) {
+        let commands = self.scheduler.handle(self.now, event.into());
         self.execute(commands);
     }
 

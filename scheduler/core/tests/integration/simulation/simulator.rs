@@ -4,8 +4,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use trilby_scheduler_core::{
-    Command, Event, Outcome, Quorum, Replica, Scheduler, Step, StoredJob, StreamId, Subscription,
-    Trigger, Write, WriteResult,
+    Command, Event, Outcome, Ownership, PartitionEvent, Quorum, Scheduler, StoredJob, StreamId,
+    Subscription, Trigger, Write, WriteResult,
+    etcd::membership::Replica,
+    etcd::membership::Step,
     streams::{Limit, TargetType},
 };
 
@@ -99,7 +101,7 @@ impl SimulatedReplica {
             frozen_until: 0,
             partitioned_until: 0,
             skew: 0,
-            scheduler: Scheduler::new(jiff::SignedDuration::ZERO),
+            scheduler: Scheduler::new(Ownership::Partitioned, jiff::SignedDuration::ZERO),
             replica: Replica::new(&id.to_string(), uid, format!("host-{id}")),
             quorum: None,
             loads: 0,
@@ -263,9 +265,9 @@ impl Simulation {
         self.execute(replica, commands);
     }
 
-    pub(crate) fn handle(&mut self, replica: usize, event: Event) {
+    pub(crate) fn handle(&mut self, replica: usize, event: impl Into<Event>) {
         let clock = self.clock(replica);
-        let commands = self.replicas[replica].scheduler.handle(clock, event);
+        let commands = self.replicas[replica].scheduler.handle(clock, event.into());
         self.execute(replica, commands);
     }
 
@@ -359,7 +361,7 @@ impl Simulation {
         let found = &mut self.replicas[replica];
         found.quorum = None;
         found.watched = None;
-        self.handle(replica, Event::QuorumLost);
+        self.handle(replica, PartitionEvent::QuorumLost);
     }
 
     /// Reloads a replica's jobs, after a new quorum or a broken watch.
@@ -370,7 +372,7 @@ impl Simulation {
         let loads = found.loads;
         if let Some(quorum) = found.quorum.clone() {
             self.unsettled = self.now;
-            self.handle(replica, Event::Quorum(quorum));
+            self.handle(replica, PartitionEvent::Quorum(quorum));
             self.soon(replica, ReplicaTask::Load(loads));
         }
     }
@@ -382,9 +384,9 @@ impl Simulation {
         }
         found.watched = Some(log);
         for job in jobs {
-            self.handle(replica, Event::Put(job));
+            self.handle(replica, PartitionEvent::Put(job));
         }
-        self.handle(replica, Event::Loaded);
+        self.handle(replica, PartitionEvent::Loaded);
         self.watch(replica);
     }
 
@@ -399,7 +401,9 @@ impl Simulation {
         self.replicas[replica].watched = Some(self.store.log.len());
         let changes: Vec<_> = self.store.log.iter().skip(watched).cloned().collect();
         for (name, job) in changes {
-            let event = job.map_or(Event::Deleted { name }, Event::Put);
+            let event = job.map_or(Event::Deleted { name }, |job| {
+                PartitionEvent::Put(job).into()
+            });
             self.handle(replica, event);
         }
     }

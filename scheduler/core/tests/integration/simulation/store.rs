@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use trilby_scheduler_core::{
-    Step, StoredCounter, StoredJob, Write, WriteResult, engine::Change, membership::LeadershipKey,
-    name::LEADERSHIP, record::Counter,
+    StoredCounter, StoredJob, Write, WriteResult, engine::Change, etcd::keys::LEADERSHIP,
+    etcd::membership::LeadershipKey, etcd::membership::Step, record::Counter,
 };
 
 use crate::simulation::Millis;

@@ -1,0 +1,94 @@
+//! Tests for the store's file: locking, persistence, format versions and the quota.
+
+use redb::{Database, TableDefinition};
+use trilby_scheduler_file_store::{OpenError, Store};
+
+use crate::{
+    requests::{TestRequest, delete, get, nested, put, txn},
+    server::{next, serving},
+};
+
+#[tokio::test]
+async fn restart_keeps_all_keys_except_leased_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || Store::open(folder.path(), u64::MAX);
+    serving(open().unwrap(), async |mut store| {
+        assert!(matches!(open(), Err(OpenError::Locked(_))));
+        store.send(&TestRequest::Grant(1)).await;
+        store
+            .send(&txn(
+                vec![],
+                vec![put("b", "1", 0), put("c", "1", 1)],
+                vec![],
+            ))
+            .await;
+    })
+    .await;
+    serving(open().unwrap(), async |mut store| {
+        let found = store
+            .send(&txn(vec![], vec![get("b"), get("c")], vec![]))
+            .await;
+        assert!(found.starts_with("3: ") && found.matches("mod_revision: 2").count() == 1);
+        let mut watch = store.watch(2, false).await;
+        assert!(next(&mut watch).await.created);
+        let canceled = next(&mut watch).await;
+        assert_eq!((canceled.canceled, canceled.compact_revision), (true, 4));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn opens_after_an_interrupted_first_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let unfinished = folder.path().join("jobs.new");
+    std::fs::write(&unfinished, [0; 4096]).unwrap();
+    Store::open(folder.path(), u64::MAX).unwrap();
+    assert!(!unfinished.exists());
+}
+
+#[tokio::test]
+async fn full_store_rejects_only_new_jobs() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(folder.path(), 0).unwrap();
+    assert!(*store.is_full().borrow());
+    serving(store, async |mut store| {
+        let rejection = store
+            .send(&txn(vec![], vec![put("b", "1", 0)], vec![]))
+            .await;
+        assert_eq!(
+            rejection,
+            "ResourceExhausted: etcdserver: mvcc: database space exceeded"
+        );
+        store.send(&TestRequest::Grant(1)).await;
+        let others = [
+            nested(vec![], vec![put("b", "1", 0)]),
+            put("c", "1", 1),
+            delete("d", ""),
+        ];
+        let done = store.send(&txn(vec![], others.into(), vec![])).await;
+        assert!(done.starts_with("2: "), "{done}");
+    })
+    .await;
+}
+
+#[test]
+fn rejects_file_from_a_newer_release() {
+    let folder = tempfile::tempdir().unwrap();
+    let newer = Database::create(folder.path().join("jobs.redb")).unwrap();
+    let writing = newer.begin_write().unwrap();
+    let numbers = TableDefinition::<&str, i64>::new("numbers");
+    writing
+        .open_table(numbers)
+        .unwrap()
+        .insert("format", 2)
+        .unwrap();
+    writing.commit().unwrap();
+    drop(newer);
+    let rejection = Store::open(folder.path(), u64::MAX)
+        .unwrap_err()
+        .to_string();
+    assert!(
+        rejection.contains("its format is 2, but this release supports up to 1"),
+        "{rejection}"
+    );
+}
