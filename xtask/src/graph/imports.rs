@@ -18,7 +18,7 @@ pub(super) struct Imports {
     pub(super) children: Vec<String>,
     /// The path that each `use` declaration gives a name to.
     pub(super) aliases: BTreeMap<String, Segments>,
-    /// The paths that the code depends on. A re-export alone is not a dependency.
+    /// The paths that the code uses or re-exports.
     pub(super) used: Vec<Segments>,
 }
 
@@ -44,9 +44,7 @@ impl Visit<'_> for Imports {
             return;
         }
         for (name, path) in flatten(&declaration.tree, &[]) {
-            if matches!(declaration.vis, Visibility::Inherited) {
-                self.used.push(path.clone());
-            }
+            self.used.push(path.clone());
             self.aliases.insert(name, path);
         }
     }
