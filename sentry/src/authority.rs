@@ -8,8 +8,8 @@ use tracing::Instrument;
 use trilby_runtime::reconcile_span;
 use trilby_sentry_core::{
     Ca, CaConfig,
+    ca::KnownRoots,
     reconcile::{self, Inputs, Origin, Plan},
-    rotation::KnownRoots,
 };
 
 use crate::{metrics::Metrics, random::SystemRandom, store::Store};

@@ -1,7 +1,6 @@
 //! The Kubernetes validator and sentry's other Kubernetes-only tasks. The validator authenticates
 //! service account tokens with the API server.
 
-mod expiry;
 mod pods;
 mod reachable;
 mod retry;
@@ -24,9 +23,8 @@ use trilby_sentry_core::validator::{
 
 use retry::with_retries;
 
-pub use expiry::TrustAnchorMonitor;
-pub(crate) use pods::dependent_pod;
 pub use pods::{Namespaces, Pods};
+pub(crate) use pods::{Sidecar, dependent_pod};
 pub(crate) use reachable::monitor_api_server;
 pub use retry::Unavailable;
 pub(crate) use wait::until_ready;

@@ -16,6 +16,7 @@
 
 pub mod authority;
 pub mod configuration;
+pub mod expiry;
 pub mod flags;
 pub mod jwks;
 pub mod kubernetes;

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use prometheus_client::metrics::{counter::Counter, family::Family, gauge::Gauge};
 use prometheus_client::{encoding::EncodeLabelSet, registry::Registry};
-use trilby_sentry_core::{Ca, rotation::ExpiryStage};
+use trilby_sentry_core::{Ca, ca::ExpiryStage};
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 struct Reason {

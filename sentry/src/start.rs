@@ -15,7 +15,8 @@ use trilby_sentry_core::{
     validator::kubernetes::ControlPlane,
 };
 
-use crate::kubernetes::{Kubernetes, Pods, TrustAnchorMonitor, monitor_api_server, until_ready};
+use crate::expiry::TrustAnchorMonitor;
+use crate::kubernetes::{Kubernetes, Pods, monitor_api_server, until_ready};
 use crate::store::{Changes, Secret, Store};
 use crate::{
     authority::Authority, configuration, flags::Flags, jwks::Jwks, metrics::Metrics, oidc,

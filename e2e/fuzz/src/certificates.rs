@@ -9,8 +9,8 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 use trilby_config::GoDuration;
 use trilby_identity_core::{TrustBundle, TrustDomain, svid};
 use trilby_sentry_core::{
-    Bundle, CertificateSpec, Error, Issued, Parts, PublicKey, Random, Validity, generate::Profile,
-    pem, rotation::KnownRoots,
+    Bundle, CertificateSpec, Error, Issued, Parts, PublicKey, Random, Validity, ca::KnownRoots,
+    generate::Profile, pem,
 };
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use yasna::models::ObjectIdentifier;

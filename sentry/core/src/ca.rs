@@ -1,11 +1,18 @@
-//! The active CA, the settings for generating new CAs, and the inputs of reconciliation.
+//! The active CA with its roots and its stored state, the settings for generating new CAs, and the
+//! inputs of reconciliation.
+
+mod known_roots;
+mod names;
+mod state;
 
 use jiff::{SignedDuration, Timestamp};
 
 use crate::bundle::{Bundle, Parts};
-use crate::reconcile::names::Names;
-use crate::rotation::{ExpiryStage, KnownRoots, State};
 use crate::{Result, generate::Profile, jwt, random::Random};
+
+pub use known_roots::{ExpiryStage, Fingerprint, KnownRoots};
+pub use names::{Entries, Names, Writes};
+pub use state::{Next, Retired, STATE_KEY, State};
 
 /// Settings for generating and rotating the CA, and for issuing JWTs.
 #[derive(Debug, Clone)]

@@ -13,7 +13,7 @@
 //! `trilby-sentry` crate accesses the clock, files and network.
 
 pub mod bundle;
-mod ca;
+pub mod ca;
 pub mod dns;
 mod error;
 pub mod generate;

@@ -3,17 +3,16 @@
 //! Sentry never overwrites a user-provided trust bundle. If a bundle is incomplete, the error
 //! message lists the missing parts. A new CA is generated only if the store is empty.
 
-pub(crate) mod names;
 mod tokens;
 
 use std::collections::BTreeMap;
 
 use crate::bundle::{Bundle, Parts};
-use crate::rotation::{BundleEvent, ExpiryStage, Rotation, STATE_KEY, State};
+use crate::ca::{ExpiryStage, STATE_KEY, State};
+use crate::rotation::{BundleEvent, Rotation};
 use crate::{Error, Result, pem};
 
-pub use crate::ca::{Ca, CaConfig, Inputs, RotationRequest};
-pub use names::{Entries, Names, Writes};
+pub use crate::ca::{Ca, CaConfig, Entries, Inputs, Names, RotationRequest, Writes};
 
 /// The stored state that reconciliation starts from.
 #[derive(Debug, Clone, Default)]

@@ -8,13 +8,9 @@
 
 mod cross_signed;
 mod event;
-mod known_roots;
-mod state;
 mod steps;
 #[cfg(test)]
 mod tests;
 
 pub use event::BundleEvent;
-pub use known_roots::{ExpiryStage, Fingerprint, KnownRoots};
-pub use state::{Next, Retired, STATE_KEY, State};
 pub(crate) use steps::Rotation;

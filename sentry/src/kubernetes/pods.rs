@@ -12,8 +12,8 @@ use tokio::sync::watch;
 use trilby_k8s::{Event, list, scoped_api, watch_reduced};
 use trilby_model::{NamespacedName, pod::ANCHORS_EXPIRING};
 use trilby_sentry_core::{
+    ca::KnownRoots,
     images::Image,
-    rotation::KnownRoots,
     validator::kubernetes::{Pod, ServiceAccount},
 };
 
@@ -43,14 +43,14 @@ pub struct Namespaces {
 
 /// A running sidecar and the root certificates that it was started with.
 #[derive(Clone, Debug)]
-pub(super) struct Sidecar {
+pub(crate) struct Sidecar {
     /// Reference to the sidecar's pod. It includes the `resourceVersion`, so that only one replica
     /// succeeds in updating the pod.
-    pub(super) pod: ObjectReference,
+    pub(crate) pod: ObjectReference,
     /// Reason of the pod's existing [`ANCHORS_EXPIRING`], if it has one.
-    pub(super) notified: Option<String>,
+    pub(crate) notified: Option<String>,
     /// The root certificates that the sidecar was started with.
-    pub(super) roots: Arc<KnownRoots>,
+    pub(crate) roots: Arc<KnownRoots>,
 }
 
 /// A watch-based cache of the pods that have a sidecar. A sidecar can call sentry before its pod is
@@ -256,7 +256,7 @@ impl Pods {
     }
 
     /// Returns the running sidecars that match `predicate`.
-    pub(super) fn sidecars(&self, predicate: impl Fn(&Sidecar) -> bool) -> Vec<Sidecar> {
+    pub(crate) fn sidecars(&self, predicate: impl Fn(&Sidecar) -> bool) -> Vec<Sidecar> {
         let known = self.known.read();
         let sidecars = known.values().filter_map(|(_, sidecar)| sidecar.as_ref());
         sidecars

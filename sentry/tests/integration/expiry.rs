@@ -5,10 +5,7 @@ use std::{sync::Arc, time::Duration};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use trilby_faults::Request;
-use trilby_sentry::{
-    kubernetes::{Pods, TrustAnchorMonitor},
-    metrics::Metrics,
-};
+use trilby_sentry::{expiry::TrustAnchorMonitor, kubernetes::Pods, metrics::Metrics};
 use trilby_sentry_core::Parts;
 
 use crate::cluster::{Cluster, config, namespaces, supplied};

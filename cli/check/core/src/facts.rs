@@ -7,6 +7,7 @@ mod metadata;
 mod metrics;
 mod node;
 mod pod;
+mod pod_request;
 mod probes;
 mod queries;
 mod service;
@@ -28,6 +29,7 @@ pub(crate) use mesh::{Membership, Proxy};
 pub(crate) use metadata::Metadata;
 pub(crate) use metrics::Metrics;
 pub use pod::{Container, Pod};
+pub use pod_request::{PodEndpoint, PodRequest, PodResponse};
 pub(crate) use probes::ProbeResult;
 pub use service::Service;
 pub(crate) use service::{

@@ -13,12 +13,12 @@ mod checks;
 mod exceptions;
 mod facts;
 mod finding;
-mod pod_request;
 mod report;
 mod vulnerabilities;
 
-pub use facts::{Container, FactSource, Facts, Pod, Service, Workload};
+pub use facts::{
+    Container, FactSource, Facts, Pod, PodEndpoint, PodRequest, PodResponse, Service, Workload,
+};
 pub use finding::{FileLocation, Finding};
-pub use pod_request::{PodEndpoint, PodRequest, PodResponse};
 pub use report::{Ignored, Overview, Report, UnreadSource, check};
 pub use trilby_model::ObjectKey;

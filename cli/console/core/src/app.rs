@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use trilby_check_core::{Finding, ObjectKey, Pod};
 use trilby_model::{Kind, Release};
 use trilby_operator_core::resource::Resource;
-use trilby_sentry_core::rotation::KnownRoots;
+use trilby_sentry_core::ca::KnownRoots;
 
 /// Characters to percent-encode in a path segment: all except the unreserved ones of RFC 3986.
 const ESCAPED: AsciiSet = NON_ALPHANUMERIC

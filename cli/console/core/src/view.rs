@@ -13,7 +13,7 @@ use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
 use trilby_diagnostics::Severity;
 use trilby_model::{Kind, NamespacedName};
 use trilby_operator_core::resource::Resource;
-use trilby_sentry_core::rotation::KnownRoots;
+use trilby_sentry_core::ca::KnownRoots;
 use trilby_traffic::{History, Traffic};
 
 use crate::{AppIndex, Features, Found, LocalSidecar, Permission, PodEndpoint, Rights, app};

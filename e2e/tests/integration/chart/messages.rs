@@ -28,7 +28,7 @@ const MESSAGE_FILES: [&str; 28] = [
     "scheduler/src/store/etcd/server/program.rs",
     "scheduler/src/store/etcd/supervisor.rs",
     "sentry/core/src/reconcile.rs",
-    "sentry/core/src/reconcile/names.rs",
+    "sentry/core/src/ca/names.rs",
     "sentry/src/authority.rs",
     "sentry/src/start.rs",
     "sentry/src/store/files.rs",

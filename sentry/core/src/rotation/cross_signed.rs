@@ -22,7 +22,7 @@ use rustls_pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use zeroize::Zeroizing;
 
-use super::{Fingerprint, KnownRoots};
+use crate::ca::{Fingerprint, KnownRoots};
 use crate::x509::chain;
 use crate::x509::extension::{self, KeyUsage};
 use crate::x509::template::{self, Template};

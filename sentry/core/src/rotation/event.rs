@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use rustls_pki_types::CertificateDer;
 use trilby_diagnostics::{Reason, Severity};
 
-use super::{Fingerprint, STATE_KEY};
+use crate::ca::{Fingerprint, STATE_KEY};
 
 /// A change to the trust bundle, which is reported as a Kubernetes Event and in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,10 +4,10 @@
 use jiff::{SignedDuration, Timestamp};
 use rustls_pki_types::CertificateDer;
 
+use super::BundleEvent;
 use super::cross_signed::{CrossSignedBundle, expires_at};
-use super::{BundleEvent, Fingerprint, KnownRoots, Next, Retired, State};
 use crate::bundle::{Bundle, Parts};
-use crate::ca::{Inputs, RotationRequest};
+use crate::ca::{Fingerprint, Inputs, KnownRoots, Next, Retired, RotationRequest, State};
 use crate::{Result, pem, x509::chain};
 
 /// Time allowed for all sentry replicas to notice a rotation and stop signing with the old CA.

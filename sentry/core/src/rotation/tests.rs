@@ -11,6 +11,7 @@ use trilby_identity_core::{TrustDomain, Workload};
 use zeroize::Zeroizing;
 
 use super::*;
+use crate::ca::KnownRoots;
 use crate::reconcile::{Inputs, Names, Observed, ObservedCluster, Plan, plan};
 use crate::{
     Bundle, Ca, CaConfig, CertificateSpec, Parts, PublicKey, Validity, generate::Profile, pem,

@@ -3,8 +3,9 @@
 
 use proptest::{collection::vec, prelude::*, sample::Index};
 use trilby_sentry_core::{
-    Bundle, PublicKey, pem,
-    rotation::{KnownRoots, State},
+    Bundle, PublicKey,
+    ca::{KnownRoots, State},
+    pem,
     validator::kubernetes,
 };
 

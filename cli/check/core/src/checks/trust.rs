@@ -12,7 +12,7 @@ use trilby_diagnostics::{
     Severity::{self, Advice, Critical, Warning},
 };
 use trilby_model::Kind;
-use trilby_sentry_core::rotation::{ExpiryStage, KnownRoots};
+use trilby_sentry_core::ca::{ExpiryStage, KnownRoots};
 
 use crate::facts::SENTRY;
 use crate::finding::Findings;

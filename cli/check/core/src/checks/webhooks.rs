@@ -13,7 +13,7 @@ use trilby_diagnostics::Reason::{
     InjectionOptional, NamespaceNotServed, NamespaceServedTwice, PodSecurityViolated,
     WebhookMissing, WebhookUntrusted,
 };
-use trilby_sentry_core::rotation::KnownRoots;
+use trilby_sentry_core::ca::KnownRoots;
 
 use crate::facts::{INJECTOR, OPERATOR};
 use crate::finding::Findings;

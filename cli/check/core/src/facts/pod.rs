@@ -15,7 +15,7 @@ use trilby_operator_core::{
     termination::{Failure, container_status, last_failure, start_failure},
     watchdog::{PodPlan, plan},
 };
-use trilby_sentry_core::rotation::KnownRoots;
+use trilby_sentry_core::ca::KnownRoots;
 use trilby_sidecar::{Listener, NodeDns};
 
 use super::{labels::Labels, mesh::Membership, service::SERVICES};

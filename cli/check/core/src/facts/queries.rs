@@ -10,7 +10,7 @@ use trilby_crds::api_key::ApiKey;
 use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
-use trilby_sentry_core::rotation::KnownRoots;
+use trilby_sentry_core::ca::KnownRoots;
 use trilby_sidecar::is_setting;
 
 use super::{Coverage, INJECTOR, SCHEDULER, service::ROLLOUTS, workload::Settings};

@@ -42,7 +42,7 @@ impl Names {
     /// Returns the entry names to use for `store`. If the store has both `tls.crt` and `tls.key`,
     /// these names replace the configured names of the issuer's chain and key. Such a store is a
     /// `kubernetes.io/tls` Secret from a certificate manager.
-    pub(super) fn or_tls(&self, store: &Entries) -> Self {
+    pub(crate) fn or_tls(&self, store: &Entries) -> Self {
         let mut names = self.clone();
         let is_filled = |name| store.get(name).is_some_and(|text| !text.is_empty());
         if is_filled(TLS_CHAIN) && is_filled(TLS_KEY) {
@@ -54,7 +54,7 @@ impl Names {
 
     /// Returns the trust bundle in `store`, or `None` if all its parts are missing. An empty entry
     /// counts as missing.
-    pub(super) fn parts(&self, store: &Entries) -> Result<Option<Parts>> {
+    pub(crate) fn parts(&self, store: &Entries) -> Result<Option<Parts>> {
         let names = [&self.anchors, &self.issuer_chain, &self.issuer_key];
         let entries = names.map(|name| store.get(name).filter(|text| !text.is_empty()));
         match entries {

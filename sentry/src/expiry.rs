@@ -17,10 +17,13 @@ use trilby_diagnostics::Reason;
 use trilby_k8s::{Events, is_forbidden};
 use trilby_model::{NamespacedName, pod::ANCHORS_EXPIRING};
 use trilby_runtime::reconcile_span;
-use trilby_sentry_core::rotation::ExpiryStage;
+use trilby_sentry_core::ca::ExpiryStage;
 
-use super::pods::{Pods, Sidecar};
-use crate::{authority::Authority, metrics::Metrics};
+use crate::{
+    authority::Authority,
+    kubernetes::{Pods, Sidecar},
+    metrics::Metrics,
+};
 
 /// Interval between checks of all pods.
 const POLL_INTERVAL: Duration = Duration::from_mins(1);
