@@ -16,7 +16,7 @@ use std::{
 
 use futures::{StreamExt, TryStreamExt, future::ready, stream};
 use tokio::time::sleep;
-use trilby_injector_core::{Evidence, RetrySchedule, Suspects, Workload};
+use trilby_injector_core::{Evidence, RetrySchedule, Suspect, Suspects};
 use trilby_runtime::chain;
 
 use crate::{Kubernetes, kubernetes::CallError};
@@ -101,7 +101,7 @@ impl Retries {
     }
 
     /// Returns true if the workload may still lack pods.
-    async fn retry(&self, workload: Workload, evidence: Evidence) -> bool {
+    async fn retry(&self, workload: Suspect, evidence: Evidence) -> bool {
         match self.try_retry(&workload, evidence).await {
             Ok(lacks_pods) => lacks_pods,
             Err(error) if error.is_not_found() => false,
@@ -114,7 +114,7 @@ impl Retries {
         }
     }
 
-    async fn try_retry(&self, workload: &Workload, evidence: Evidence) -> Result<bool, CallError> {
+    async fn try_retry(&self, workload: &Suspect, evidence: Evidence) -> Result<bool, CallError> {
         let path = workload.status_path();
         let object = self.kubernetes.get("get the workload", &path).await?;
         let needs_retry = workload.needs_retry(evidence, &object);

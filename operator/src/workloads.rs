@@ -11,7 +11,7 @@ use kube::{Api, Client};
 use serde_json::Value;
 use trilby_crds::ResourceType;
 use trilby_k8s::{Event, Object, is_inaccessible, is_missing, watch_optional};
-use trilby_operator_core::service::{Workload, WorkloadKind};
+use trilby_operator_core::service::{ServiceWorkload, WorkloadKind};
 
 use crate::object::api;
 use crate::status::{TemplateEvent, WorkloadTemplate};
@@ -35,13 +35,13 @@ pub(crate) struct Workloads {
 /// The controllers that receive the events of one kind.
 #[derive(Default)]
 struct Subscribers {
-    services: Option<(WorkloadKind, UnboundedSender<Event<Workload>>)>,
+    services: Option<(WorkloadKind, UnboundedSender<Event<ServiceWorkload>>)>,
     templates: Option<UnboundedSender<TemplateEvent>>,
 }
 
 /// A workload, reduced to the parts that the subscribers need. Full workloads are not kept in memory.
 struct Reduced {
-    service: Option<Workload>,
+    service: Option<ServiceWorkload>,
     template: Option<WorkloadTemplate>,
 }
 
@@ -61,7 +61,7 @@ impl Workloads {
     pub(crate) fn for_services(
         &mut self,
         kind: WorkloadKind,
-    ) -> UnboundedReceiver<Event<Workload>> {
+    ) -> UnboundedReceiver<Event<ServiceWorkload>> {
         let (sender, events) = unbounded();
         self.kinds.entry(kind.resource_type()).or_default().services = Some((kind, sender));
         events
@@ -132,8 +132,8 @@ impl Subscribers {
     }
 }
 
-fn read_workload(kind: WorkloadKind, object: &Value) -> Option<Workload> {
-    let workload = Workload::read(kind, object)?;
+fn read_workload(kind: WorkloadKind, object: &Value) -> Option<ServiceWorkload> {
+    let workload = ServiceWorkload::read(kind, object)?;
     if let Some(problem) = workload.problem() {
         tracing::warn!("{problem}");
     }

@@ -14,6 +14,6 @@ mod summary;
 pub use admission::admit;
 pub use callers::{Account, Callers, PatternError};
 pub use glob::{Glob, GlobError};
-pub use retries::{Evidence, RETRIED_AT, RetrySchedule, Suspects, Workload};
+pub use retries::{Evidence, RETRIED_AT, RetrySchedule, Suspect, Suspects};
 pub use review::{GroupVersionKind, Request, Response, Review, ReviewError, UserInfo};
 pub use summary::PodSummary;

@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::Event;
 use serde::Deserialize;
 use serde_json::Value;
 use trilby_config::name::{is_label, is_subdomain};
+use trilby_model::ObjectKey;
 use trilby_sidecar::PartialPod;
 
 /// The annotation that the injector updates on a workload. Its value is the time of the update.
@@ -37,7 +38,7 @@ pub struct RetrySchedule {
 
 /// The workloads whose pods may have been refused, with the evidence for each.
 #[derive(Debug, Default)]
-pub struct Suspects(BTreeMap<Workload, Evidence>);
+pub struct Suspects(BTreeMap<Suspect, Evidence>);
 
 /// The reason to inspect a workload. The variants are ordered from weak to strong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,13 +51,9 @@ pub enum Evidence {
     Refused,
 }
 
-/// An object whose controller creates pods.
+/// A workload whose pods may have been refused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Workload {
-    kind: Kind,
-    namespace: String,
-    name: String,
-}
+pub struct Suspect(ObjectKey<Kind>);
 
 /// Deployments and `CronJob`s create pods through a `ReplicaSet` or a Job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,14 +102,14 @@ impl RetrySchedule {
 impl Suspects {
     /// Adds the workload that `event` is about, if the Event is evidence of a refusal.
     pub fn add(&mut self, event: &Event) {
-        if let Some((workload, evidence)) = Workload::of(event).zip(Evidence::of(event)) {
+        if let Some((workload, evidence)) = Suspect::of(event).zip(Evidence::of(event)) {
             let known = self.0.entry(workload).or_insert(evidence);
             *known = evidence.max(*known);
         }
     }
 
     /// Returns each workload once, with its strongest evidence.
-    pub fn into_workloads(self) -> impl Iterator<Item = (Workload, Evidence)> {
+    pub fn into_workloads(self) -> impl Iterator<Item = (Suspect, Evidence)> {
         self.0.into_iter()
     }
 }
@@ -130,9 +127,9 @@ impl Evidence {
     }
 }
 
-// === impl Workload ===
+// === impl Suspect ===
 
-impl Workload {
+impl Suspect {
     /// Uses the Event's own namespace, so that a forged Event cannot select another tenant's
     /// workload. Validates both names, because they become part of a URL.
     fn of(event: &Event) -> Option<Self> {
@@ -145,26 +142,26 @@ impl Workload {
             ("batch/v1", "Job") => Kind::Job,
             _ => return None,
         };
-        let namespace = event.metadata.namespace.clone();
-        Some(Self {
-            kind,
-            namespace: namespace.filter(|name| is_label(name))?,
-            name: object.name.clone().filter(|name| is_subdomain(name))?,
-        })
+        let namespace = event.metadata.namespace.as_deref()?;
+        let name = object.name.as_deref()?;
+        let is_valid = is_label(namespace) && is_subdomain(name);
+        is_valid.then(|| Self(ObjectKey::typed(kind, namespace, name)))
     }
 
     /// Returns the API path of the workload's `status` subresource.
     pub fn status_path(&self) -> String {
-        let (group, resource) = match self.kind {
+        let ObjectKey {
+            kind,
+            namespace,
+            name,
+        } = &self.0;
+        let (group, resource) = match kind {
             Kind::ReplicaSet => ("apis/apps", "replicasets"),
             Kind::ReplicationController => ("api", "replicationcontrollers"),
             Kind::StatefulSet => ("apis/apps", "statefulsets"),
             Kind::DaemonSet => ("apis/apps", "daemonsets"),
             Kind::Job => ("apis/batch", "jobs"),
         };
-        let Self {
-            namespace, name, ..
-        } = self;
         format!("/{group}/v1/namespaces/{namespace}/{resource}/{name}/status")
     }
 
@@ -175,7 +172,7 @@ impl Workload {
         let uses_dapr = template.is_ok_and(|pod| pod.metadata.opt_in().is_some());
         (evidence == Evidence::Refused || uses_dapr)
             && object["metadata"]["deletionTimestamp"].is_null()
-            && self.kind.lacks_pods(&object["spec"], &object["status"])
+            && self.0.kind.lacks_pods(&object["spec"], &object["status"])
     }
 }
 

@@ -17,7 +17,7 @@ use crate::{
     amendment::amend,
     defaults::SettingSources,
     options::Options,
-    pod::{Metadata, PartialPod, Pod},
+    pod::{AdmissionPod, Metadata, PartialPod},
     shared::Binding,
 };
 
@@ -117,7 +117,7 @@ fn plan_authorized(
     config: &SidecarConfig,
     defaults: &Defaults,
 ) -> InjectionPlan {
-    let pod = match Pod::read(object) {
+    let pod = match AdmissionPod::read(object) {
         Ok(pod) => pod,
         Err(error) => return InjectionPlan::Deny(Denial::Object(error)),
     };
@@ -130,7 +130,7 @@ fn plan_authorized(
 
 /// Returns the plan for a pod that opts in to Dapr.
 fn with_dapr(
-    pod: Pod,
+    pod: AdmissionPod,
     namespace: &str,
     config: &SidecarConfig,
     defaults: &Defaults,
@@ -181,7 +181,7 @@ impl Candidate {
     /// Validates the app ID and reads the pod's options. `derived` is the fallback app ID for an
     /// `OpenFunction` function that has no app ID annotation.
     fn new(
-        mut pod: Pod,
+        mut pod: AdmissionPod,
         derived: Option<String>,
         namespace: &str,
         config: &SidecarConfig,

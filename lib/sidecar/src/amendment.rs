@@ -9,11 +9,11 @@ use trilby_model::{
     shared::{INSTANCE, PROXY, SIDECAR_INJECTED},
 };
 
-use crate::{Injection, operations::Operations, pod::Pod, shutdown};
+use crate::{Injection, operations::Operations, pod::AdmissionPod, shutdown};
 
 /// Returns the patch for a pod that already has daprd. Returns `None` if nothing has to change, or
 /// if the pod's author added daprd instead of Trilby.
-pub(crate) fn amend(pod: &Pod) -> Option<Injection> {
+pub(crate) fn amend(pod: &AdmissionPod) -> Option<Injection> {
     let native_sidecars = [(SIDECAR_INJECTED, DAPRD), (INSTANCE, PROXY)];
     let has_label = |(label, _): &(&str, &str)| pod.metadata.labels.contains_key(*label);
     let (_, native_sidecar) = native_sidecars.into_iter().find(has_label)?;
@@ -29,8 +29,8 @@ pub(crate) fn amend(pod: &Pod) -> Option<Injection> {
 }
 
 /// Returns the operation that removes the startup probe of a native sidecar, if the probe would
-/// cause a deadlock. See [`Pod::has_late_proxy`] and [`Pod::has_companion`].
-fn remove_startup_probe(pod: &Pod, name: &str) -> Option<PatchOperation> {
+/// cause a deadlock. See [`AdmissionPod::has_late_proxy`] and [`AdmissionPod::has_companion`].
+fn remove_startup_probe(pod: &AdmissionPod, name: &str) -> Option<PatchOperation> {
     let mut init_containers = pod.spec.init_containers.iter().enumerate();
     let (index, sidecar) = init_containers.find(|(_, container)| container.name == name)?;
     let may_deadlock = pod.has_late_proxy() || (name == DAPRD && pod.has_companion());

@@ -1,11 +1,11 @@
 //! A pod that gets a sidecar.
 
-use crate::{Warning, options::Options, pod::Pod};
+use crate::{Warning, options::Options, pod::AdmissionPod};
 
 /// A pod that is accepted for sidecar injection, with its parsed options.
 #[derive(Debug)]
 pub struct Candidate {
-    pub(crate) pod: Pod,
+    pub(crate) pod: AdmissionPod,
     pub(crate) namespace: String,
     pub(crate) app_id: String,
     /// Annotations to add to the pod, because sentry and the operator read them from the pod.

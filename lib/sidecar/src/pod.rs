@@ -28,7 +28,7 @@ pub struct PartialPod {
 
 /// The fields of a pod that affect injection.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Pod {
+pub(crate) struct AdmissionPod {
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) metadata: Metadata,
     pub(crate) spec: Spec,
@@ -267,9 +267,9 @@ impl Metadata {
     }
 }
 
-// === impl Pod ===
+// === impl AdmissionPod ===
 
-impl Pod {
+impl AdmissionPod {
     pub(crate) fn read(object: Option<&RawValue>) -> Result<Self, serde_json::Error> {
         serde_json::from_str(object.map_or("null", RawValue::get))
     }
@@ -363,8 +363,8 @@ mod tests {
 
     use super::*;
 
-    fn read(object: &serde_json::Value) -> Result<Pod, serde_json::Error> {
-        Pod::read(Some(&serde_json::value::to_raw_value(object)?))
+    fn read(object: &serde_json::Value) -> Result<AdmissionPod, serde_json::Error> {
+        AdmissionPod::read(Some(&serde_json::value::to_raw_value(object)?))
     }
 
     #[rstest]

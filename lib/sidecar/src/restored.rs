@@ -11,7 +11,7 @@ use trilby_model::{DAPRD, rollout::CHOSEN_IMAGE, shared::SIDECAR_INJECTED};
 
 use crate::{
     Admission, Injection, InjectionPlan, SidecarConfig, Skip, Warning,
-    pod::{Container, Pod},
+    pod::{AdmissionPod, Container},
     sidecar::{CONTROL_PLANE_NAMESPACE, NAMESPACE, TRUST_ANCHORS},
 };
 
@@ -48,7 +48,9 @@ impl Admission {
             self.plan,
             InjectionPlan::Amend(_) | InjectionPlan::Skip(Skip::Injected | Skip::Unauthorized, _)
         );
-        let pod = may_have_sidecar.then(|| Pod::read(object).ok()).flatten();
+        let pod = may_have_sidecar
+            .then(|| AdmissionPod::read(object).ok())
+            .flatten();
         if let Some(pod) = pod {
             self.plan = refresh(self.plan, &pod, destination);
         }
@@ -56,7 +58,7 @@ impl Admission {
     }
 }
 
-fn refresh(plan: InjectionPlan, pod: &Pod, destination: Destination<'_>) -> InjectionPlan {
+fn refresh(plan: InjectionPlan, pod: &AdmissionPod, destination: Destination<'_>) -> InjectionPlan {
     let Some((list, position, daprd)) = injected_sidecar(pod) else {
         return plan;
     };
@@ -89,7 +91,7 @@ fn refresh(plan: InjectionPlan, pod: &Pod, destination: Destination<'_>) -> Inje
 }
 
 /// Returns the list, the position and the container of daprd, if the pod has an injector's label.
-fn injected_sidecar(pod: &Pod) -> Option<(&'static str, usize, &Container)> {
+fn injected_sidecar(pod: &AdmissionPod) -> Option<(&'static str, usize, &Container)> {
     pod.metadata.labels.get(SIDECAR_INJECTED)?;
     let lists = [
         ("containers", &pod.spec.containers),

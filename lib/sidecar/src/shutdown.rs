@@ -32,7 +32,7 @@ use trilby_model::{DAPRD, mesh::Mesh};
 use crate::{
     Candidate, Warning,
     options::{Options, SHUTDOWN_DELAY},
-    pod::{Container, Pod},
+    pod::{AdmissionPod, Container},
 };
 
 /// Time between daprd's SIGTERM and the app's SIGTERM, in seconds. daprd must stop first.
@@ -92,7 +92,7 @@ impl Delay {
 
     /// Returns the values that the patch adds for the delay. Each existing container gets a
     /// `preStop` hook, and the pod's grace period is extended by the delay.
-    pub(crate) fn additions(self, pod: &Pod) -> impl Iterator<Item = (PointerBuf, Value)> {
+    pub(crate) fn additions(self, pod: &AdmissionPod) -> impl Iterator<Item = (PointerBuf, Value)> {
         let grace = (
             PointerBuf::from_tokens(["spec", "terminationGracePeriodSeconds"]),
             json!(u64::from(self.grace) + u64::from(self.seconds)),
@@ -103,7 +103,7 @@ impl Delay {
 
 /// Returns the `preStop` hooks for the containers that other webhooks have added to a pod with a
 /// delayed sidecar. Without a hook, a mesh's proxy would exit while the app still serves requests.
-pub(crate) fn missing_hooks(pod: &Pod) -> impl Iterator<Item = (PointerBuf, Value)> {
+pub(crate) fn missing_hooks(pod: &AdmissionPod) -> impl Iterator<Item = (PointerBuf, Value)> {
     let mut containers = pod.spec.containers.iter();
     let daprd = containers.find(|container| container.name == DAPRD);
     let seconds = daprd.and_then(Container::pre_stop_seconds);
@@ -116,7 +116,7 @@ pub(crate) fn missing_hooks(pod: &Pod) -> impl Iterator<Item = (PointerBuf, Valu
 /// Returns the `preStop` hook for a mesh proxy that another webhook has added to a bound pod. The
 /// result is empty if the pod's other containers do not sleep for the configured delay.
 pub(crate) fn missing_proxy_hook(
-    pod: &Pod,
+    pod: &AdmissionPod,
     options: &Options,
 ) -> impl Iterator<Item = (PointerBuf, Value)> {
     let is_applied = |delay: &u32| {
@@ -132,7 +132,7 @@ pub(crate) fn missing_proxy_hook(
 
 /// Returns a `sleep` hook for each selected container that has no `preStop` hook.
 fn hooks(
-    pod: &Pod,
+    pod: &AdmissionPod,
     seconds: u32,
     is_selected: fn(&Container) -> bool,
 ) -> impl Iterator<Item = (PointerBuf, Value)> {
@@ -210,7 +210,7 @@ impl Candidate {
 /// Returns the shutdown delay of `pod`, if it gets one. Adds a warning if the pod's delay
 /// annotation has no effect.
 pub(crate) fn delay(
-    pod: &Pod,
+    pod: &AdmissionPod,
     options: &Options,
     daprd: Daprd,
     warnings: &mut Vec<Warning>,
@@ -225,7 +225,7 @@ pub(crate) fn delay(
     delay.ok()
 }
 
-fn compute_delay(pod: &Pod, options: &Options, daprd: Daprd) -> Result<Delay, Exempt> {
+fn compute_delay(pod: &AdmissionPod, options: &Options, daprd: Daprd) -> Result<Delay, Exempt> {
     let spec = &pod.spec;
     let seconds = options.shutdown.delay.ok_or(Exempt::Unsupported)?;
     let grace = spec.termination_grace_period_seconds;

@@ -8,7 +8,7 @@ use trilby_model::rollout::{Images, REVISION, Scope};
 
 use crate::{
     Defaults, Toleration,
-    pod::{Metadata, Pod},
+    pod::{AdmissionPod, Metadata},
 };
 
 /// Service name of the operator's API. The constants below hold the other service names and the
@@ -158,10 +158,11 @@ impl SidecarConfig {
 
     /// Returns the settings that apply to a pod.
     ///
-    /// A pod with [a companion container](Pod::has_companion) gets a native sidecar only on request.
+    /// A pod with [a companion container](AdmissionPod::has_companion) gets a native sidecar only
+    /// on request.
     /// daprd exits within 100 ms if a Component cannot connect to that container. The kubelet starts
     /// no regular container until it has seen a native sidecar running, which can then take minutes.
-    pub(crate) fn for_pod(&self, pod: &Pod) -> Cow<'_, Self> {
+    pub(crate) fn for_pod(&self, pod: &AdmissionPod) -> Cow<'_, Self> {
         let is_needed = pod.runs_to_completion() || pod.metadata.is_knative_pod();
         if self.native != Native::WhereNeeded || !is_needed || pod.has_companion() {
             return Cow::Borrowed(self);

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{
     VolumeMount, VolumeProjection,
 };
 
-use crate::{options::Mount, pod::Pod};
+use crate::{options::Mount, pod::AdmissionPod};
 
 /// Name of the volume for daprd's Unix domain sockets.
 pub(crate) const SOCKET: &str = "dapr-unix-domain-socket";
@@ -31,7 +31,7 @@ pub(crate) struct Volumes {
 // === impl Volumes ===
 
 impl Volumes {
-    pub(crate) fn of(pod: &Pod) -> Self {
+    pub(crate) fn of(pod: &AdmissionPod) -> Self {
         Self {
             names: pod
                 .spec

@@ -7,4 +7,4 @@ mod workload;
 
 pub use index::{ServiceIndex, ServicePlan, ServiceWarning, is_operator_managed};
 pub use managed_fields::{FIELD_MANAGER, adopted_fields};
-pub use workload::{Workload, WorkloadKind};
+pub use workload::{ServiceWorkload, WorkloadKind};

@@ -8,7 +8,7 @@ use serde_json::Value;
 use trilby_crds::ResourceType;
 use trilby_k8s::{Event, Object, is_forbidden, scoped_api, watch_optional, watch_reduced};
 use trilby_model::shared::MODE;
-use trilby_operator_core::service::{Workload, WorkloadKind};
+use trilby_operator_core::service::{ServiceWorkload, WorkloadKind};
 
 use super::Settings;
 use crate::object::api;
@@ -17,7 +17,7 @@ use crate::workloads::Workloads;
 /// A watch event for the Service controller.
 #[derive(Debug)]
 pub(super) enum Observed {
-    Workloads(WorkloadKind, Event<Workload>),
+    Workloads(WorkloadKind, Event<ServiceWorkload>),
     Services(Box<Event<Service>>),
     /// An event for a namespace, with its name and its `trilby.dev/mode` annotation. The annotation
     /// sets the default mode for the namespace's pods.

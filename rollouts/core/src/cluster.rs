@@ -13,9 +13,9 @@ use trilby_crds::sidecar_rollout::WorkloadRef;
 use trilby_model::{ObjectKey, pod::SIDECAR_IMAGE, rollout::Images};
 
 use budget::Budget;
-pub(crate) use pod::Pod;
+pub(crate) use pod::ObservedPod;
 pub use source::Source;
-pub(crate) use workload::Workload;
+pub(crate) use workload::ObservedWorkload;
 
 use crate::{
     json::{anchors_hash, string_map, text},
@@ -33,8 +33,8 @@ pub struct Item {
 #[derive(Debug, PartialEq)]
 enum Content {
     Namespace(Box<Namespace>),
-    Workload(Box<Workload>),
-    Pod(Box<Pod>),
+    Workload(Box<ObservedWorkload>),
+    Pod(Box<ObservedPod>),
     Budget(Box<Budget>),
     Images(Images),
     /// Hash of the trust anchors.
@@ -72,14 +72,14 @@ impl Item {
         };
         let content = match source {
             Source::Namespaces => Some(Content::Namespace(Box::new(Namespace::read(metadata)))),
-            Source::Pods => Pod::read(object).map(Box::new).map(Content::Pod),
+            Source::Pods => ObservedPod::read(object).map(Box::new).map(Content::Pod),
             Source::Budgets => Budget::read(object).map(Box::new).map(Content::Budget),
             Source::Images => Some(Content::Images(Images(string_map(&object["data"])))),
             Source::TrustBundle => {
                 anchors_hash(&object["data"]["ca.crt"]).map(Content::TrustBundle)
             }
             Source::Deployments | Source::StatefulSets | Source::DaemonSets => {
-                Workload::read(source, object)
+                ObservedWorkload::read(source, object)
                     .map(Box::new)
                     .map(Content::Workload)
             }
@@ -174,7 +174,7 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn workload(&self, workload: &WorkloadRef) -> Option<&Workload> {
+    pub(crate) fn workload(&self, workload: &WorkloadRef) -> Option<&ObservedWorkload> {
         let is_kind = |source: &Source| source.resource_type().kind == workload.kind;
         let source = Source::WORKLOADS.into_iter().find(is_kind)?;
         self.get(source, &workload.namespace, &workload.name)?
@@ -200,7 +200,7 @@ impl Cluster {
     pub(crate) fn control_plane<'a>(
         &'a self,
         namespace: &'a str,
-    ) -> impl Iterator<Item = (&'a str, &'a Workload)> {
+    ) -> impl Iterator<Item = (&'a str, &'a ObservedWorkload)> {
         self.workloads(namespace)
             .filter(|(_, workload)| workload.service.is_some())
     }
@@ -209,7 +209,7 @@ impl Cluster {
     pub(crate) fn workloads<'a>(
         &'a self,
         namespace: &'a str,
-    ) -> impl Iterator<Item = (&'a str, &'a Workload)> {
+    ) -> impl Iterator<Item = (&'a str, &'a ObservedWorkload)> {
         let all = Source::WORKLOADS
             .into_iter()
             .flat_map(|source| self.in_namespace(source, namespace));
@@ -217,7 +217,7 @@ impl Cluster {
     }
 
     /// Returns all pods with daprd, each with its namespace.
-    pub(crate) fn pods(&self) -> impl Iterator<Item = (&str, &Pod)> {
+    pub(crate) fn pods(&self) -> impl Iterator<Item = (&str, &ObservedPod)> {
         let pods = self.all(Source::Pods);
         pods.filter_map(|(namespace, content)| Some((namespace, content.as_pod()?)))
     }
@@ -225,7 +225,7 @@ impl Cluster {
     pub(crate) fn pods_of<'a>(
         &'a self,
         workload: &'a WorkloadRef,
-    ) -> impl Iterator<Item = &'a Pod> {
+    ) -> impl Iterator<Item = &'a ObservedPod> {
         let pods = self.in_namespace(Source::Pods, &workload.namespace);
         let pods = pods.filter_map(|(_, content)| content.as_pod());
         pods.filter(|pod| {
@@ -238,7 +238,7 @@ impl Cluster {
         &'a self,
         workload: &'a WorkloadRef,
         annotation: Option<&'a str>,
-    ) -> impl Iterator<Item = &'a Pod> {
+    ) -> impl Iterator<Item = &'a ObservedPod> {
         self.pods_of(workload)
             .filter(move |pod| pod.annotation.as_deref() == annotation)
     }
@@ -247,7 +247,7 @@ impl Cluster {
     pub(crate) fn budgets_of<'a>(
         &'a self,
         namespace: &'a str,
-        workload: &'a Workload,
+        workload: &'a ObservedWorkload,
     ) -> impl Iterator<Item = (&'a str, &'a Budget)> {
         let budgets = self.in_namespace(Source::Budgets, namespace);
         budgets.filter_map(|(name, content)| match content {
@@ -274,14 +274,14 @@ impl Cluster {
 }
 
 impl Content {
-    fn as_pod(&self) -> Option<&Pod> {
+    fn as_pod(&self) -> Option<&ObservedPod> {
         match self {
             Self::Pod(pod) => Some(pod),
             _ => None,
         }
     }
 
-    fn as_workload(&self) -> Option<&Workload> {
+    fn as_workload(&self) -> Option<&ObservedWorkload> {
         match self {
             Self::Workload(workload) => Some(workload),
             _ => None,

@@ -15,7 +15,7 @@ use trilby_model::{
     rollout::{Images, REVISION},
 };
 
-use crate::{cluster::Workload, printable::printable, sample::SampleRequest};
+use crate::{cluster::ObservedWorkload, printable::printable, sample::SampleRequest};
 
 /// The results of the shell's requests since the last round.
 #[derive(Debug, Default)]
@@ -101,7 +101,11 @@ impl Rejection {
 impl Action {
     /// Returns the action that sets or removes the revision annotation. The pod template of a shared
     /// instance is derived from its `SharedInstance`.
-    pub(crate) fn annotate(owner: &WorkloadRef, workload: &Workload, value: Option<&str>) -> Self {
+    pub(crate) fn annotate(
+        owner: &WorkloadRef,
+        workload: &ObservedWorkload,
+        value: Option<&str>,
+    ) -> Self {
         const INSTANCES: ResourceType = ResourceType::new(
             "trilby.dev",
             "v1alpha1",

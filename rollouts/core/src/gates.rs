@@ -5,7 +5,7 @@ use trilby_crds::sidecar_rollout::{Baseline, Connection, Step};
 use trilby_diagnostics::Reason;
 
 use crate::{
-    cluster::Pod,
+    cluster::ObservedPod,
     decision::Feedback,
     outcome::{Failure, Outcome},
     replacement::Replacement,
@@ -27,7 +27,7 @@ const MAX_NAMED_LOSSES: usize = 3;
 pub(crate) struct Evidence<'a> {
     replacement: &'a Replacement<'a>,
     /// The sampled new pods. The sample is `None` if the sidecar did not respond.
-    samples: Vec<(&'a Pod, Option<&'a Baseline>)>,
+    samples: Vec<(&'a ObservedPod, Option<&'a Baseline>)>,
 }
 
 impl<'a> Evidence<'a> {
@@ -66,7 +66,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// Fails a pod whose daprd has exited, cannot start, or has another image than was selected.
-    fn pod_failure(&self, pod: &Pod) -> Option<Failure> {
+    fn pod_failure(&self, pod: &ObservedPod) -> Option<Failure> {
         let Replacement { round, restart, .. } = self.replacement;
         let name = &pod.name;
         if let Some(crash) = &pod.crash {

@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use trilby_crds::sidecar_rollout::{Restart, Step};
 
 use crate::{
-    cluster::{Pod, Workload},
+    cluster::{ObservedPod, ObservedWorkload},
     round::Round,
 };
 
@@ -12,9 +12,9 @@ use crate::{
 pub(crate) struct Replacement<'a> {
     pub(crate) round: Round<'a>,
     pub(crate) restart: &'a Restart,
-    pub(crate) workload: &'a Workload,
+    pub(crate) workload: &'a ObservedWorkload,
     /// The pods that were created from the template.
-    pub(crate) pods: Vec<&'a Pod>,
+    pub(crate) pods: Vec<&'a ObservedPod>,
 }
 
 impl Replacement<'_> {

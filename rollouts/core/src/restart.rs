@@ -12,7 +12,7 @@ use trilby_model::NamespacedName;
 
 use crate::{
     attempt::{Attempt, Direction},
-    cluster::{Source, Workload},
+    cluster::{ObservedWorkload, Source},
     decision::{Action, Feedback},
     gates::Evidence,
     outcome::Outcome,
@@ -78,7 +78,7 @@ struct Machine<'a> {
     attempt: &'a Attempt,
     feedback: &'a Feedback,
     restart: &'a Restart,
-    workload: &'a Workload,
+    workload: &'a ObservedWorkload,
 }
 
 // === impl Machine: the transitions ===

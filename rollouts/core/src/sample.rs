@@ -11,7 +11,7 @@ use trilby_diagnostics::prometheus::series;
 use trilby_model::pod::PUBLIC_PORT;
 
 use crate::{
-    cluster::{Cluster, Pod},
+    cluster::{Cluster, ObservedPod},
     json::items,
     printable::printable,
 };
@@ -36,7 +36,7 @@ pub struct SampleRequest {
 
 impl SampleRequest {
     /// Returns `None` if the pod is not ready.
-    pub(crate) fn new(workload: &WorkloadRef, pod: &Pod) -> Option<Self> {
+    pub(crate) fn new(workload: &WorkloadRef, pod: &ObservedPod) -> Option<Self> {
         let ip = pod.ready_since.and(pod.address)?;
         let url = |port, path| format!("http://{}{path}", SocketAddr::new(ip, port));
         Some(Self {

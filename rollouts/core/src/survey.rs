@@ -9,7 +9,7 @@ use trilby_model::rollout::{revision, selected_revision};
 
 use crate::{
     attempt::{Attempt, Direction},
-    cluster::{Namespace, Pod, Workload},
+    cluster::{Namespace, ObservedPod, ObservedWorkload},
     hold::Hold,
     outcome::is_gate_failure,
     round::{Round, selects},
@@ -40,7 +40,7 @@ pub(crate) enum Standing<'a> {
 #[derive(Debug)]
 pub(crate) struct Due<'a> {
     pub(crate) owner: WorkloadRef,
-    pub(crate) workload: &'a Workload,
+    pub(crate) workload: &'a ObservedWorkload,
     pub(crate) cause: Cause,
     /// New value of the revision annotation.
     pub(crate) annotation: String,
@@ -65,7 +65,7 @@ impl Due<'_> {
 
     /// Returns the reason why the restart must wait while the `disrupted` workloads of its
     /// namespace replace their pods.
-    pub(crate) fn wait(&self, round: Round<'_>, disrupted: &[&Workload]) -> Option<Hold> {
+    pub(crate) fn wait(&self, round: Round<'_>, disrupted: &[&ObservedWorkload]) -> Option<Hold> {
         let unrest = self.workload.unrest.as_ref();
         // A rescue cannot wait for the recovery that only the rescue brings.
         if let Some(hold) = unrest.filter(|hold| !self.is_rescue || **hold == Hold::Paused) {
@@ -91,7 +91,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
     /// Returns the standing of each workload that has pods with daprd, ordered by namespace.
     pub(crate) fn all(self) -> Vec<(WorkloadRef, Standing<'a>)> {
         let pods: Vec<_> = self.round.cluster.pods().collect();
-        let mut owners = BTreeMap::<_, Vec<&Pod>>::new();
+        let mut owners = BTreeMap::<_, Vec<&ObservedPod>>::new();
         // The pods of a workload have similar names, so most of them are adjacent.
         for siblings in pods.chunk_by(|left, right| owner_of(*left) == owner_of(*right)) {
             let known = owners.entry(owner_of(siblings[0])).or_default();
@@ -117,7 +117,11 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
     }
 
     /// Returns `None` if another control plane serves the workload.
-    pub(crate) fn standing(self, owner: &WorkloadRef, pods: &[&Pod]) -> Option<Standing<'a>> {
+    pub(crate) fn standing(
+        self,
+        owner: &WorkloadRef,
+        pods: &[&ObservedPod],
+    ) -> Option<Standing<'a>> {
         let namespace = self.round.cluster.namespace(&owner.namespace)?;
         let workload = self.round.cluster.workload(owner);
         if !self.serves(namespace, workload) {
@@ -160,7 +164,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
 
     /// Returns true if this control plane serves a workload. The control plane without a revision
     /// runs the shared instances of all namespaces.
-    fn serves(self, namespace: &Namespace, workload: Option<&Workload>) -> bool {
+    fn serves(self, namespace: &Namespace, workload: Option<&ObservedWorkload>) -> bool {
         let is_instance = workload.is_some_and(|workload| workload.instance.is_some());
         let served_by = if is_instance {
             None
@@ -172,7 +176,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
 
     /// Returns true if `annotation` returns an unready pod from a later image to the default image
     /// or the previous one. Only these images have passed a whole rollout.
-    fn is_rescue(self, annotation: &str, pods: &[&Pod]) -> bool {
+    fn is_rescue(self, annotation: &str, pods: &[&ObservedPod]) -> bool {
         let images = self.round.images;
         let previous = self.attempt.previous_default.as_deref();
         let mut proven = images.default_image().into_iter().chain(previous);
@@ -186,9 +190,9 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
     }
 
     /// Returns true if a pod needs a restart of its workload to get the new image.
-    fn is_outdated(self, pod: &Pod, workload: Option<&Workload>) -> bool {
+    fn is_outdated(self, pod: &ObservedPod, workload: Option<&ObservedWorkload>) -> bool {
         // Another restart would not replace a pod that the last one left on an unreachable node.
-        let is_straggler = |workload: &Workload| {
+        let is_straggler = |workload: &ObservedWorkload| {
             workload.unrest.is_none()
                 && pod.annotation != workload.annotation
                 && self
@@ -201,7 +205,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
     }
 
     /// Returns true if the trust anchors of a pod expire soon, and a new pod would get other ones.
-    fn has_old_anchors(self, pod: &Pod) -> bool {
+    fn has_old_anchors(self, pod: &ObservedPod) -> bool {
         let old = pod.expiring_anchors.as_deref();
         old.is_some_and(|old| self.round.cluster.anchors().is_some_and(|new| old != new))
     }
@@ -209,7 +213,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
     /// Returns the cause and the new annotation of the restart that a workload needs.
     fn restart(
         self,
-        pods: &[&Pod],
+        pods: &[&ObservedPod],
         current: Option<&str>,
         needs_image: bool,
     ) -> Option<(Cause, String)> {
@@ -240,7 +244,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         self,
         owner: &WorkloadRef,
         namespace: &Namespace,
-        workload: &Workload,
+        workload: &ObservedWorkload,
         exclusion: Option<&WorkloadNote>,
     ) -> Option<Hold> {
         let window = match self.window(owner, namespace, workload) {
@@ -269,7 +273,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         self,
         owner: &WorkloadRef,
         namespace: &Namespace,
-        workload: &Workload,
+        workload: &ObservedWorkload,
     ) -> Result<Window, InvalidWindow> {
         let own = match &workload.instance {
             Some(app_id) => self.round.cluster.window_of_app(&owner.namespace, app_id),
@@ -283,7 +287,7 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
 }
 
 /// Returns the namespace, the name and the kind of a pod's workload.
-fn owner_of<'a>((namespace, pod): (&'a str, &'a Pod)) -> (&'a str, &'a str, &'a str) {
+fn owner_of<'a>((namespace, pod): (&'a str, &'a ObservedPod)) -> (&'a str, &'a str, &'a str) {
     (namespace, &pod.owner_name, &pod.owner_kind)
 }
 

@@ -5,7 +5,7 @@ use std::{collections::HashMap, pin::pin, sync::Arc};
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Container, ObjectReference, Pod as PodObject, PodCondition};
+use k8s_openapi::api::core::v1::{Container, ObjectReference, Pod, PodCondition};
 use kube::{Api, Client, Resource as _, ResourceExt as _, api::ListParams};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -14,7 +14,7 @@ use trilby_model::{NamespacedName, pod::ANCHORS_EXPIRING};
 use trilby_sentry_core::{
     ca::KnownRoots,
     images::Image,
-    validator::kubernetes::{Pod, ServiceAccount},
+    validator::kubernetes::{PodIdentity, ServiceAccount},
 };
 
 use super::retry::{Unavailable, with_retries};
@@ -65,7 +65,7 @@ pub struct Pods {
     synced: watch::Sender<bool>,
 }
 
-type CachedPod = (Pod, Option<Sidecar>);
+type CachedPod = (PodIdentity, Option<Sidecar>);
 
 /// Returns the name of a pod that still depends on a lost CA, if there is one. A pod counts if its
 /// sidecar trusts an unexpired root and at least one control plane service is ready.
@@ -83,7 +83,7 @@ pub(crate) async fn dependent_pod(
     if find(services, SERVICES_SELECTOR, is_ready).await?.is_none() {
         return Ok(None);
     }
-    let trusts = |pod: &PodObject| {
+    let trusts = |pod: &Pod| {
         let end =
             roots(pod, &namespaces.own).and_then(|text| KnownRoots::from_pem(text).not_after());
         end.is_some_and(|end| end > now)
@@ -94,9 +94,9 @@ pub(crate) async fn dependent_pod(
 
 /// Returns `namespace/name` of the first pod that matches both `selector` and `predicate`.
 async fn find(
-    pods: Api<PodObject>,
+    pods: Api<Pod>,
     selector: &str,
-    predicate: impl Fn(&PodObject) -> bool,
+    predicate: impl Fn(&Pod) -> bool,
 ) -> Result<Option<String>, kube::Error> {
     let mut pods = pin!(list(
         pods,
@@ -110,17 +110,17 @@ async fn find(
     Ok(None)
 }
 
-fn key(pod: &PodObject) -> NamespacedName {
+fn key(pod: &Pod) -> NamespacedName {
     NamespacedName::new(&pod.namespace().unwrap_or_default(), &pod.name_any())
 }
 
-fn conditions(pod: &PodObject) -> impl Iterator<Item = &PodCondition> {
+fn conditions(pod: &Pod) -> impl Iterator<Item = &PodCondition> {
     let status = pod.status.iter();
     status.flat_map(|status| status.conditions.iter().flatten())
 }
 
 /// Returns true if the pod is ready and not being deleted.
-fn is_ready(pod: &PodObject) -> bool {
+fn is_ready(pod: &Pod) -> bool {
     let is_ready =
         |condition: &PodCondition| condition.type_ == "Ready" && condition.status == "True";
     pod.metadata.deletion_timestamp.is_none() && conditions(pod).any(is_ready)
@@ -129,7 +129,7 @@ fn is_ready(pod: &PodObject) -> bool {
 /// Returns the trust anchors of the pod's sidecar as PEM. Returns `None` if the pod has terminated.
 /// Also returns `None` if the pod uses a control plane outside the namespace `own`, because that
 /// control plane has different roots.
-fn roots<'p>(pod: &'p PodObject, own: &str) -> Option<&'p str> {
+fn roots<'p>(pod: &'p Pod, own: &str) -> Option<&'p str> {
     let status = pod.status.as_ref();
     let phase = status.and_then(|status| status.phase.as_deref());
     if matches!(phase, Some("Succeeded" | "Failed")) {
@@ -151,16 +151,16 @@ fn roots<'p>(pod: &'p PodObject, own: &str) -> Option<&'p str> {
     variable("DAPR_TRUST_ANCHORS")
 }
 
-fn identity(object: &PodObject) -> Pod {
+fn identity(object: &Pod) -> PodIdentity {
     let spec = object.spec.as_ref();
     let account = spec.and_then(|spec| spec.service_account_name.clone());
-    let mut pod = Pod {
+    let mut pod = PodIdentity {
         namespace: object.namespace().unwrap_or_default(),
         name: object.name_any(),
         uid: object.metadata.uid.clone(),
         service_account: account.unwrap_or_default(),
         images: images(object),
-        ..Pod::default()
+        ..PodIdentity::default()
     };
     pod.annotate(object.annotations());
     pod
@@ -168,7 +168,7 @@ fn identity(object: &PodObject) -> Pod {
 
 /// Returns the pod's container images: first the native sidecars, then the regular containers. Each
 /// group is in the order of the pod spec.
-fn images(pod: &PodObject) -> Vec<Image> {
+fn images(pod: &Pod) -> Vec<Image> {
     let (Some(spec), status) = (&pod.spec, pod.status.as_ref()) else {
         return Vec::new();
     };
@@ -207,7 +207,7 @@ impl Pods {
 
     /// Watches pods and updates the cache until the task is cancelled.
     pub async fn run(self: Arc<Self>) {
-        let api = scoped_api::<PodObject>(self.client.clone(), self.namespaces.watched.as_deref());
+        let api = scoped_api::<Pod>(self.client.clone(), self.namespaces.watched.as_deref());
         let pods = Arc::clone(&self);
         let reduce = move |pod| Some(pods.reduce(&pod));
         let params = ListParams::default().labels(INJECTED_LABEL);
@@ -230,7 +230,7 @@ impl Pods {
         &self,
         account: &ServiceAccount,
         name: &str,
-    ) -> Result<Option<Pod>, Unavailable> {
+    ) -> Result<Option<PodIdentity>, Unavailable> {
         self.synced().await;
         let key = NamespacedName::new(&account.namespace, name);
         let known = self.known.read().get(&key).map(|(pod, _)| pod.clone());
@@ -277,7 +277,7 @@ impl Pods {
     }
 
     /// Reduces a pod to its cache key and cache entry.
-    fn reduce(&self, object: &PodObject) -> (NamespacedName, CachedPod) {
+    fn reduce(&self, object: &Pod) -> (NamespacedName, CachedPod) {
         let roots = roots(object, &self.namespaces.own).map(|text| self.intern(text));
         let sidecar = roots.map(|roots| {
             let metadata = &object.metadata;

@@ -28,7 +28,7 @@ pub(crate) use app_service::AppService;
 pub(crate) use mesh::{Membership, Proxy};
 pub(crate) use metadata::Metadata;
 pub(crate) use metrics::Metrics;
-pub use pod::{Container, Pod};
+pub use pod::{Container, PodFacts};
 pub use pod_request::{PodEndpoint, PodRequest, PodResponse};
 pub(crate) use probes::ProbeResult;
 pub use service::Service;
@@ -36,7 +36,7 @@ pub(crate) use service::{
     INJECTOR, OPERATOR, PLACEMENT, REQUIRED_SERVICES, SCHEDULER, SENTRY, SHARED_INSTANCES,
 };
 pub use source::FactSource;
-pub use workload::Workload;
+pub use workload::WorkloadFacts;
 
 /// How completely the objects of one kind (a [`FactSource`]) have been read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,9 +69,9 @@ pub struct Facts {
     pub(crate) coverage: BTreeMap<FactSource, Coverage>,
     /// The pods, by key. B-tree nodes stay half empty when keys are inserted in order. Boxing each
     /// pod keeps the empty slots small.
-    pub(crate) pods: BTreeMap<ObjectKey, Box<Pod>>,
+    pub(crate) pods: BTreeMap<ObjectKey, Box<PodFacts>>,
     /// The workloads of apps. Control plane workloads are in `others`.
-    pub(crate) workloads: BTreeMap<ObjectKey, Workload>,
+    pub(crate) workloads: BTreeMap<ObjectKey, WorkloadFacts>,
     pub(crate) resources: BTreeMap<ObjectKey, Resource>,
     pub(crate) app_services: BTreeMap<ObjectKey, AppService>,
     /// All other objects, as JSON. There are few such objects, so most are stored with all their
@@ -192,11 +192,11 @@ impl Facts {
             }
             FactSource::Pods if object["status"].is_null() => {
                 // A pod without a status comes from a manifest file, so treat it as a workload.
-                replace(&mut self.workloads, key, Workload::read(key, object));
+                replace(&mut self.workloads, key, WorkloadFacts::read(key, object));
             }
             FactSource::Pods => {
                 let pod = serde_json::from_value(object).ok();
-                let pod = pod.and_then(|pod| Pod::read(key, &pod));
+                let pod = pod.and_then(|pod| PodFacts::read(key, &pod));
                 if pod.as_ref().is_none_or(|pod| !pod.is_ready()) {
                     self.probes.remove(key);
                 }
@@ -207,7 +207,7 @@ impl Facts {
                 replace(&mut self.resources, key, Resource::new(kind, object));
             }
             _ if source.has_templates() && Service::read(key, &object).is_none() => {
-                replace(&mut self.workloads, key, Workload::read(key, object));
+                replace(&mut self.workloads, key, WorkloadFacts::read(key, object));
             }
             _ => replace(&mut self.others, key, Some(object)),
         }

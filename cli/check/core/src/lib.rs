@@ -17,7 +17,8 @@ mod report;
 mod vulnerabilities;
 
 pub use facts::{
-    Container, FactSource, Facts, Pod, PodEndpoint, PodRequest, PodResponse, Service, Workload,
+    Container, FactSource, Facts, PodEndpoint, PodFacts, PodRequest, PodResponse, Service,
+    WorkloadFacts,
 };
 pub use finding::{FileLocation, Finding};
 pub use report::{Ignored, Overview, Report, UnreadSource, check};

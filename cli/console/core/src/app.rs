@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use trilby_check_core::{Finding, ObjectKey, Pod};
+use trilby_check_core::{Finding, ObjectKey, PodFacts};
 use trilby_model::{Kind, Release};
 use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::ca::KnownRoots;
@@ -22,7 +22,7 @@ pub(crate) struct App<'a> {
     pub(crate) workloads: BTreeSet<&'a ObjectKey>,
     /// Names of the Configuration resources that the workloads refer to.
     pub(crate) configurations: Vec<&'a str>,
-    pub(crate) pods: Vec<(&'a ObjectKey, &'a Pod)>,
+    pub(crate) pods: Vec<(&'a ObjectKey, &'a PodFacts)>,
     /// The app's findings, most severe first.
     pub(crate) findings: Vec<&'a Finding>,
     /// True if a resource that the app uses has a critical finding.

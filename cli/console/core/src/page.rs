@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
-use trilby_check_core::{ObjectKey, Pod};
+use trilby_check_core::{ObjectKey, PodFacts};
 use trilby_diagnostics::Reason;
 use trilby_model::Kind;
 
@@ -296,7 +296,7 @@ impl Tab {
     }
 
     /// Returns the requests that this tab sends to one of the app's pods.
-    fn requests(self, view: View<'_>, key: &ObjectKey, pod: &Pod) -> Vec<PodRequest> {
+    fn requests(self, view: View<'_>, key: &ObjectKey, pod: &PodFacts) -> Vec<PodRequest> {
         let endpoint = match self {
             Self::Summary | Self::Calls => Vec::new(),
             Self::Logs if !view.allows(Permission::Logs, &key.namespace) => Vec::new(),

@@ -6,7 +6,8 @@ mod apps;
 use std::collections::{BTreeMap, BTreeSet};
 
 use trilby_check_core::{
-    Facts, Finding, Ignored, ObjectKey, Pod, PodRequest, Report, Service, UnreadSource, Workload,
+    Facts, Finding, Ignored, ObjectKey, PodFacts, PodRequest, Report, Service, UnreadSource,
+    WorkloadFacts,
 };
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
@@ -142,7 +143,7 @@ impl<'a> View<'a> {
     }
 
     /// Returns the endpoint at which a pod's sidecar serves its metrics.
-    pub(crate) fn metrics_endpoint(self, pod: &Pod) -> PodEndpoint {
+    pub(crate) fn metrics_endpoint(self, pod: &PodFacts) -> PodEndpoint {
         PodEndpoint::Metrics(self.port(&pod.owner, "dapr.io/metrics-port"))
     }
 
@@ -198,11 +199,11 @@ impl<'a> View<'a> {
         self.now
     }
 
-    pub(crate) fn pods(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Pod)> {
+    pub(crate) fn pods(self) -> impl Iterator<Item = (&'a ObjectKey, &'a PodFacts)> {
         self.facts.pods().filter(move |(key, _)| self.shows(key))
     }
 
-    pub(crate) fn workloads(self) -> impl Iterator<Item = (&'a ObjectKey, &'a Workload)> {
+    pub(crate) fn workloads(self) -> impl Iterator<Item = (&'a ObjectKey, &'a WorkloadFacts)> {
         self.facts
             .workloads()
             .filter(move |(key, _)| self.shows(key))
@@ -260,7 +261,7 @@ impl<'a> View<'a> {
             .filter(move |service| self.shows(service.key))
     }
 
-    pub(crate) fn pods_of(self, service: Service<'a>) -> Vec<(&'a ObjectKey, &'a Pod)> {
+    pub(crate) fn pods_of(self, service: Service<'a>) -> Vec<(&'a ObjectKey, &'a PodFacts)> {
         self.facts.pods_of(service).collect()
     }
 

@@ -14,12 +14,8 @@ fn event(reason: &str, message: &str, name: &str) -> Event {
     serde_json::from_value(event).unwrap()
 }
 
-fn workload(kind: Kind) -> Workload {
-    Workload {
-        kind,
-        namespace: "shop".into(),
-        name: "web".into(),
-    }
+fn workload(kind: Kind) -> Suspect {
+    Suspect(ObjectKey::typed(kind, "shop", "web"))
 }
 
 #[rstest]

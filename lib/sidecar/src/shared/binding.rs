@@ -14,14 +14,14 @@ use crate::{
     defaults::SettingSources,
     operations::Operations,
     options::{Options, PROTOCOL, SHORT_DELAY, from_secret, plain},
-    pod::Pod,
+    pod::AdmissionPod,
     shutdown::{self, Daprd},
 };
 
 /// A pod to bind to a shared instance. The instance may not exist yet.
 #[derive(Debug)]
 pub struct Binding {
-    pod: Pod,
+    pod: AdmissionPod,
     namespace: String,
     names: Names,
     mode: Mode,
@@ -35,7 +35,7 @@ pub struct Binding {
 
 impl Binding {
     pub(crate) fn new(
-        pod: Pod,
+        pod: AdmissionPod,
         namespace: &str,
         names: Names,
         mode: Mode,

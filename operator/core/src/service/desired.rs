@@ -10,7 +10,7 @@ use trilby_model::{
     shared::SIDECAR_INJECTED,
 };
 
-use super::workload::Workload;
+use super::workload::ServiceWorkload;
 
 /// Maximum number of owner references on a Service. Knative keeps a Deployment for each revision,
 /// so an app can have hundreds of workloads. Another workload replaces a deleted owner.
@@ -19,9 +19,9 @@ pub(super) const MAX_OWNERS: usize = 16;
 /// The workloads in sidecar mode that have the same namespace and app ID.
 pub(super) struct App<'a> {
     /// The workload that controls the Service and determines its ports and annotations.
-    pub(super) primary: &'a Workload,
+    pub(super) primary: &'a ServiceWorkload,
     /// The other workloads, newest first.
-    pub(super) others: Vec<&'a Workload>,
+    pub(super) others: Vec<&'a ServiceWorkload>,
 }
 
 impl App<'_> {
@@ -67,7 +67,7 @@ impl App<'_> {
 
     /// Returns each workload that calls to the app may miss or fail on, with the reason and the
     /// remedy.
-    pub(super) fn problems(&self) -> impl Iterator<Item = (&Workload, &'static str)> {
+    pub(super) fn problems(&self) -> impl Iterator<Item = (&ServiceWorkload, &'static str)> {
         let selector = self.primary.spec.as_ref().map(|spec| self.selector(spec));
         self.others.iter().filter_map(move |&other| {
             let problem = if self.is_worker(other) {
@@ -80,14 +80,15 @@ impl App<'_> {
     }
 
     /// Returns true if `other` uses the app ID but cannot receive calls, while the primary can.
-    fn is_worker(&self, other: &Workload) -> bool {
+    fn is_worker(&self, other: &ServiceWorkload) -> bool {
         self.primary.has_app_port() && !other.has_app_port()
     }
 
     /// Returns the reason and the remedy if one Service cannot serve both `other` and the primary
     /// workload.
-    fn incompatibility(&self, other: &Workload) -> Option<&'static str> {
-        let port = |workload: &Workload| workload.spec.as_ref().map(WorkloadSpec::internal_port);
+    fn incompatibility(&self, other: &ServiceWorkload) -> Option<&'static str> {
+        let port =
+            |workload: &ServiceWorkload| workload.spec.as_ref().map(WorkloadSpec::internal_port);
         if !self.primary.has_sidecar_labels || !other.has_sidecar_labels {
             return Some(
                 "a pod template with its own daprd container lacks the injector's labels; add the \

@@ -13,7 +13,7 @@ use trilby_model::{
 
 use super::desired::App;
 use super::managed_fields::applied_fields;
-use super::workload::{Workload, WorkloadKind};
+use super::workload::{ServiceWorkload, WorkloadKind};
 
 /// The action to take on a Service.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,7 +49,7 @@ pub struct ServiceIndex {
     mtls: bool,
     modes: Modes,
     /// Workloads by UID.
-    workloads: BTreeMap<String, Workload>,
+    workloads: BTreeMap<String, ServiceWorkload>,
     /// The possible owners of each Service. Each pair holds a Service key and the UID of a workload
     /// whose app ID maps to that Service.
     candidates: BTreeSet<(NamespacedName, String)>,
@@ -133,7 +133,7 @@ impl ServiceIndex {
     pub fn reset_workloads(
         &mut self,
         kind: WorkloadKind,
-        workloads: Vec<Workload>,
+        workloads: Vec<ServiceWorkload>,
     ) -> BTreeSet<NamespacedName> {
         let before = self
             .workloads
@@ -150,7 +150,7 @@ impl ServiceIndex {
     }
 
     /// Adds or replaces a workload. Returns the keys of the affected Services.
-    pub fn apply_workload(&mut self, workload: Workload) -> BTreeSet<NamespacedName> {
+    pub fn apply_workload(&mut self, workload: ServiceWorkload) -> BTreeSet<NamespacedName> {
         let uid = workload.uid();
         let was_updating = self
             .workloads
@@ -165,7 +165,7 @@ impl ServiceIndex {
         keys
     }
 
-    fn insert_workload(&mut self, workload: Workload) {
+    fn insert_workload(&mut self, workload: ServiceWorkload) {
         let uid = workload.uid().to_owned();
         let key = workload.service_key();
         self.candidates.extend(key.map(|key| (key, uid.clone())));
@@ -173,7 +173,7 @@ impl ServiceIndex {
     }
 
     /// Returns the keys of the Services that list the workload as an owner.
-    fn owned_by(&self, workload: &Workload) -> impl Iterator<Item = &NamespacedName> {
+    fn owned_by(&self, workload: &ServiceWorkload) -> impl Iterator<Item = &NamespacedName> {
         let first = NamespacedName::new(&workload.namespace, "");
         self.services
             .range(first..)
@@ -258,11 +258,11 @@ impl ServiceIndex {
     /// over the Service's name.
     fn plan_unneeded(&self, key: &NamespacedName, existing: &Service) -> ServicePlan {
         let metadata = &existing.metadata;
-        let owners: Vec<&Workload> = owner_uids(existing)
+        let owners: Vec<&ServiceWorkload> = owner_uids(existing)
             .filter_map(|uid| self.workloads.get(uid))
             .filter(|owner| *owner.namespace == *key.namespace)
             .collect();
-        let is_finished = |owner: &&Workload| {
+        let is_finished = |owner: &&ServiceWorkload| {
             !owner.may_have_old_pods
                 || (self.uses_shared_instance(owner) && owner.service_key().as_ref() == Some(key))
         };
@@ -280,7 +280,7 @@ impl ServiceIndex {
     /// if there is any. Among those, the Service's current controller comes first, then the oldest.
     fn app(&self, key: &NamespacedName) -> Option<App<'_>> {
         let controller = self.services.get(key).and_then(controller);
-        let mut others: Vec<&Workload> = self.candidates(key).collect();
+        let mut others: Vec<&ServiceWorkload> = self.candidates(key).collect();
         others.sort_by_key(|&workload| {
             let is_other = Some(workload.uid()) != controller;
             Reverse((
@@ -296,7 +296,7 @@ impl ServiceIndex {
 
     /// Returns the workloads that need the Service. Workloads that use a shared instance are
     /// excluded, because the shared instance controller creates their Service.
-    fn candidates(&self, key: &NamespacedName) -> impl Iterator<Item = &Workload> {
+    fn candidates(&self, key: &NamespacedName) -> impl Iterator<Item = &ServiceWorkload> {
         let uids = self.candidates.range((key.clone(), String::new())..);
         uids.take_while(move |(other, _)| other == key)
             .filter_map(|(_, uid)| self.workloads.get(uid))
@@ -305,7 +305,7 @@ impl ServiceIndex {
 
     /// Returns false if the workload's mode is unknown or shared instances are disabled. The
     /// injector then rejects the new pods, so the old pods keep serving with their sidecars.
-    fn uses_shared_instance(&self, workload: &Workload) -> bool {
+    fn uses_shared_instance(&self, workload: &ServiceWorkload) -> bool {
         let mode = self.modes.of(&workload.namespace, workload.mode.as_deref());
         self.modes.has_cluster_default() && mode.is_ok_and(|mode| mode != Mode::Sidecar)
     }
@@ -325,7 +325,7 @@ impl ServiceIndex {
             return Vec::new();
         };
         let OwnerReference { kind, name, .. } = &app.primary.reference;
-        let warning = |(other, problem): (&Workload, &str)| ServiceWarning {
+        let warning = |(other, problem): (&ServiceWorkload, &str)| ServiceWarning {
             workload: other.reference.clone(),
             reason: Reason::ServiceNotShared,
             message: format!(
@@ -349,7 +349,7 @@ impl ServiceIndex {
     }
 
     fn warn_all(&self, key: &NamespacedName, reason: Reason, message: &str) -> Vec<ServiceWarning> {
-        let warning = |workload: &Workload| ServiceWarning {
+        let warning = |workload: &ServiceWorkload| ServiceWarning {
             workload: workload.reference.clone(),
             reason,
             message: message.to_owned(),

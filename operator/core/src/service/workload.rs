@@ -26,7 +26,7 @@ pub enum WorkloadKind {
 
 /// A workload, reduced to the fields that determine its Service.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Workload {
+pub struct ServiceWorkload {
     pub(super) kind: WorkloadKind,
     pub(super) namespace: Box<str>,
     /// The owner reference that makes this workload the controller of the Service.
@@ -61,9 +61,9 @@ impl WorkloadKind {
     }
 }
 
-// === impl Workload ===
+// === impl ServiceWorkload ===
 
-impl Workload {
+impl ServiceWorkload {
     /// Parses a workload. Returns `None` if it has no name, namespace or UID.
     pub fn read(kind: WorkloadKind, object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];

@@ -9,7 +9,7 @@ use kube_core::{Selector, SelectorExt};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::Workload;
+use super::ObservedWorkload;
 use crate::json::count;
 
 #[derive(Debug, PartialEq)]
@@ -36,7 +36,7 @@ impl Budget {
     }
 
     /// Returns true if a restart of the workload removes pods that the budget protects.
-    pub(crate) fn covers(&self, workload: &Workload) -> bool {
+    pub(crate) fn covers(&self, workload: &ObservedWorkload) -> bool {
         workload.max_unavailable > 0 && self.selector.matches(&workload.labels)
     }
 
@@ -45,7 +45,10 @@ impl Budget {
     }
 
     /// Returns true if these workloads may restart at the same time.
-    pub(crate) fn allows<'a>(&self, workloads: impl IntoIterator<Item = &'a Workload>) -> bool {
+    pub(crate) fn allows<'a>(
+        &self,
+        workloads: impl IntoIterator<Item = &'a ObservedWorkload>,
+    ) -> bool {
         let whole = self.capacity.unwrap_or_default().max(1);
         let covered = workloads
             .into_iter()

@@ -22,7 +22,7 @@ const NORMAL_WAITS: [&str; 3] = ["ContainerCreating", "PodInitializing", "CrashL
 
 /// A pod whose daprd comes from Trilby or Dapr, and that is neither terminating nor finished.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Pod {
+pub(crate) struct ObservedPod {
     pub(crate) name: SmolStr,
     /// Kind of the pod's workload, such as `Deployment`. `Pod` if the pod has no controller.
     pub(crate) owner_kind: SmolStr,
@@ -46,7 +46,7 @@ pub(crate) struct Pod {
     pub(crate) own_problem: Option<Box<str>>,
 }
 
-impl Pod {
+impl ObservedPod {
     pub(super) fn read(pod: &Value) -> Option<Self> {
         let metadata = &pod["metadata"];
         let status = &pod["status"];

@@ -26,7 +26,7 @@ const ROLLOUT_CONTROLLER: &str = "rollouts";
 
 /// A workload that uses Dapr or belongs to a control plane.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Workload {
+pub(crate) struct ObservedWorkload {
     pub(crate) source: Source,
     pub(crate) uid: SmolStr,
     /// Name of the `SharedInstance` that controls the workload, if any.
@@ -57,7 +57,7 @@ pub(crate) struct Workload {
     pub(crate) unrest: Option<Hold>,
 }
 
-impl Workload {
+impl ObservedWorkload {
     pub(super) fn read(source: Source, workload: &Value) -> Option<Self> {
         let metadata = &workload["metadata"];
         let spec = &workload["spec"];

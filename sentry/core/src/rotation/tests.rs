@@ -11,7 +11,7 @@ use trilby_identity_core::{TrustDomain, Workload};
 use zeroize::Zeroizing;
 
 use super::*;
-use crate::ca::KnownRoots;
+use crate::ca::{ExpiryStage, KnownRoots, STATE_KEY, State};
 use crate::reconcile::{Inputs, Names, Observed, ObservedCluster, Plan, plan};
 use crate::{
     Bundle, Ca, CaConfig, CertificateSpec, Parts, PublicKey, Validity, generate::Profile, pem,

@@ -48,7 +48,7 @@ pub struct ServiceAccount {
 
 /// The fields of a pod that determine its identity.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Pod {
+pub struct PodIdentity {
     /// Namespace of the pod.
     pub namespace: String,
     /// Name of the pod.
@@ -161,7 +161,7 @@ fn claims(token: &str) -> Option<Claims> {
 pub fn authorize(
     caller: &SigningCaller<'_>,
     account: &ServiceAccount,
-    pod: &Pod,
+    pod: &PodIdentity,
     control_plane: &ControlPlane,
 ) -> Result<TrustDomainSource> {
     let namespace = caller.namespace;
@@ -193,7 +193,7 @@ pub fn authorize(
     }
 }
 
-fn expected_id(pod: &Pod, control_plane: &ControlPlane) -> Result<String> {
+fn expected_id(pod: &PodIdentity, control_plane: &ControlPlane) -> Result<String> {
     let Some(service) = &pod.control_plane else {
         return Ok(pod.app_id.clone().unwrap_or_else(|| pod.name.clone()));
     };
@@ -219,9 +219,9 @@ pub fn configured_trust_domain(name: &str) -> Result<TrustDomain> {
     domain.map_err(|error| Error::ConfiguredTrustDomain(name.to_owned(), error))
 }
 
-// === impl Pod ===
+// === impl PodIdentity ===
 
-impl Pod {
+impl PodIdentity {
     /// Copies the annotations that determine the pod's identity.
     pub fn annotate(&mut self, annotations: &BTreeMap<String, String>) {
         self.control_plane = annotations.get(CONTROL_PLANE).cloned();

@@ -10,7 +10,7 @@ use trilby_sentry_core::{
     validator::{
         insecure,
         kubernetes::{
-            ControlPlane, Pod, ServiceAccount, TrustDomainSource, authorize,
+            ControlPlane, PodIdentity, ServiceAccount, TrustDomainSource, authorize,
             configured_trust_domain, pod_name, service_account,
         },
     },
@@ -27,12 +27,12 @@ fn account(namespace: &str) -> ServiceAccount {
 }
 
 /// Returns a pod with the given annotations, each prefixed with `dapr.io/`.
-fn pod(namespace: &str, annotations: &[(&str, &str)]) -> Pod {
-    let mut pod = Pod {
+fn pod(namespace: &str, annotations: &[(&str, &str)]) -> PodIdentity {
+    let mut pod = PodIdentity {
         namespace: namespace.to_owned(),
         name: "pod-1".to_owned(),
         service_account: "sa".to_owned(),
-        ..Pod::default()
+        ..PodIdentity::default()
     };
     let annotations = annotations.iter();
     let annotations =
@@ -43,7 +43,12 @@ fn pod(namespace: &str, annotations: &[(&str, &str)]) -> Pod {
 
 /// Authorizes the pod for `app_id`. Returns the pod's trust domain, or the Configuration that
 /// defines the trust domain.
-fn decide(app_id: &str, namespace: &str, account: &ServiceAccount, pod: &Pod) -> Result<String> {
+fn decide(
+    app_id: &str,
+    namespace: &str,
+    account: &ServiceAccount,
+    pod: &PodIdentity,
+) -> Result<String> {
     let own = ControlPlane {
         namespace: "dapr-system".to_owned(),
         trust_domain: TrustDomain::new("cluster.local").unwrap(),

@@ -5,7 +5,7 @@ use trilby_diagnostics::Reason::{
 };
 use trilby_sidecar::Listener;
 
-use crate::facts::{Container, Pod};
+use crate::facts::{Container, PodFacts};
 
 /// The name of the built-in secret store in daprd's errors.
 const BUILT_IN_STORE: &str = " kubernetes (secretstores.kubernetes";
@@ -20,7 +20,7 @@ pub(super) struct Conflict {
 }
 
 /// Returns the conflict that explains why `daprd` exits with `error`.
-pub(super) fn of_crash(pod: &Pod, daprd: &Container, error: &str) -> Option<Conflict> {
+pub(super) fn of_crash(pod: &PodFacts, daprd: &Container, error: &str) -> Option<Conflict> {
     if error.contains(BUILT_IN_STORE) {
         return Some(Conflict {
             reason: ServiceAccountTokenMissing,
@@ -46,12 +46,12 @@ pub(super) fn of_crash(pod: &Pod, daprd: &Container, error: &str) -> Option<Conf
 }
 
 /// Returns the conflict that explains why daprd runs but does not become ready.
-pub(super) fn of_wait(pod: &Pod) -> Option<Conflict> {
+pub(super) fn of_wait(pod: &PodFacts) -> Option<Conflict> {
     // If daprd binds a contested port first, the other container fails instead.
     node_dns(pod).or_else(|| pod.failure_cause().and_then(|_| declared_port(pod)))
 }
 
-fn node_dns(pod: &Pod) -> Option<Conflict> {
+fn node_dns(pod: &PodFacts) -> Option<Conflict> {
     pod.node_dns.map(|dns| Conflict {
         reason: ClusterDnsMissing,
         problem: dns.problem().to_owned(),
@@ -59,7 +59,7 @@ fn node_dns(pod: &Pod) -> Option<Conflict> {
     })
 }
 
-fn declared_port(pod: &Pod) -> Option<Conflict> {
+fn declared_port(pod: &PodFacts) -> Option<Conflict> {
     let mut listeners = pod.listeners.iter().copied();
     listeners
         .find(|listener| pod.ports.contains(&listener.port))

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use trilby_diagnostics::Reason::{self, DatabaseNotDurable, DatabaseUnavailable, SchedulerPaused};
 
-use crate::facts::{Pod, SCHEDULER};
+use crate::facts::{PodFacts, SCHEDULER};
 use crate::finding::Findings;
 use crate::{FactSource, Facts, ObjectKey};
 
@@ -40,7 +40,7 @@ pub(super) fn database(facts: &Facts, findings: &mut Findings) {
 fn latest_warning<'a>(
     facts: &'a Facts,
     key: &ObjectKey,
-    pod: &Pod,
+    pod: &PodFacts,
     reason: Reason,
 ) -> Option<(Timestamp, &'a str)> {
     let mut containers = pod.containers.iter();

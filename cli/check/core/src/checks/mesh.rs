@@ -10,7 +10,7 @@ use trilby_diagnostics::Reason::{
 use trilby_model::mesh::Mesh;
 
 use crate::Facts;
-use crate::facts::{Membership, Pod, Proxy, SHARED_INSTANCES};
+use crate::facts::{Membership, PodFacts, Proxy, SHARED_INSTANCES};
 use crate::finding::Findings;
 
 /// Reports each conflict once for each workload.
@@ -62,7 +62,7 @@ pub(super) fn conflicts(facts: &Facts, findings: &mut Findings) {
 }
 
 /// Returns the reason and a description of each conflict between a proxy and the rest of its pod.
-fn proxy_conflicts(pod: &Pod, proxy: &Proxy) -> impl Iterator<Item = (Reason, &'static str)> {
+fn proxy_conflicts(pod: &PodFacts, proxy: &Proxy) -> impl Iterator<Item = (Reason, &'static str)> {
     let conflicts = [
         (
             proxy.waits_for_daprd,
@@ -90,7 +90,7 @@ fn proxy_conflicts(pod: &Pod, proxy: &Proxy) -> impl Iterator<Item = (Reason, &'
 }
 
 /// Returns true if the proxy is running and all app containers have exited.
-fn only_sidecars_run(pod: &Pod, proxy: &Proxy) -> bool {
+fn only_sidecars_run(pod: &PodFacts, proxy: &Proxy) -> bool {
     pod.containers
         .iter()
         .all(|container| match &*container.name {

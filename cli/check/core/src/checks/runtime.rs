@@ -14,7 +14,7 @@ use trilby_operator_core::status::is_actor_store;
 use super::subscriptions::{Topics, topics};
 use crate::facts::{Metadata, Metrics, ProbeResult};
 use crate::finding::Findings;
-use crate::{Facts, ObjectKey, Pod, Service};
+use crate::{Facts, ObjectKey, PodFacts, Service};
 
 /// Size threshold for reporting a large actor table, in KiB. Sidecars accept tables of up to 4 MiB,
 /// which is the default gRPC message limit.
@@ -46,7 +46,7 @@ pub(super) fn sidecars(facts: &Facts, findings: &mut Findings) {
 
 fn not_loaded(
     facts: &Facts,
-    (key, pod): (&ObjectKey, &Pod),
+    (key, pod): (&ObjectKey, &PodFacts),
     metadata: &Metadata,
     explained: &BTreeSet<ObjectKey>,
     findings: &mut Findings,
@@ -72,7 +72,7 @@ fn not_loaded(
     }
 }
 
-fn actor_store(facts: &Facts, pod: &Pod, metadata: &Metadata, findings: &mut Findings) {
+fn actor_store(facts: &Facts, pod: &PodFacts, metadata: &Metadata, findings: &mut Findings) {
     let app = pod.app_id.as_deref().unwrap_or_default();
     let mut components = facts.components_in(&pod.owner.namespace);
     if metadata.has_actors
@@ -86,7 +86,7 @@ fn actor_store(facts: &Facts, pod: &Pod, metadata: &Metadata, findings: &mut Fin
 fn subscriptions(
     facts: &Facts,
     declared: &Topics<'_>,
-    pod: &Pod,
+    pod: &PodFacts,
     metadata: &Metadata,
     findings: &mut Findings,
 ) {

@@ -19,7 +19,7 @@ use super::sidecars::{injected_releases, releases};
 use crate::facts::PLACEMENT;
 use crate::finding::Findings;
 use crate::vulnerabilities::has_writable_metadata;
-use crate::{FactSource, Facts, ObjectKey, Workload};
+use crate::{FactSource, Facts, ObjectKey, WorkloadFacts};
 
 pub(super) fn settings(facts: &Facts, findings: &mut Findings) {
     for (key, workload, defaults) in facts.with_defaults() {
@@ -97,7 +97,7 @@ pub(super) fn secrets(facts: &Facts, findings: &mut Findings) {
     let components = facts.specs(Kind::Component);
     for (key, _) in components.filter(|(_, spec)| is_secret_store(spec)) {
         let store = &facts.resources[key];
-        let sees = |app: &Workload| store.is_visible_to(app.app_id().unwrap_or_default());
+        let sees = |app: &WorkloadFacts| store.is_visible_to(app.app_id().unwrap_or_default());
         let neighbors = apps
             .iter()
             .filter(|(app, ..)| app.namespace == key.namespace);

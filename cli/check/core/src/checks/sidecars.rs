@@ -15,7 +15,7 @@ use trilby_model::Release;
 use trilby_operator_core::termination::component_names;
 
 use super::conflicts::{self, Conflict};
-use crate::facts::{Container, INJECTOR, Pod};
+use crate::facts::{Container, INJECTOR, PodFacts};
 use crate::finding::Findings;
 use crate::{Facts, ObjectKey};
 
@@ -26,7 +26,7 @@ const STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(2);
 /// problem share one finding.
 pub(super) fn pods(facts: &Facts, findings: &mut Findings) {
     let mut all = BTreeMap::<_, usize>::new();
-    let mut faulty = BTreeMap::<_, (usize, String, &Pod, Option<&str>)>::new();
+    let mut faulty = BTreeMap::<_, (usize, String, &PodFacts, Option<&str>)>::new();
     for pod in facts.pods.values().filter(|pod| pod.service.is_none()) {
         *all.entry(&pod.owner).or_default() += 1;
         let conflict = conflict(facts, pod);
@@ -65,7 +65,7 @@ pub(super) fn pods(facts: &Facts, findings: &mut Findings) {
 ///
 /// If the Component has changed since the crash, the remedy is to restart the pod. Without a manual
 /// restart, the kubelet may wait up to five minutes before it restarts the container.
-fn component_remedy(facts: &Facts, component: &ObjectKey, pod: &Pod) -> String {
+fn component_remedy(facts: &Facts, component: &ObjectKey, pod: &PodFacts) -> String {
     let failed = pod
         .sidecar()
         .and_then(|daprd| daprd.last_failure.as_ref()?.at);
@@ -87,7 +87,7 @@ fn failed_component(facts: &Facts, owner: &ObjectKey, error: &str) -> Option<Obj
 }
 
 /// Returns a remedy that is more specific than the default remedy of `reason`, if there is one.
-fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<String> {
+fn remedy(facts: &Facts, reason: Reason, pod: &PodFacts, detail: &str) -> Option<String> {
     let owner = &pod.owner;
     match reason {
         SecretNotFound | SecretKeyNotFound => Some(
@@ -135,7 +135,7 @@ fn remedy(facts: &Facts, reason: Reason, pod: &Pod, detail: &str) -> Option<Stri
 }
 
 /// Returns the conflict with the pod's spec that explains a crashing or unready sidecar.
-fn conflict(facts: &Facts, pod: &Pod) -> Option<Conflict> {
+fn conflict(facts: &Facts, pod: &PodFacts) -> Option<Conflict> {
     let daprd = pod.sidecar()?;
     match daprd.failure_cause() {
         Some(error) => conflicts::of_crash(pod, daprd, error),
@@ -144,7 +144,7 @@ fn conflict(facts: &Facts, pod: &Pod) -> Option<Conflict> {
     }
 }
 
-fn conflict_detail(pod: &Pod, conflict: &Conflict) -> String {
+fn conflict_detail(pod: &PodFacts, conflict: &Conflict) -> String {
     let error = pod.sidecar().and_then(Container::failure_cause);
     match error.or_else(|| pod.failure_cause()) {
         Some(error) => format!(
@@ -162,7 +162,7 @@ fn is_late(facts: &Facts, daprd: &Container) -> bool {
 }
 
 /// Returns the most severe problem of a pod, and a detail to append to the message.
-fn fault(facts: &Facts, pod: &Pod) -> Option<(Reason, String)> {
+fn fault(facts: &Facts, pod: &PodFacts) -> Option<(Reason, String)> {
     let Some(daprd) = pod.sidecar() else {
         return pod.lacks_sidecar.then(|| (SidecarMissing, String::new()));
     };
@@ -201,7 +201,7 @@ fn without_repeats(failure_cause: &str) -> &str {
     innermost.map_or(failure_cause, |(_, rest)| rest)
 }
 
-fn app_port(pod: &Pod, port: &str) -> String {
+fn app_port(pod: &PodFacts, port: &str) -> String {
     if let Some(failure_cause) = pod.failure_cause() {
         return format!(": the app is not running: {failure_cause}");
     }
@@ -215,7 +215,7 @@ fn app_port(pod: &Pod, port: &str) -> String {
     )
 }
 
-fn only_daprd_is_running(pod: &Pod, daprd: &Container) -> bool {
+fn only_daprd_is_running(pod: &PodFacts, daprd: &Container) -> bool {
     let mut apps = pod
         .containers
         .iter()

@@ -21,7 +21,7 @@ use trilby_operator_core::{resource::Resource, service::ServiceIndex};
 use crate::exceptions::IGNORE;
 use crate::facts::{AppService, OPERATOR};
 use crate::finding::Findings;
-use crate::{FactSource, Facts, ObjectKey, Pod};
+use crate::{FactSource, Facts, ObjectKey, PodFacts};
 
 /// Default time that daprd allows for in-flight calls at shutdown, in seconds (Dapr:
 /// `cmd/daprd/options`).
@@ -223,7 +223,7 @@ pub(super) fn unreachable_apps(facts: &Facts, findings: &mut Findings) {
 /// Returns the ready pods that can serve calls through a sidecar, by namespace and app ID. Omits
 /// the pods that get no Service: those of Jobs, those without a workload, and those whose name is
 /// their app ID.
-fn invocable_pods(facts: &Facts) -> BTreeMap<(&str, &str), Vec<&Pod>> {
+fn invocable_pods(facts: &Facts) -> BTreeMap<(&str, &str), Vec<&PodFacts>> {
     let mut apps = BTreeMap::<_, Vec<_>>::new();
     for (key, pod) in facts.pods() {
         let is_serving = pod.sidecar().is_some() && pod.app_port.is_some() && pod.is_ready();

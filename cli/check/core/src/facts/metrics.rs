@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use trilby_diagnostics::prometheus::series;
 
-use crate::Pod;
+use crate::PodFacts;
 
 /// How often the number of rejected certificate requests is sampled. A rejection counts as recent
 /// for one to two sampling intervals.
@@ -24,7 +24,7 @@ pub(crate) struct Metrics {
 impl Metrics {
     /// Parses the first metrics scrape of a pod. Rejected certificate requests are counted from the
     /// start of the container.
-    pub(super) fn first(text: &str, pod: &Pod) -> Self {
+    pub(super) fn first(text: &str, pod: &PodFacts) -> Self {
         let mut starts = pod
             .containers
             .iter()

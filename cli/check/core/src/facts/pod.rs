@@ -38,7 +38,7 @@ const OWNER_KINDS: [&str; 6] = [
 /// A pod that is expected to run and is related to Dapr. The pod has a sidecar, should have one, or
 /// belongs to the control plane.
 #[derive(Debug)]
-pub struct Pod {
+pub struct PodFacts {
     /// The workload that created the pod, such as a Deployment (not its `ReplicaSet`). If no
     /// built-in workload owns the pod, this is the pod's own key.
     pub owner: ObjectKey,
@@ -102,9 +102,9 @@ pub struct Container {
     pub last_failure: Option<Box<Failure>>,
 }
 
-// === impl Pod ===
+// === impl PodFacts ===
 
-impl Pod {
+impl PodFacts {
     /// Extracts the fields that checks use from a pod. Returns `None` if the pod has finished, is
     /// being deleted, or is unrelated to Dapr.
     pub(super) fn read(key: &ObjectKey, pod: &core::Pod) -> Option<Self> {

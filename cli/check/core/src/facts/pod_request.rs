@@ -1,6 +1,6 @@
 //! Requests for data that only running pods have: sidecar metadata, metrics and logs.
 
-use crate::{ObjectKey, Pod, Service};
+use crate::{ObjectKey, PodFacts, Service};
 
 /// A request for data from a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct PodResponse {
 
 impl PodRequest {
     /// Creates a request for an endpoint of a pod.
-    pub fn new(key: &ObjectKey, pod: &Pod, endpoint: PodEndpoint) -> Self {
+    pub fn new(key: &ObjectKey, pod: &PodFacts, endpoint: PodEndpoint) -> Self {
         Self {
             namespace: key.namespace.to_string(),
             pod: key.name.to_string(),
@@ -49,12 +49,12 @@ impl PodRequest {
     }
 
     /// Creates a request for the metadata of a pod's sidecar.
-    pub fn metadata(key: &ObjectKey, pod: &Pod) -> Self {
+    pub fn metadata(key: &ObjectKey, pod: &PodFacts) -> Self {
         Self::new(key, pod, PodEndpoint::Metadata)
     }
 
     /// Creates a request for the metrics of a pod of a control plane service.
-    pub fn metrics(service: Service<'_>, key: &ObjectKey, pod: &Pod) -> Self {
+    pub fn metrics(service: Service<'_>, key: &ObjectKey, pod: &PodFacts) -> Self {
         let port = service
             .flag("metrics-port")
             .and_then(|port| port.parse().ok());

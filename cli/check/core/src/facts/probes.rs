@@ -9,7 +9,7 @@ use trilby_operator_core::resource::Resource;
 
 use super::metadata::Metadata;
 use super::metrics::Metrics;
-use crate::{Facts, ObjectKey, Pod, PodRequest, PodResponse};
+use crate::{Facts, ObjectKey, PodFacts, PodRequest, PodResponse};
 
 /// Time that sidecars are given to load a Component after it was written.
 const LOAD_TIME: SignedDuration = SignedDuration::from_secs(15);
@@ -104,7 +104,7 @@ impl Facts {
     /// Returns the latest probe result for the probed pod of each app.
     pub(crate) fn app_probe_results(
         &self,
-    ) -> impl Iterator<Item = (&ObjectKey, &Pod, &ProbeResult)> {
+    ) -> impl Iterator<Item = (&ObjectKey, &PodFacts, &ProbeResult)> {
         let pods = self.one_pod_per_app().into_iter();
         pods.filter_map(|(key, pod)| Some((key, pod, &self.probes.get(key)?.result)))
     }
@@ -117,7 +117,13 @@ impl Facts {
         }
     }
 
-    fn read_metadata(&self, key: &ObjectKey, pod: &Pod, text: &str, at: Timestamp) -> ProbeResult {
+    fn read_metadata(
+        &self,
+        key: &ObjectKey,
+        pod: &PodFacts,
+        text: &str,
+        at: Timestamp,
+    ) -> ProbeResult {
         let app = pod.app_id.as_deref().unwrap_or_default();
         let expected = self.components_in(&key.namespace);
         let expected =
@@ -142,7 +148,7 @@ impl Facts {
 
     /// Returns one ready pod per app. Picks the pod with the longest-running sidecar, because that
     /// sidecar is the most likely to lack a Component.
-    fn one_pod_per_app(&self) -> Vec<(&ObjectKey, &Pod)> {
+    fn one_pod_per_app(&self) -> Vec<(&ObjectKey, &PodFacts)> {
         let mut apps = BTreeMap::new();
         for (key, pod) in self
             .pods()

@@ -14,7 +14,7 @@ use trilby_sentry_core::ca::KnownRoots;
 use trilby_sidecar::is_setting;
 
 use super::{Coverage, INJECTOR, SCHEDULER, service::ROLLOUTS, workload::Settings};
-use crate::{FactSource, Facts, ObjectKey, Pod, Service, Workload};
+use crate::{FactSource, Facts, ObjectKey, PodFacts, Service, WorkloadFacts};
 
 impl Facts {
     /// Returns the time that the checks treat as the current time.
@@ -30,12 +30,12 @@ impl Facts {
     }
 
     /// Returns the pods that are related to Dapr.
-    pub fn pods(&self) -> impl Iterator<Item = (&ObjectKey, &Pod)> {
+    pub fn pods(&self) -> impl Iterator<Item = (&ObjectKey, &PodFacts)> {
         self.pods.iter().map(|(key, pod)| (key, &**pod))
     }
 
     /// Returns the workloads whose pods are related to Dapr.
-    pub fn workloads(&self) -> impl Iterator<Item = (&ObjectKey, &Workload)> {
+    pub fn workloads(&self) -> impl Iterator<Item = (&ObjectKey, &WorkloadFacts)> {
         self.workloads.iter()
     }
 
@@ -141,7 +141,7 @@ impl Facts {
     }
 
     /// Returns the workloads that have sidecar injection enabled.
-    pub(crate) fn with_sidecar(&self) -> impl Iterator<Item = (&ObjectKey, &Workload)> {
+    pub(crate) fn with_sidecar(&self) -> impl Iterator<Item = (&ObjectKey, &WorkloadFacts)> {
         self.workloads
             .iter()
             .filter(|(_, workload)| workload.has_sidecar())
@@ -162,7 +162,7 @@ impl Facts {
     }
 
     /// Returns the pods of a control plane service.
-    pub fn pods_of(&self, service: Service<'_>) -> impl Iterator<Item = (&ObjectKey, &Pod)> {
+    pub fn pods_of(&self, service: Service<'_>) -> impl Iterator<Item = (&ObjectKey, &PodFacts)> {
         let name = service.name;
         let namespace = service.key.namespace.clone();
         let pods = self.pods.range(ObjectKey::new("Pod", &namespace, "")..);
@@ -227,7 +227,7 @@ impl Facts {
     pub(crate) fn with_configuration<T: Clone>(
         &self,
         read: impl Fn(&Value) -> T,
-    ) -> impl Iterator<Item = (&ObjectKey, &Workload, Option<T>)> {
+    ) -> impl Iterator<Item = (&ObjectKey, &WorkloadFacts, Option<T>)> {
         let specs = self.specs(Kind::Configuration);
         let specs = specs.map(|(key, spec)| ((&*key.namespace, &*key.name), read(&spec)));
         let specs: BTreeMap<_, _> = specs.collect();
@@ -244,7 +244,7 @@ impl Facts {
     /// Returns each workload that has sidecar injection enabled, with the defaults of its namespace.
     pub(crate) fn with_defaults(
         &self,
-    ) -> impl Iterator<Item = (&ObjectKey, &Workload, Rc<Settings>)> {
+    ) -> impl Iterator<Item = (&ObjectKey, &WorkloadFacts, Rc<Settings>)> {
         let mut known = BTreeMap::new();
         self.with_sidecar().map(move |(key, workload)| {
             let defaults = known

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use smol_str::SmolStr;
 use trilby_model::{APP_ID, ENABLED, enables_sidecar};
 use trilby_operator_core::{
-    service::{self, WorkloadKind},
+    service::{ServiceWorkload, WorkloadKind},
     template::Template,
 };
 use trilby_sidecar::{SettingOrigin, is_setting};
@@ -22,7 +22,7 @@ pub(super) type Settings = BTreeMap<String, (String, SettingOrigin)>;
 
 /// A workload, reduced to the fields that checks use.
 #[derive(Debug)]
-pub struct Workload {
+pub struct WorkloadFacts {
     /// The pod template, in the form that the operator validates.
     pub(crate) template: Template,
     /// The data that identifies this workload as an owner of its app's Service. `None` if the
@@ -61,7 +61,7 @@ impl ServiceOwner {
         ]
         .into_iter();
         let kind = kinds.find(|kind| kind.resource_type().kind == key.kind)?;
-        let workload = service::Workload::read(kind, object)?;
+        let workload = ServiceWorkload::read(kind, object)?;
         Some(Self {
             name: workload.service_key()?.name,
             kind,
@@ -70,9 +70,9 @@ impl ServiceOwner {
     }
 }
 
-// === impl Workload ===
+// === impl WorkloadFacts ===
 
-impl Workload {
+impl WorkloadFacts {
     /// Extracts the fields that checks use from a workload. Returns `None` if no check applies to
     /// the workload. Also returns `None` if the workload has an owner, because the owner is checked
     /// instead.
@@ -118,14 +118,14 @@ impl Workload {
     }
 
     /// Converts the workload to the type that the operator uses to plan Services.
-    pub(crate) fn to_service_workload(&self, key: &ObjectKey) -> Option<service::Workload> {
+    pub(crate) fn to_service_workload(&self, key: &ObjectKey) -> Option<ServiceWorkload> {
         let owner = self.service.as_ref()?;
         let annotations: BTreeMap<_, _> = self.annotations.iter().cloned().collect();
         let object = json!({
             "metadata": {"namespace": key.namespace, "name": key.name, "uid": owner.uid},
             "spec": {"template": {"metadata": {"annotations": annotations}}},
         });
-        service::Workload::read(owner.kind, &object)
+        ServiceWorkload::read(owner.kind, &object)
     }
 
     /// Returns true if sidecar injection is enabled for the pods.

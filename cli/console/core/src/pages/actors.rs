@@ -31,7 +31,12 @@ pub(crate) fn requests(view: View<'_>, query: &Query) -> Vec<PodRequest> {
 fn pods_to_query<'a>(
     view: View<'a>,
     query: &Query,
-) -> impl Iterator<Item = (&'a trilby_check_core::ObjectKey, &'a trilby_check_core::Pod)> {
+) -> impl Iterator<
+    Item = (
+        &'a trilby_check_core::ObjectKey,
+        &'a trilby_check_core::PodFacts,
+    ),
+> {
     let namespace = query.get(NAMESPACE).to_owned();
     let apps = view.all_app_details().into_iter();
     let apps = apps

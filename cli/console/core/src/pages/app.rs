@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use trilby_check_core::{Finding, ObjectKey, Pod};
+use trilby_check_core::{Finding, ObjectKey, PodFacts};
 
 use super::common::{findings_part, urgent};
 use crate::app::{App, Name};
@@ -77,7 +77,7 @@ fn findings<'a>(view: View<'a>, name: Name<'_>, app: &App<'a>) -> Vec<&'a Findin
 }
 
 /// Builds a table of the given pods, with the state of each container in its own row.
-pub(super) fn pods(view: View<'_>, pods: &[(&ObjectKey, &Pod)]) -> Table {
+pub(super) fn pods(view: View<'_>, pods: &[(&ObjectKey, &PodFacts)]) -> Table {
     let rows = pods.iter().flat_map(|(key, pod)| {
         let containers = pod.containers.iter();
         containers.map(|container| {

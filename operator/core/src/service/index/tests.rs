@@ -9,7 +9,7 @@ mod restart;
 mod sharing;
 
 /// Builds a Deployment in the namespace `shop` with the given pod annotations and labels.
-fn deployment(name: &str, created: &str, annotations: &Value, labels: &Value) -> Workload {
+fn deployment(name: &str, created: &str, annotations: &Value, labels: &Value) -> ServiceWorkload {
     let object = json!({
         "metadata": {"name": name, "namespace": "shop", "uid": name, "creationTimestamp": created},
         "spec": {
@@ -17,11 +17,11 @@ fn deployment(name: &str, created: &str, annotations: &Value, labels: &Value) ->
             "template": {"metadata": {"annotations": annotations, "labels": labels}},
         },
     });
-    Workload::read(WorkloadKind::Deployment, &object).unwrap()
+    ServiceWorkload::read(WorkloadKind::Deployment, &object).unwrap()
 }
 
 /// Builds a Deployment of the app `checkout` with additional pod annotations.
-fn annotated(name: &str, extra: &Value) -> Workload {
+fn annotated(name: &str, extra: &Value) -> ServiceWorkload {
     let mut annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
     merge(&mut annotations, extra);
     deployment(name, "2026-01-01T00:00:00Z", &annotations, &json!({}))
@@ -31,7 +31,7 @@ fn desired_for(extra: &Value) -> Service {
     alone(&annotated("web", extra), true).unwrap()
 }
 
-fn alone(primary: &Workload, mtls: bool) -> Option<Service> {
+fn alone(primary: &ServiceWorkload, mtls: bool) -> Option<Service> {
     let others = Vec::new();
     App { primary, others }.service(mtls)
 }
@@ -267,7 +267,7 @@ fn a_workload_that_is_being_deleted_needs_no_service() {
     let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
     let spec = json!({"template": {"metadata": {"annotations": annotations}}});
     let object = json!({"metadata": metadata, "spec": spec});
-    let workload = Workload::read(WorkloadKind::StatefulSet, &object).unwrap();
+    let workload = ServiceWorkload::read(WorkloadKind::StatefulSet, &object).unwrap();
     assert_eq!((workload.service_key(), workload.problem()), (None, None));
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Builds the second generation of the workload `web`, with additional pod annotations.
-fn changed(kind: WorkloadKind, extra: &Value, status: &Value) -> Workload {
+fn changed(kind: WorkloadKind, extra: &Value, status: &Value) -> ServiceWorkload {
     let mut annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
     merge(&mut annotations, extra);
     let object = json!({
@@ -14,7 +14,7 @@ fn changed(kind: WorkloadKind, extra: &Value, status: &Value) -> Workload {
         },
         "status": status,
     });
-    Workload::read(kind, &object).unwrap()
+    ServiceWorkload::read(kind, &object).unwrap()
 }
 
 #[rstest]
@@ -74,7 +74,7 @@ fn keeps_service_while_its_owner_is_being_deleted() {
     let metadata = json!({
         "name": "web", "namespace": "shop", "uid": "web", "deletionTimestamp": "2026-01-01T00:00:00Z",
     });
-    let deleted = Workload::read(WorkloadKind::Deployment, &json!({"metadata": metadata}));
+    let deleted = ServiceWorkload::read(WorkloadKind::Deployment, &json!({"metadata": metadata}));
     let mut index = settled("web");
     index.apply_workload(deleted.unwrap());
     assert_eq!(index.plan(&checkout()), ServicePlan::Keep);

@@ -4,7 +4,7 @@ use super::*;
 use crate::service::desired::MAX_OWNERS;
 
 /// Builds a workload of the app `checkout`. `patch` is merged into its `spec`.
-fn workload(kind: WorkloadKind, name: &str, patch: &Value) -> Workload {
+fn workload(kind: WorkloadKind, name: &str, patch: &Value) -> ServiceWorkload {
     let annotations = json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"});
     let mut spec = json!({
         "selector": {"matchLabels": {"app": name}},
@@ -12,7 +12,7 @@ fn workload(kind: WorkloadKind, name: &str, patch: &Value) -> Workload {
     });
     merge(&mut spec, patch);
     let metadata = json!({"name": name, "namespace": "shop", "uid": name});
-    Workload::read(kind, &json!({"metadata": metadata, "spec": spec})).unwrap()
+    ServiceWorkload::read(kind, &json!({"metadata": metadata, "spec": spec})).unwrap()
 }
 
 /// Returns an index with one Deployment per patch, named `blue`, `green` and `red`.
