@@ -15,7 +15,8 @@ pub fn cluster_domain(resolv_conf: &str) -> Option<&str> {
     let domain = lists
         .next_back()?
         .find_map(|name| name.strip_prefix("svc."))?;
-    Some(domain.trim_end_matches('.')).filter(|domain| !domain.is_empty())
+    let domain = domain.trim_end_matches('.');
+    (!domain.is_empty()).then_some(domain)
 }
 
 #[cfg(test)]

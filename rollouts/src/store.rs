@@ -46,11 +46,11 @@ impl Store {
                 Some(stored) => stored,
                 None => self.create().await?,
             };
-            let status = self
-                .rollout
-                .status
-                .clone()
-                .filter(|_| stored.status.is_none());
+            let status = if stored.status.is_none() {
+                self.rollout.status.clone()
+            } else {
+                None
+            };
             self.rollout = SidecarRollout {
                 status: stored.status.clone().or(status.clone()),
                 ..stored

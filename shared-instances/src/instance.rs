@@ -36,13 +36,14 @@ impl Reconciler<'_> {
             Err(error) if is_conflict(&error) => {}
             Err(source) => {
                 let error = failed("create a SharedInstance", source);
-                let note = chain(&error);
-                let is_rejected = error.is_forbidden() && !self.may_be_transient(&error);
-                for requester in requesters.iter().filter(|_| is_rejected) {
+                if error.is_forbidden() && !self.may_be_transient(&error) {
+                    let note = chain(&error);
                     let events = &self.context.events;
-                    events
-                        .warn_once(requester, "Bind", Reason::ObjectRejected, &note)
-                        .await;
+                    for requester in requesters {
+                        events
+                            .warn_once(requester, "Bind", Reason::ObjectRejected, &note)
+                            .await;
+                    }
                 }
                 return Err(error);
             }

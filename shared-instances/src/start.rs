@@ -65,7 +65,7 @@ pub fn start_with(environment: Environment, client: Client, process: &Process, f
         peers: environment.peers.clone(),
         gateway: environment.gateway.clone(),
     };
-    let watched = Some(flags.watch_namespace).filter(|name| !name.is_empty());
+    let watched = (!flags.watch_namespace.is_empty()).then_some(flags.watch_namespace);
     let images = environment.sidecars.rollout_images.as_ref();
     let images =
         images.map(|_| follow_config_map(process, client.clone(), namespace, IMAGES_CONFIG_MAP));

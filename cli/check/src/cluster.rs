@@ -33,9 +33,11 @@ pub fn objects(client: Client, source: FactSource, namespace: Option<&str>) -> A
     let known = source.resource_type();
     let kind = GroupVersionKind::gvk(known.group, known.version, known.kind);
     let resource = ApiResource::from_gvk_with_plural(&kind, known.plural);
-    match namespace.filter(|_| source.is_namespaced()) {
-        Some(namespace) => Api::namespaced_with(client, namespace, &resource),
-        None => Api::all_with(client, &resource),
+    match namespace {
+        Some(namespace) if source.is_namespaced() => {
+            Api::namespaced_with(client, namespace, &resource)
+        }
+        _ => Api::all_with(client, &resource),
     }
 }
 

@@ -28,8 +28,9 @@ pub(crate) async fn run(target: &Target, flags: &BackupFlags) -> Result<Report> 
     let counts = if flags.dry_run {
         count(scheduler, request, report).await?
     } else {
+        let pause = target.pause().await?;
         // A replica without a quorum may have data from before the pause.
-        let pause = target.pause().await?.filter(|_| flags.from.is_none());
+        let pause = if flags.from.is_none() { pause } else { None };
         save(scheduler, request, now(), pause, file, report).await?
     };
     let path = flags.file.display().to_string();

@@ -94,7 +94,9 @@ async fn apply(
     let mut taken = 0;
     while let Some(compared) = comparison.next().await? {
         let decision = compared.decision;
-        if let Some(obsolete) = compared.stored.filter(|_| decision.deletes) {
+        if decision.deletes
+            && let Some(obsolete) = compared.stored
+        {
             batch.obsolete.push(obsolete);
         }
         if let Some((job, progress)) = compared.saved.zip(decision.stores) {

@@ -89,7 +89,7 @@ impl Target {
             Self::Server(data_dir) => {
                 let path = admin::pause_file(&admin::socket(data_dir));
                 match fs::read_to_string(&path) {
-                    Ok(id) => Ok(Some(id).filter(|id| !id.is_empty())),
+                    Ok(id) => Ok((!id.is_empty()).then_some(id)),
                     Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
                     Err(error) => Err(error).context(format!("failed to read {}", path.display())),
                 }

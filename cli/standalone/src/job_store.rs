@@ -53,7 +53,9 @@ impl JobStore {
         } else {
             existing([postgres_marker(data)])
         };
-        if let Some(trace) = other_store.filter(|_| !self.scheduler_paused) {
+        if let Some(trace) = other_store
+            && !self.scheduler_paused
+        {
             bail!(
                 "a change of postgres-url-file would switch the job store, which does not move the \
                  jobs; undo the change, or move the jobs if you need them and then remove {}; see \

@@ -141,8 +141,11 @@ impl Attempt {
     /// Returns the attempt when no restart is left. Later restarts, such as those after the next
     /// rotation of the CA, begin with a single workload again.
     pub(crate) fn at_rest(self, round: Round<'_>) -> Self {
-        let default = round.images.default_image();
-        let replaced = default.filter(|_| !round.is_image_default());
+        let replaced = if round.is_image_default() {
+            None
+        } else {
+            round.images.default_image()
+        };
         Self {
             previous_default: replaced.map(str::to_owned).or(self.previous_default),
             succeeded: 0,

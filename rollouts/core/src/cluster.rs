@@ -187,13 +187,10 @@ impl Cluster {
         namespace: &'a str,
         app_id: &str,
     ) -> Option<&'a SmolStr> {
-        let mut workloads = self.workloads(namespace).map(|(_, workload)| workload);
-        workloads.find_map(|workload| {
-            workload
-                .window
-                .as_ref()
-                .filter(|_| workload.app_id.as_deref() == Some(app_id))
-        })
+        let workloads = self.workloads(namespace).map(|(_, workload)| workload);
+        workloads
+            .filter(|workload| workload.app_id.as_deref() == Some(app_id))
+            .find_map(|workload| workload.window.as_ref())
     }
 
     /// Returns the workloads of the control plane in a namespace.

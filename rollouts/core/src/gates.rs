@@ -102,12 +102,12 @@ impl<'a> Evidence<'a> {
             if round.age(pod.ready_since?) <= WARM_UP {
                 return None;
             }
-            let connections = lost_connections(baseline, sample).filter(|_| needs_connections);
-            let lost: Vec<String> = connections
-                .map(ToString::to_string)
-                .chain(lost_features(baseline, sample).cloned())
-                .take(MAX_NAMED_LOSSES)
-                .collect();
+            let mut lost = Vec::new();
+            if needs_connections {
+                lost.extend(lost_connections(baseline, sample).map(ToString::to_string));
+            }
+            lost.extend(lost_features(baseline, sample).cloned());
+            lost.truncate(MAX_NAMED_LOSSES);
             (!lost.is_empty()).then(|| Failure {
                 reason: Reason::SidecarDegraded,
                 message: format!("daprd in pod {} lacks: {}", pod.name, lost.join(", ")),

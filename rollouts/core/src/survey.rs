@@ -139,7 +139,11 @@ impl<'a, 'attempt> Survey<'a, 'attempt> {
         let Some(workload) = workload else {
             return Some(Standing::Held(unsupported(&owner.kind)));
         };
-        let restart = restart.filter(|_| !self.attempt.is_frozen(self.round));
+        let restart = if self.attempt.is_frozen(self.round) {
+            None
+        } else {
+            restart
+        };
         // A workload that has failed with the new image still restarts for the other causes.
         let exclusion = self
             .attempt

@@ -55,11 +55,10 @@ impl Attempt {
 
     /// Halts the attempt if the canary has failed, and no other namespace can supply a second one.
     pub(crate) fn halted_without_canary(self, round: Round<'_>, census: &Census<'_>) -> Self {
-        let failure = self.recent_failures.first();
-        let Some(failure) = failure.filter(|_| self.needs_canary(round)) else {
-            return self;
+        let failure = match self.recent_failures.first() {
+            Some(failure) if self.needs_canary(round) => failure.note.clone(),
+            _ => return self,
         };
-        let failure = failure.note.clone();
         let has_candidate = census
             .awaited()
             .any(|owner| !self.has_failed_as_canary(round, &owner.namespace));

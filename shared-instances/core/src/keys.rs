@@ -26,10 +26,12 @@ use crate::plan::usage::Usage;
 
 /// Returns the desired state of each of the app's keys, oldest first.
 pub(crate) fn key_plans(app: &App<'_>, names: &Names, usage: &Usage<'_>) -> Vec<KeyPlan> {
+    if app.keys.is_empty() {
+        return Vec::new();
+    }
     let instance = app.instances.first().copied();
     let exposed = instance.and_then(|instance| condition(instance, EXPOSED));
-    let plan = instance.filter(|_| !app.keys.is_empty());
-    let plan = plan.map(|instance| Plan::new(app, instance, names, None));
+    let plan = instance.map(|instance| Plan::new(app, instance, names, None));
     let key_plan = |(index, key): (usize, &ApiKey)| {
         let receives = key.spec.receive.zip(plan.as_ref());
         let receives = receives.map(|(receive, plan)| can_receive(receive.protocol, plan));
@@ -54,9 +56,9 @@ pub(crate) fn key_plans(app: &App<'_>, names: &Names, usage: &Usage<'_>) -> Vec<
 /// Returns the Configuration that the key's status records. Without an instance that serves keys,
 /// the key keeps the last one.
 fn configuration(app: &App<'_>, key: &ApiKey, plan: Option<&Plan>) -> Option<String> {
-    match plan.filter(|_| app.sidecars.is_empty()) {
-        Some(plan) => plan.configuration().map(str::to_owned),
-        None => key.status.as_ref()?.configuration.clone(),
+    match plan {
+        Some(plan) if app.sidecars.is_empty() => plan.configuration().map(str::to_owned),
+        _ => key.status.as_ref()?.configuration.clone(),
     }
 }
 
@@ -80,12 +82,17 @@ fn stage(app: &App<'_>, index: usize, key: &ApiKey, configuration: Option<&str>)
         );
         return Stage::Withheld(not_ready(Reason::TooManyApiKeys, message));
     }
-    if let Some(expiry) = key.expires_at().filter(|_| key.is_expired(app.now)) {
+    if let Some(expiry) = key.expires_at()
+        && key.is_expired(app.now)
+    {
         let message = format!("the key expired at {expiry}; create a new key, and delete this one");
         return Stage::Unchanged(not_ready(Reason::ApiKeyExpired, message));
     }
-    let lost = record::configuration(key).filter(|name| Some(*name) != configuration);
-    if let Some(name) = lost.filter(|_| record::is_restored(key) && instance.is_some()) {
+    if let Some(name) = record::configuration(key)
+        && Some(name) != configuration
+        && record::is_restored(key)
+        && instance.is_some()
+    {
         let message = format!(
             "Configuration {name} restricted the key before it was restored, but app {app_id} does \
              not use it now, so the key is not issued; set dapr.io/config to {name} in \

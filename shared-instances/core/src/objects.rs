@@ -62,7 +62,9 @@ pub fn objects(
         objects.push(desired(Kind::HorizontalPodAutoscaler, &autoscaler)?);
     }
     if let Some(route) = plan.keys.route() {
-        if let Some(tls) = inputs.tls.as_ref().filter(|_| route.supports_tls) {
+        if let Some(tls) = &inputs.tls
+            && route.supports_tls
+        {
             objects.push(desired(
                 Kind::BackendTlsPolicy,
                 &route::tls_policy(plan, tls),

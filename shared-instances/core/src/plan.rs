@@ -102,10 +102,8 @@ impl Plan {
 
     /// Adds the settings that API keys need if no workload provides them.
     fn add_settings_for_keys(&mut self) {
-        if let Some(name) = self
-            .workload_configuration
-            .clone()
-            .filter(|_| self.keys.has_keys)
+        if self.keys.has_keys
+            && let Some(name) = self.workload_configuration.clone()
         {
             self.settings
                 .entry(CONFIGURATION.to_owned())
@@ -158,9 +156,10 @@ impl Plan {
     fn knative(&self) -> Option<&KnativeService> {
         let app = self.spec.app.as_ref();
         let is_named = app.is_some_and(|app| app.host.is_some() || app.selector.is_some());
-        self.knative
-            .as_ref()
-            .filter(|_| self.has_port() && !is_named)
+        if is_named || !self.has_port() {
+            return None;
+        }
+        self.knative.as_ref()
     }
 
     /// Returns the names of the image pull secrets. By default, the instance uses the same secrets
@@ -191,13 +190,16 @@ impl Plan {
     /// Returns the name of daprd's Configuration, if `dapr.io/config` is set.
     pub(crate) fn configuration(&self) -> Option<&str> {
         let name = self.settings.get(CONFIGURATION)?;
-        Some(name.as_str()).filter(|name| !name.is_empty())
+        (!name.is_empty()).then_some(name)
     }
 
     /// Returns a warning if `dapr.io/config` is set but `found` is false. Sentry rejects the
     /// instance's pods while their Configuration is missing.
     pub fn missing_configuration_warning(&self, found: bool) -> Option<String> {
-        let name = self.configuration().filter(|_| !found)?;
+        if found {
+            return None;
+        }
+        let name = self.configuration()?;
         let namespace = &self.namespace;
         Some(format!(
             "dapr.io/config: Configuration \"{name}\" does not exist in namespace {namespace}, so \

@@ -269,7 +269,7 @@ impl fmt::Debug for Tokens {
 fn text(secret: &Secret, key: &str) -> Option<String> {
     let bytes = secret.data.as_ref()?.get(key)?;
     let text = String::from_utf8(bytes.0.clone()).ok()?;
-    Some(text).filter(|text| !text.is_empty())
+    (!text.is_empty()).then_some(text)
 }
 
 fn state(text: &str, now: Timestamp) -> State {

@@ -73,5 +73,5 @@ pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
 pub(crate) fn token(token: &str) -> Option<HeaderValue> {
     let mut header = HeaderValue::from_str(token.trim()).ok()?;
     header.set_sensitive(true);
-    Some(header).filter(|header| !header.is_empty())
+    (!header.is_empty()).then_some(header)
 }

@@ -134,7 +134,8 @@ fn objects(
 
 /// Lists the sources that could not be read. If `--all` is set, also lists the ignored findings.
 fn ignored_and_unread(out: &mut impl Write, report: &Report, flags: &Flags) -> io::Result<()> {
-    for ignored in report.ignored.iter().filter(|_| flags.all) {
+    let listed = if flags.all { &report.ignored[..] } else { &[] };
+    for ignored in listed {
         let finding = &ignored.finding;
         let because = &ignored.because;
         writeln!(

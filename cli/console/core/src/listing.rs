@@ -67,7 +67,9 @@ fn position(table: &Table, name: &str) -> Option<usize> {
 fn retain(table: &Table, rows: &mut Vec<&[Cell]>, columns: &[&str], query: &Query) {
     for name in columns.iter().map(|column| key(column)) {
         let value = query.get(&name);
-        if let Some(index) = position(table, &name).filter(|_| !value.is_empty()) {
+        if !value.is_empty()
+            && let Some(index) = position(table, &name)
+        {
             rows.retain(|row| row[index].text == value);
         }
     }

@@ -154,6 +154,19 @@ pub enum Action {
     },
 }
 
+// === impl Instance ===
+
+impl Instance {
+    /// Returns the time at which the instance finished, or `None` if it has not finished.
+    pub(crate) fn finished(&self) -> Option<Timestamp> {
+        if self.status.is_finished() {
+            self.updated
+        } else {
+            None
+        }
+    }
+}
+
 // === impl Status ===
 
 impl Status {

@@ -121,10 +121,10 @@ impl Workflows {
             router: None,
         };
         let response = message(self.client().get_instance(request).await)?;
-        Ok(response
-            .workflow_state
-            .filter(|_| response.exists)
-            .map(history::instance))
+        if !response.exists {
+            return Ok(None);
+        }
+        Ok(response.workflow_state.map(history::instance))
     }
 
     /// Applies `action`. Returns the ID of the instance that shows its effect.

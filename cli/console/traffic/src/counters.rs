@@ -61,7 +61,10 @@ impl Counters {
         }
         for value in rates.0.iter_mut().flat_map(|(_, values)| values) {
             // Two sums of the same durations can differ by a rounding error.
-            *value = Some(*value).filter(|value| *value > -1e-3)?.max(0.0) / seconds;
+            if value.is_nan() || *value <= -1e-3 {
+                return None;
+            }
+            *value = value.max(0.0) / seconds;
         }
         Some(rates)
     }
@@ -89,7 +92,8 @@ impl Counters {
             .filter_map(move |(peer, mut values)| {
                 if peer.kind == CallKind::Invoke && peer.name.is_empty() {
                     values[Field::FailedAtApi as usize] -= accounted;
-                    return Some((peer, rates(&values))).filter(|(_, rates)| rates.calls > 0.0);
+                    let rest = rates(&values);
+                    return (rest.calls > 0.0).then_some((peer, rest));
                 }
                 Some((peer, rates(&values)))
             })

@@ -255,7 +255,8 @@ fn number(text: &str) -> Option<f64> {
 
 fn add(point: &mut Point, counters: &mut Counters, labels: &Labels<'_>, text: &str) {
     let name = labels.get(METRIC).copied().unwrap_or_default();
-    let Some(value) = number(text).filter(|_| name != DOWN) else {
+    let value = if name == DOWN { None } else { number(text) };
+    let Some(value) = value else {
         // A value that is not a number comes from at least one sidecar.
         point.missing = point.missing.max(text.parse().unwrap_or(1));
         return;

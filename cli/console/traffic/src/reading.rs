@@ -72,8 +72,10 @@ impl Reading {
         let seconds = self.time.duration_since(earlier.time).as_secs_f64();
         // The reported start time depends on the boot time, which varies with the node's clock.
         let is_same_process = (self.started - earlier.started).abs() < 3.0;
+        if !is_same_process || seconds <= 0.0 {
+            return Err(RESET.to_owned());
+        }
         let rates = self.counters.rates_since(&earlier.counters, seconds);
-        let rates = rates.filter(|_| is_same_process && seconds > 0.0);
         let rates = rates.ok_or(RESET)?;
         let mut point = Point {
             cpu: (self.cpu_seconds - earlier.cpu_seconds) / seconds,

@@ -110,7 +110,7 @@ fn to_json(replica: &ReplicaReport) -> Value {
         "jobs": database.map(|database| database.jobs),
         "dueDeliveries": database.map(|database| database.due_deliveries),
         "freeBytes": free_bytes(replica),
-        "error": Some(&replica.error).filter(|error| !error.is_empty()),
+        "error": (!replica.error.is_empty()).then_some(&replica.error),
     })
 }
 
@@ -166,6 +166,8 @@ fn newest(backup: &Result<ArchivedBackup>) -> String {
 
 /// Returns the summary of a replica's data. A replica that has a quorum reports only its voters.
 fn read_data(replica: &ReplicaReport) -> Option<&DatabaseSummary> {
-    let has_quorum = replica.state() == State::HasQuorum;
-    replica.database.as_ref().filter(|_| !has_quorum)
+    if replica.state() == State::HasQuorum {
+        return None;
+    }
+    replica.database.as_ref()
 }

@@ -45,7 +45,10 @@ pub(super) fn read(flags: &RestoreFlags, header: &Header, now: Timestamp) -> Res
 /// Returns the due time before which a job of the backup had waited too long to assume that it was
 /// delivered afterward. In the backup of a paused scheduler, all jobs have been waiting.
 fn stalled_before(flags: &RestoreFlags, header: &Header) -> Option<Timestamp> {
-    let until = flags.delivered_until.filter(|_| header.pause.is_empty())?;
+    if !header.pause.is_empty() {
+        return None;
+    }
+    let until = flags.delivered_until?;
     let waited = until.duration_since(header.time).min(OVERDUE_AFTER);
     header.time.checked_sub(waited).ok()
 }

@@ -55,7 +55,10 @@ fn other_installation(situation: &Situation<'_>) -> Option<String> {
 }
 
 fn already_restored(situation: &Situation<'_>) -> Option<String> {
-    let finished = situation.finished_at().filter(|_| !situation.flags.again)?;
+    if situation.flags.again {
+        return None;
+    }
+    let finished = situation.finished_at()?;
     Some(format!(
         "This backup is already restored, {}. Its jobs that have finished since then would fire \
          again.\n  --again  if the jobs were lost once more",

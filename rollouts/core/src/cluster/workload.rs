@@ -87,10 +87,11 @@ impl ObservedWorkload {
             instance: instance.and_then(|owner| text(&owner["name"])),
             has_api_keys: metadata["labels"][HAS_API_KEYS] == "true",
             service,
-            changed: items(&workload["status"]["conditions"])
-                .filter(|_| is_control_plane)
-                .filter_map(|condition| time(&condition["lastUpdateTime"]))
-                .max(),
+            changed: if is_control_plane {
+                last_update(&workload["status"])
+            } else {
+                None
+            },
             annotation: text(&annotations[REVISION]),
             window: text(&annotations[WINDOW]),
             app_id: text(&annotations[APP_ID]),
@@ -151,6 +152,12 @@ impl Pace {
         let pace = self.max_unavailable.saturating_add(self.max_surge);
         small_share(replicas as usize).min(pace.saturating_sub(1) as usize)
     }
+}
+
+fn last_update(status: &Value) -> Option<Timestamp> {
+    items(&status["conditions"])
+        .filter_map(|condition| time(&condition["lastUpdateTime"]))
+        .max()
 }
 
 fn unsafe_strategy(strategy: &Value, removes_all_pods: bool) -> Option<Hold> {

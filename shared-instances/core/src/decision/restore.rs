@@ -21,7 +21,8 @@ pub(super) fn remaining_wait(app: &App<'_>, names: &Names) -> Option<SignedDurat
     let objects = orphans(app, names).filter_map(|(_, object)| object.created);
     let keys = app.keys.iter().filter(|key| is_restored(key));
     let latest = objects.chain(keys.map(|key| key.created())).max()?;
-    Some(RESTORE_TIMEOUT - app.now.duration_since(latest)).filter(SignedDuration::is_positive)
+    let remaining = RESTORE_TIMEOUT - app.now.duration_since(latest);
+    remaining.is_positive().then_some(remaining)
 }
 
 /// Returns the action that adopts the app's orphans. It includes those that the instance does not

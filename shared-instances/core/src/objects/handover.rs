@@ -42,8 +42,11 @@ pub(crate) fn hand_over(app: &App<'_>, plan: &Plan) -> Vec<ServicePatch> {
         is_own.then_some(ServicePatch { name, patch })
     };
     let to_callers = patch(plan.names.dapr_service(), &|uid| release(plan, uid));
-    let to_app = patch(plan.names.app_service(), &|uid| select_sidecars(plan, uid));
-    let to_app = to_app.filter(|_| plan.app_selector().is_none());
+    let to_app = if plan.app_selector().is_none() {
+        patch(plan.names.app_service(), &|uid| select_sidecars(plan, uid))
+    } else {
+        None
+    };
     to_callers.into_iter().chain(to_app).collect()
 }
 

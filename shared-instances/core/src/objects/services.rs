@@ -55,6 +55,9 @@ fn for_apps(plan: &Plan, inputs: &TemplateInputs) -> Service {
 /// of the proxy. They differ in the protocol that a Gateway uses, because gRPC requires HTTP/2 and a
 /// WebSocket requires HTTP/1.1.
 fn key_ports(plan: &Plan, inputs: &TemplateInputs) -> Vec<ServicePort> {
+    if !plan.keys.has_keys {
+        return Vec::new();
+    }
     let [http, grpc] = match inputs.tls {
         Some(_) => ["https"; 2],
         None => ["http", "kubernetes.io/h2c"],
@@ -63,12 +66,11 @@ fn key_ports(plan: &Plan, inputs: &TemplateInputs) -> Vec<ServicePort> {
         ("keys-http", KEY_PORT, http),
         ("keys-grpc", KEY_GRPC_PORT, grpc),
     ];
-    let ports = ports.into_iter().filter(|_| plan.keys.has_keys);
     let port = |(name, number, protocol): (&str, u16, &str)| ServicePort {
         target_port: Some(IntOrString::Int(KEY_PORT.into())),
         ..port(name, number.into(), protocol)
     };
-    ports.map(port).collect()
+    ports.map(port).into()
 }
 
 /// Returns the `trafficDistribution` value that prefers the nearest pod and falls back to other

@@ -26,11 +26,14 @@ impl KeyInputs {
     pub(super) fn new(app: &App<'_>, instance: &SharedInstance, names: &Names) -> Self {
         let has_keys = app.admitted_keys().next().is_some();
         let receive = app.keys_in_use().find_map(|key| key.spec.receive);
-        let gateway = app.registry.settings.gateway.as_ref().filter(|_| has_keys);
+        let exposure = match &app.registry.settings.gateway {
+            Some(gateway) if has_keys => Some(Exposure::new(gateway, app, instance, names)),
+            _ => None,
+        };
         Self {
             has_keys,
             receive: receive.map(|receive| receive.protocol),
-            exposure: gateway.map(|gateway| Exposure::new(gateway, app, instance, names)),
+            exposure,
             clients: Usage::new(app, names).clients(),
         }
     }

@@ -70,7 +70,13 @@ impl Binding {
         }
         let key = key(kind, &metadata)?;
         let annotated = annotations.get(APP_ID).filter(|app_id| !app_id.is_empty());
-        let named = || app_id_of_function(template, &key.namespace).filter(|_| opt_in.is_function);
+        let named = || {
+            if opt_in.is_function {
+                app_id_of_function(template, &key.namespace)
+            } else {
+                None
+            }
+        };
         let account = template["spec"]["serviceAccountName"].as_str();
         Some(Self {
             uid: metadata.uid?.into(),

@@ -147,8 +147,14 @@ fn slice(app_id: Box<str>, object: &Value) -> Option<Slice> {
     let service = object["metadata"]["labels"]["kubernetes.io/service-name"].as_str()?;
     let slice = EndpointSlice::deserialize(object).ok()?;
     let is_of_instance = Names::of(&app_id).is_ok_and(|names| names.instance() == service);
-    let endpoints = slice.endpoints.iter().filter(|_| is_of_instance);
-    let pods = endpoints.filter_map(|endpoint| endpoint.target_ref.as_ref()?.name.as_deref());
+    let endpoints = if is_of_instance {
+        &slice.endpoints[..]
+    } else {
+        &[]
+    };
+    let pods = endpoints
+        .iter()
+        .filter_map(|endpoint| endpoint.target_ref.as_ref()?.name.as_deref());
     Some(Slice {
         app_id,
         service: service.into(),

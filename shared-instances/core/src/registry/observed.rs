@@ -126,8 +126,8 @@ impl MissingPods {
             ObjectKind::DaemonSet => {
                 let count = |field: &str| status[field].as_i64().unwrap_or(0);
                 let is_missing = count("currentNumberScheduled") < count("desiredNumberScheduled");
-                let uid = object["metadata"]["uid"].as_str().filter(|_| is_missing)?;
-                Some(Self::SeeEvents { uid: uid.into() })
+                let uid = object["metadata"]["uid"].as_str()?;
+                is_missing.then(|| Self::SeeEvents { uid: uid.into() })
             }
             _ => None,
         }
@@ -135,9 +135,10 @@ impl MissingPods {
 }
 
 fn reports(kind: ObjectKind, object: &Value) -> BTreeMap<String, UsageReport> {
-    let data = object["data"]
-        .as_object()
-        .filter(|_| kind == ObjectKind::ConfigMap);
+    if kind != ObjectKind::ConfigMap {
+        return BTreeMap::new();
+    }
+    let data = object["data"].as_object();
     let parse = |text: &Value| serde_json::from_str(text.as_str()?).ok();
     let reports = data.into_iter().flatten();
     reports

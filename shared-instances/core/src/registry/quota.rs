@@ -67,7 +67,7 @@ impl ResourceFields {
             .retain(|name, _| self.requests.contains(name.as_str()) || limits.contains_key(name));
         (!requests.is_empty()).then(|| ResourceRequirements {
             requests: Some(requests),
-            limits: Some(limits).filter(|limits| !limits.is_empty()),
+            limits: (!limits.is_empty()).then_some(limits),
             claims: None,
         })
     }

@@ -39,7 +39,11 @@ pub async fn follow(
         let is_draining = draining.is_cancelled();
         let wants = !is_draining && !bindings.is_empty();
         exclusive.observe(bindings, election.holds(), election.other_alive());
-        let revision = revision(&exclusive, election.lease()).filter(|_| !is_draining);
+        let revision = if is_draining {
+            None
+        } else {
+            revision(&exclusive, election.lease())
+        };
         let lease = async {
             match revision {
                 Some(revision) => election.annotate(REVISION, revision).await,
@@ -67,7 +71,10 @@ fn revision(exclusive: &Exclusive, lease: Option<&Lease>) -> Option<String> {
         .annotations()
         .get(REVISION)
         .map_or("", String::as_str);
-    let next = drift.filter(|_| current == own)?.next_revision(own);
+    if current != own {
+        return None;
+    }
+    let next = drift?.next_revision(own);
     tracing::info!(
         revision = next,
         "the app's configuration has changed since daprd read it; requesting new instances"

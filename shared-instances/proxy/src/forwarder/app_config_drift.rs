@@ -118,7 +118,9 @@ impl AppConfig {
             _ => Some(Digest::UNANSWERED),
         };
         let has_room = self.requests.lock().len() < MAX_REQUESTS;
-        if let Some(digest) = digest.filter(|_| has_room) {
+        if let Some(digest) = digest
+            && has_room
+        {
             let path = parts.uri.path().to_owned();
             self.requests.lock().insert(path.clone(), parts.clone());
             self.drift.lock().record_daprd(path, digest);
@@ -164,7 +166,9 @@ impl AppConfig {
             };
             let drift = self.drift.lock().drift(&ready);
             let is_postponed = self.balancer.expects_replacing_client();
-            if let Some(responses) = drift.filter(|_| !is_postponed) {
+            if let Some(responses) = drift
+                && !is_postponed
+            {
                 exclusive.request_restart(responses);
             }
             tokio::select! {

@@ -38,8 +38,9 @@ pub(super) async fn authenticate(
     Span::current()
         .record("key_name", &*grant.name)
         .record("api", call.label());
-    let has_expired = grant.is_expired(trilby_runtime::now());
-    if let Some(expiry) = grant.expires_at.filter(|_| has_expired) {
+    if let Some(expiry) = grant.expires_at
+        && grant.is_expired(trilby_runtime::now())
+    {
         key.meter
             .rejected(call.label(), Rejection::Unauthenticated.http());
         let message = format!("the API key expired at {expiry}; create a new key");

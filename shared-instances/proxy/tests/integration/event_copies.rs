@@ -142,7 +142,9 @@ fn simulate(mut hosts: Vec<SimulatedHost>) -> BTreeMap<u64, usize> {
                 Step::Wait(_) => None,
             };
             let newest = history.last().unwrap().1.clone();
-            if let Some(holder) = holder.filter(|_| newest == observed) {
+            if let Some(holder) = holder
+                && newest == observed
+            {
                 let written = lease(&holder, history.len());
                 host.instance.observe(&written, instant);
                 host.instance.candidate.renewed(instant);

@@ -60,12 +60,15 @@ pub(super) fn nodes(facts: &Facts, findings: &mut Findings) {
     // Skip the check if all known pods are on one node, because the cluster may have no other node.
     let nodes = facts.pods.values().map(|pod| &*pod.node);
     let nodes: BTreeSet<_> = nodes.filter(|node| !node.is_empty()).collect();
+    if nodes.len() <= 1 {
+        return;
+    }
     let has_zones = zones.values().collect::<BTreeSet<_>>().len() > 1;
-    for service in facts.services().filter(|_| nodes.len() > 1) {
+    for service in facts.services() {
         let pods = facts.pods_of(service).map(|(_, pod)| &*pod.node);
         let nodes = pods.filter(|node| !node.is_empty()).collect::<Vec<_>>();
         let zones = nodes.iter().map(|node| zones.get(node).copied());
-        let zones = zones.collect::<Option<Vec<_>>>().filter(|_| has_zones);
+        let zones: Option<Vec<_>> = if has_zones { zones.collect() } else { None };
         let by_node = colocation(service, "on node", &nodes);
         if let Some(message) = by_node.or_else(|| colocation(service, "in zone", &zones?)) {
             findings.add(ReplicasColocated, service.key, message);
@@ -165,7 +168,9 @@ pub(super) fn volume_sizes(facts: &Facts, findings: &mut Findings) {
     for (key, claim) in claims(facts) {
         let size = claim["status"]["capacity"]["storage"].as_str();
         let bytes = size.and_then(|size| size.parse::<Quantity>().ok()?.units());
-        if let Some(size) = size.filter(|_| bytes.is_some_and(|bytes| bytes < MIN_VOLUME_BYTES)) {
+        if let Some(size) = size
+            && bytes.is_some_and(|bytes| bytes < MIN_VOLUME_BYTES)
+        {
             findings.add(
                 SchedulerVolumeSmall,
                 key,

@@ -42,7 +42,7 @@ pub(super) fn of_crash(pod: &PodFacts, daprd: &Container, error: &str) -> Option
         || error.contains("OOMKilled")
         || error.contains("failed to get configuration")
         || error.contains("INIT_COMPONENT_FAILURE");
-    node_dns(pod).filter(|_| !has_other_cause)
+    if has_other_cause { None } else { node_dns(pod) }
 }
 
 /// Returns the conflict that explains why daprd runs but does not become ready.

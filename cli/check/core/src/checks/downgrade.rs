@@ -251,8 +251,10 @@ impl Target {
         if let Some(image) = self.sidecar_image() {
             return minor_of(image);
         }
-        let tag = self.value("/global/tag").as_str();
-        let tag = tag.filter(|_| !self.is_trilby()).unwrap_or(&self.version);
+        let tag = match self.value("/global/tag").as_str() {
+            Some(tag) if !self.is_trilby() => tag,
+            _ => &self.version,
+        };
         minor_of(&format!("daprd:{tag}"))
     }
 }

@@ -23,7 +23,9 @@ pub(super) fn database(facts: &Facts, findings: &mut Findings) {
         for (key, pod) in facts.pods_of(scheduler) {
             // A replica becomes ready again when it can use the database.
             let fault = latest_warning(facts, key, pod, DatabaseUnavailable);
-            if let Some((_, message)) = fault.filter(|_| !pod.is_ready()) {
+            if let Some((_, message)) = fault
+                && !pod.is_ready()
+            {
                 findings.add(DatabaseUnavailable, key, message);
             }
             not_durable = not_durable.max(latest_warning(facts, key, pod, DatabaseNotDurable));

@@ -46,7 +46,7 @@ pub(super) fn conflicts(facts: &Facts, findings: &mut Findings) {
                     add(
                         reason,
                         message,
-                        Some(proxy).filter(|_| reason != MeshNeedsMutualTls),
+                        (reason != MeshNeedsMutualTls).then_some(proxy),
                     );
                 }
             }

@@ -157,8 +157,8 @@ fn conflict_detail(pod: &PodFacts, conflict: &Conflict) -> String {
 }
 
 fn is_late(facts: &Facts, daprd: &Container) -> bool {
-    let since = daprd.running_since.filter(|_| !daprd.is_ready);
-    since.is_some_and(|since| facts.time.duration_since(since) > STARTUP_GRACE_PERIOD)
+    let is_overdue = |since| facts.time.duration_since(since) > STARTUP_GRACE_PERIOD;
+    !daprd.is_ready && daprd.running_since.is_some_and(is_overdue)
 }
 
 /// Returns the most severe problem of a pod, and a detail to append to the message.

@@ -79,8 +79,9 @@ pub(super) fn app_ports(facts: &Facts, findings: &mut Findings) {
     }
     for (key, workload) in facts.with_sidecar() {
         let app = (&*key.namespace, workload.app_id().unwrap_or_default());
-        let has_port = || facts.settings(key).contains_key("dapr.io/app-port");
-        if let Some(subscription) = subscribers.get(&app).filter(|_| !has_port()) {
+        if let Some(subscription) = subscribers.get(&app)
+            && !facts.settings(key).contains_key("dapr.io/app-port")
+        {
             let message = format!(
                 "the app is in the scopes of Subscription {}, but dapr.io/app-port is not set",
                 subscription.name

@@ -103,10 +103,10 @@ fn scheduler_volumes(target: &Target, scheduler: Service<'_>, findings: &mut Fin
 /// Reports a migration from or to Dapr that would resize the scheduler's embedded etcd cluster. Only
 /// Trilby's scheduler manages etcd membership.
 fn scheduler_replicas(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
-    let count = target.parsed::<i64>("/dapr_scheduler/replicaCount");
-    let desired = count
-        .filter(|_| target.is_trilby())
-        .unwrap_or(SCHEDULER_REPLICAS);
+    let desired = match target.parsed::<i64>("/dapr_scheduler/replicaCount") {
+        Some(count) if target.is_trilby() => count,
+        _ => SCHEDULER_REPLICAS,
+    };
     let current = scheduler.replicas();
     let can_scale = target.is_trilby() && scheduler.flag("etcd-stateful-set").is_some();
     let is_external = scheduler.switch("etcd-embed") == Some(false);
@@ -155,11 +155,11 @@ pub(super) fn resources(facts: &Facts, findings: &mut Findings) {
         .is_some_and(|release| release.minor() < (1, 18));
     let resources = facts.resources();
     let newer = resources.filter(|(_, resource)| is_older && SINCE_1_18.contains(&resource.kind()));
-    let trilby_only = facts.shared_instances().filter(|_| !target.is_trilby());
-    for key in newer
-        .map(|(key, _)| key)
-        .chain(trilby_only.map(|(key, _)| key))
-    {
+    let mut keys: Vec<_> = newer.map(|(key, _)| key).collect();
+    if !target.is_trilby() {
+        keys.extend(facts.shared_instances().map(|(key, _)| key));
+    }
+    for key in keys {
         let message = format!(
             "version {} does not support this resource kind",
             target.version

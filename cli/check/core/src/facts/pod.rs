@@ -273,13 +273,11 @@ impl Container {
     /// Returns the reason why the container cannot start or keeps failing. Returns `None` if it is
     /// healthy or still starting.
     pub fn failure_cause(&self) -> Option<&str> {
-        let failure = self
-            .last_failure
-            .as_ref()
-            .map(|failure| failure.cause.as_str());
         let is_down = (!self.is_ready && self.restarts > 0) || self.has_terminated;
-        self.start_failure
-            .as_deref()
-            .or_else(|| failure.filter(|_| is_down))
+        match (&self.start_failure, &self.last_failure) {
+            (Some(cause), _) => Some(cause),
+            (None, Some(failure)) if is_down => Some(&failure.cause),
+            (None, _) => None,
+        }
     }
 }

@@ -140,7 +140,11 @@ impl WorkloadFacts {
 
     /// Returns the app ID, if sidecar injection is enabled.
     pub fn app_id(&self) -> Option<&str> {
-        self.annotation(APP_ID).filter(|_| self.has_sidecar())
+        if self.has_sidecar() {
+            self.annotation(APP_ID)
+        } else {
+            None
+        }
     }
 }
 

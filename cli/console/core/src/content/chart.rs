@@ -94,10 +94,10 @@ impl Charts {
         let (unit, factor) = measure.axis;
         let values = |is_complete: bool| -> Vec<Option<f64>> {
             let value = |sample: &Sample| {
-                let rates = sample
-                    .rates
-                    .filter(|_| (sample.missing == 0) == is_complete)?;
-                Some(((measure.value)(rates)? * factor * 100.0).round() / 100.0)
+                if (sample.missing == 0) != is_complete {
+                    return None;
+                }
+                Some(((measure.value)(sample.rates?)? * factor * 100.0).round() / 100.0)
             };
             self.0.iter().map(value).collect()
         };

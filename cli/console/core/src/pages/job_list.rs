@@ -58,8 +58,8 @@ fn caveats(replicas: &[Result<JobList, String>]) -> impl Iterator<Item = Part> {
     let error = error
         .map(|cause| format!("This list is incomplete. Failed to query a scheduler: {cause}."));
     let omitted = replicas.iter().flatten().map(|list| list.omitted);
-    let omitted = Some(omitted.fold(0, usize::saturating_add)).filter(|omitted| *omitted > 0);
-    let omitted = omitted.map(|omitted| {
+    let omitted = omitted.fold(0, usize::saturating_add);
+    let omitted = (omitted > 0).then(|| {
         format!("{omitted} jobs that are due later are not listed. Search by name to find them.")
     });
     let notes = error.into_iter().chain(omitted);

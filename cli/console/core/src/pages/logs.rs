@@ -47,8 +47,9 @@ pub(crate) fn logs(
         // Each line starts with a timestamp that sorts lexicographically.
         let split = text.lines().filter_map(|line| line.split_once(' '));
         let found = split.filter(|(_, text)| text.to_lowercase().contains(&search));
-        let found = found.filter(|_| container.is_empty() || container == name);
-        lines.extend(found.map(|(time, text)| (time, &*response.request.pod, name, text)));
+        if container.is_empty() || container == name {
+            lines.extend(found.map(|(time, text)| (time, &*response.request.pod, name, text)));
+        }
     }
     lines.sort_unstable_by(|a, b| b.cmp(a));
     let rows = lines

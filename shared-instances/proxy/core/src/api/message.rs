@@ -153,7 +153,7 @@ impl Rule {
 impl TaskRouter {
     /// Returns `None` if the action stays in the workflow's own app.
     fn target(self) -> Option<Target> {
-        let namespace = Some(self.namespace).filter(|namespace| !namespace.is_empty());
+        let namespace = (!self.namespace.is_empty()).then_some(self.namespace);
         let id = self.app_id;
         (!id.is_empty() || namespace.is_some()).then_some(Target::App { id, namespace })
     }
@@ -347,7 +347,10 @@ impl<'a> Iterator for Fields<'a> {
     type Item = Result<Field<'a>, DecodeError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut rest = Some(std::mem::take(&mut self.0)).filter(|rest| !rest.is_empty())?;
+        if self.0.is_empty() {
+            return None;
+        }
+        let mut rest = std::mem::take(&mut self.0);
         Some(decode_key(&mut rest).and_then(|(number, wire_type)| {
             let mut value = rest;
             skip_field(wire_type, number, &mut rest, DecodeContext::default())?;

@@ -49,7 +49,9 @@ pub(crate) fn instance(view: View<'_>, name: Name<'_>, id: &str, query: &Query) 
         )),
     }
     let mut content = Content::new(title, parts);
-    content.form = timeline.form(name, query).filter(|_| timeline.is_writable);
+    if timeline.is_writable {
+        content.form = timeline.form(name, query);
+    }
     Some(content)
 }
 
@@ -74,7 +76,7 @@ fn data(instance: &Instance) -> impl Iterator<Item = Part> {
 
 impl<'a> Timeline<'a> {
     fn new(view: View<'_>, name: Name<'_>, instance: &'a Instance, history: &'a History) -> Self {
-        let finished = instance.updated.filter(|_| instance.status.is_finished());
+        let finished = instance.finished();
         let latest = history.events.iter().map(|event| event.time).max();
         Self {
             instance,
@@ -127,15 +129,17 @@ impl<'a> Timeline<'a> {
         let when = format!("starts after {}", format::duration(offset));
         vec![
             Cell::of(truncate(
-                Some(step.name)
-                    .filter(|name| !name.is_empty())
-                    .unwrap_or(kind),
+                if step.name.is_empty() {
+                    kind
+                } else {
+                    step.name
+                },
                 MAX_NAME,
             )),
             Cell::of(kind),
             Cell::of(status).tone(tone),
             Cell::measured(
-                Some(length).filter(|_| step.kind != StepKind::Event),
+                (step.kind != StepKind::Event).then_some(length),
                 format::duration,
             ),
             Cell::bar(when, offset / total, length / total).tone(tone),
@@ -164,10 +168,12 @@ impl<'a> Timeline<'a> {
     /// without a parent.
     fn rerun_link(&self, step: &Step<'_>) -> Cell {
         let is_possible = self.instance.status.is_finished() && !self.has_parent;
-        let id = step.id.filter(|_| self.is_writable && is_possible);
-        id.map_or_else(Cell::default, |id| {
-            Cell::of("Rerun from here").link(format!("{}?action=rerun&step={id}", self.path))
-        })
+        match step.id {
+            Some(id) if self.is_writable && is_possible => {
+                Cell::of("Rerun from here").link(format!("{}?action=rerun&step={id}", self.path))
+            }
+            _ => Cell::default(),
+        }
     }
 
     /// Returns the form that confirms the action in `query`.

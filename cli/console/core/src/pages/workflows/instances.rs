@@ -63,7 +63,7 @@ fn row(view: View<'_>, name: Name<'_>, instance: &Instance) -> Vec<Cell> {
 
 /// Returns the time from the creation of an instance to its end, or until now.
 pub(super) fn duration(view: View<'_>, instance: &Instance) -> Cell {
-    let end = instance.updated.filter(|_| instance.status.is_finished());
+    let end = instance.finished();
     let since = |start| end.unwrap_or(view.now()).duration_since(start);
     let millis = instance
         .created

@@ -52,7 +52,10 @@ fn count(responses: &[PodResponse]) -> BTreeMap<String, (i64, i64)> {
     for (text, (metric, label)) in texts.flat_map(|text| METRICS.map(|metric| (text, metric))) {
         for (labels, value) in series(text, metric) {
             let status = labels.get("status").copied().unwrap_or_default();
-            let Some(name) = labels.get(label).filter(|_| status != "recoverable") else {
+            if status == "recoverable" {
+                continue;
+            }
+            let Some(name) = labels.get(label) else {
                 continue;
             };
             let name = truncate(name, MAX_NAME);
