@@ -140,7 +140,7 @@ spec:
                     default: 100
                     description: |-
                       Maximum number of requests per second, from 1 to 100000. A stream counts as one request.
-                      Workflow activities are counted separately, and are delayed instead of refused.
+                      The limit does not apply to the work items and results of workflow workers.
                     format: int32
                     maximum: 100000.0
                     minimum: 0.0

@@ -67,7 +67,7 @@ pub struct ApiKeySpec {
 #[serde(rename_all = "camelCase", default)]
 pub struct Limits {
     /// Maximum number of requests per second, from 1 to 100000. A stream counts as one request.
-    /// Workflow activities are counted separately, and are delayed instead of refused.
+    /// The limit does not apply to the work items and results of workflow workers.
     #[schemars(schema_with = "requests_per_second")]
     pub requests_per_second: u32,
     /// Maximum number of concurrent requests and streams, from 1 to 1000.
