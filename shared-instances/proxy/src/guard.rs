@@ -159,11 +159,7 @@ impl Guard {
         if route::worker_call(path).is_some() {
             return Ok(Either::Right(self.worker_calls.take(ip).await));
         }
-        if route::waits_for_worker(path) {
-            self.limits.lock().begin_waiting(ip)?;
-        } else {
-            self.limits.lock().begin(ip)?;
-        }
+        self.limits.lock().begin(ip, path)?;
         let guard = self.clone();
         Ok(Either::Left(Running { guard, ip }))
     }

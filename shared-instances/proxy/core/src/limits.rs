@@ -2,6 +2,8 @@
 
 use std::{collections::HashMap, net::IpAddr};
 
+use crate::route::waits_for_worker;
+
 /// Limits that apply to each client address.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
@@ -55,23 +57,17 @@ impl Limits {
         self.release(client, |usage| &mut usage.connections);
     }
 
-    /// Records a new request from `client`.
+    /// Records a new request from `client` for `path`. Requests that wait for a workflow worker leave
+    /// a tenth of the limit free, because the worker's results may need a stream of the same
+    /// connection.
     ///
     /// # Errors
     /// Fails if the client has reached its request limit.
-    pub fn begin(&mut self, client: IpAddr) -> Result<(), LimitExceeded> {
-        let max = self.bounds.requests;
-        let usage = self.clients.entry(client).or_default();
-        acquire(&mut usage.requests, max, "requests")
-    }
-
-    /// Records a new request from `client` that waits for a workflow worker. Such requests leave a
-    /// tenth of the limit free, because the worker's results may need a stream of the same connection.
-    ///
-    /// # Errors
-    /// Fails if the client has reached the rest of its request limit.
-    pub fn begin_waiting(&mut self, client: IpAddr) -> Result<(), LimitExceeded> {
-        let max = self.bounds.requests - self.bounds.requests / 10;
+    pub fn begin(&mut self, client: IpAddr, path: &str) -> Result<(), LimitExceeded> {
+        let mut max = self.bounds.requests;
+        if waits_for_worker(path) {
+            max -= max / 10;
+        }
         let usage = self.clients.entry(client).or_default();
         acquire(&mut usage.requests, max, "requests")
     }

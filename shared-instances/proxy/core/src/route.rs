@@ -65,7 +65,7 @@ pub fn worker_call(path: &str) -> Option<WorkerCall> {
 }
 
 /// Returns true if a request from an app to daprd ends only after a worker has returned results.
-pub fn waits_for_worker(path: &str) -> bool {
+pub(crate) fn waits_for_worker(path: &str) -> bool {
     let method = path.strip_prefix(TASK_HUB);
     matches!(
         method,

@@ -8,7 +8,7 @@ use tokio::io::AsyncReadExt;
 use tokio_rustls::TlsAcceptor;
 use tower::ServiceExt;
 use trilby_model::shared::{key::TokenDigest, preface};
-use trilby_net::{Listener, Socket, http2::Windows};
+use trilby_net::{Listener, Share, Socket, http2::Windows};
 
 use super::{
     service::{ClientRequest, Stack},
@@ -36,10 +36,9 @@ struct HostedPort {
 /// A client's connection. It counts toward the limit of the client's address until it is dropped.
 #[derive(Debug)]
 struct Connection {
-    hosted: Arc<Hosted>,
-    ip: IpAddr,
     /// The token that the connection's preface named.
     token: Option<TokenDigest>,
+    _share: Share<IpAddr>,
     _open: GaugeGuard,
 }
 
@@ -78,14 +77,13 @@ impl App for HostedPort {
 
     fn accept(&self, ip: IpAddr) -> Option<Connection> {
         let hosted = &self.hosted;
-        if hosted.limits.lock().connect(ip).is_err() {
+        let Some(share) = hosted.connections.try_take_many(ip, 1) else {
             hosted.metrics.rejected(Side::Api, "connections");
             return None;
-        }
+        };
         Some(Connection {
-            hosted: hosted.clone(),
-            ip,
             token: None,
+            _share: share,
             _open: GaugeGuard::new(hosted.metrics.connections(Side::Api)),
         })
     }
@@ -118,13 +116,5 @@ impl App for HostedPort {
             .metrics
             .responded(Side::Api, protocol, response.status());
         response
-    }
-}
-
-// === impl Connection ===
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.hosted.limits.lock().disconnect(self.ip);
     }
 }

@@ -1,20 +1,15 @@
 //! The state that the listeners and all layers of their stacks share.
 
-use std::sync::Arc;
+use std::{net::IpAddr, sync::Arc};
 
-use parking_lot::Mutex;
 use trilby_net::Quota;
-use trilby_proxy_core::limits::{Bounds, Limits};
 
 use super::{keys::Keys, peers::Peers, settings::Settings};
 use crate::{forwarder::Forwarder, metrics::Metrics, upstream::Upstream};
 
-/// Limits for each client address. They are high, because all clients behind a Gateway share its
-/// address. The limits of each key apply in addition.
-const BOUNDS: Bounds = Bounds {
-    connections: 4_096,
-    requests: MAX_STREAMS,
-};
+/// Maximum number of connections from one client address. It is high, because all clients behind a
+/// Gateway share its address. The limits of each key apply in addition.
+const MAX_CONNECTIONS: usize = 4_096;
 
 /// Maximum number of streams on one connection. It exceeds the largest `spec.limits.concurrent`, so
 /// that calls which wait for workflows leave room for the results of those workflows.
@@ -27,7 +22,7 @@ pub struct Hosted {
     pub(super) keys: Arc<Keys>,
     pub(super) peers: Arc<Peers>,
     pub(super) forwarder: Arc<Forwarder>,
-    pub(super) limits: Mutex<Limits>,
+    pub(super) connections: Quota<IpAddr>,
     /// Bytes of the messages that are held for a check, by the name of their key.
     pub(super) buffers: Quota<Arc<str>>,
     pub(super) upstream: Upstream,
@@ -41,7 +36,7 @@ impl Hosted {
         Arc::new(Self {
             keys: Keys::new(upstream.clone(), metrics.keys.clone()),
             peers: Arc::default(),
-            limits: Mutex::new(Limits::new(BOUNDS)),
+            connections: Quota::new(MAX_CONNECTIONS),
             buffers: Quota::new(settings.max_body.min(1 << 30) * 2),
             settings,
             forwarder,

@@ -81,15 +81,15 @@ fn limits_apply_per_client() {
     );
     assert_eq!(limits.connect(noisy), Err(LimitExceeded("connections")));
     assert_eq!(
-        (limits.begin(noisy), limits.begin(noisy)),
+        (limits.begin(noisy, "/"), limits.begin(noisy, "/")),
         (Ok(()), Err(LimitExceeded("requests")))
     );
     assert_eq!(
-        (limits.connect(quiet), limits.begin(quiet)),
+        (limits.connect(quiet), limits.begin(quiet, "/")),
         (Ok(()), Ok(()))
     );
     limits.end(noisy);
-    assert_eq!(limits.begin(noisy), Ok(()));
+    assert_eq!(limits.begin(noisy, "/"), Ok(()));
     limits.end(quiet);
     limits.disconnect(quiet);
     assert_eq!(limits.clients(), 1, "a client without usage is removed");
