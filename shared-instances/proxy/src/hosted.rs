@@ -21,6 +21,7 @@ mod observe;
 mod peers;
 mod port;
 mod rejected;
+mod results;
 mod service;
 mod settings;
 mod stack;

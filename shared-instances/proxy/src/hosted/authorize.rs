@@ -1,6 +1,6 @@
 //! Lets a request pass only if its key may send it.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
@@ -15,15 +15,11 @@ use trilby_proxy_core::{
 
 use super::{
     limit::Admitted,
-    rejected::Rejected,
+    rejected::{READ_TIMEOUT, Rejected},
     service::{Outcome, Stack},
     state::Hosted,
 };
-use crate::{body::Body, response::Rejection};
-
-/// Timeout for each part of a message that the proxy must check before it forwards the message. There
-/// is no timeout for the whole message, which may wait for the key's other messages on a slow link.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
+use crate::body::Body;
 
 /// Checks the call, and its first message if the call's meaning depends on that.
 pub(super) async fn authorize(
@@ -83,7 +79,7 @@ async fn receive(
 async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Result<(), Rejected> {
     while bytes.len() < length {
         let frame = timeout(READ_TIMEOUT, body.frame()).await;
-        let Some(frame) = frame.map_err(|_| too_slow())? else {
+        let Some(frame) = frame.map_err(|_| Rejected::too_slow())? else {
             // A body must not be polled after its end.
             *body = Body::empty();
             break;
@@ -92,10 +88,4 @@ async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Res
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
     }
     Ok(())
-}
-
-fn too_slow() -> Rejected {
-    let seconds = READ_TIMEOUT.as_secs();
-    let message = format!("no part of the request's message arrived for {seconds} seconds");
-    Rejected::new(Rejection::Unavailable, message)
 }

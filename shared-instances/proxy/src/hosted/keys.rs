@@ -16,7 +16,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Api, api::ListParams};
 use parking_lot::{Mutex, RwLock};
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    sync::{Semaphore, watch},
     time::sleep,
 };
 use tokio_util::sync::CancellationToken;
@@ -67,7 +67,8 @@ pub(super) struct Key {
     uid: String,
     grant: RwLock<Arc<Grant>>,
     budget: Mutex<Budget>,
-    result_slots: Arc<Semaphore>,
+    /// Limits the workflow results that the key sends to daprd at once.
+    pub(super) result_slots: Semaphore,
     /// Canceled when the key is deleted, expires or loses a permission.
     pub(super) revoked: CancellationToken,
     /// The bodies of the key's requests and responses.
@@ -82,8 +83,6 @@ pub(super) struct Key {
 pub(super) struct KeyPermit {
     pub(super) key: Arc<Key>,
     call: Option<WorkerCall>,
-    /// Set while the key sends a worker's result to daprd.
-    result_slot: Option<OwnedSemaphorePermit>,
 }
 
 // === impl Keys ===
@@ -168,7 +167,7 @@ impl Keys {
             uid: uid.to_owned(),
             grant: RwLock::new(Arc::new(grant.clone())),
             budget: Mutex::default(),
-            result_slots: Arc::new(Semaphore::new(MAX_CONCURRENT_RESULTS)),
+            result_slots: Semaphore::new(MAX_CONCURRENT_RESULTS),
             revoked: CancellationToken::new(),
             bodies: Mutex::default(),
             upstream: self.upstream.with_own_http2(),
@@ -207,8 +206,8 @@ impl Keys {
             .ok_or_else(|| Rejected::new(Rejection::Unauthenticated, invalid))
     }
 
-    /// Admits a request of a key that is within its limits. A worker's call may have to wait.
-    pub(super) async fn begin(
+    /// Admits a request of a key that is within its limits.
+    pub(super) fn begin(
         &self,
         key: Arc<Key>,
         call: Option<WorkerCall>,
@@ -217,17 +216,7 @@ impl Keys {
             .lock()
             .begin(call, key.grant().limits, Instant::now())?;
         self.record_use(&key.uid, trilby_runtime::now());
-        let mut permit = KeyPermit {
-            key,
-            call,
-            result_slot: None,
-        };
-        if call == Some(WorkerCall::Unary) {
-            let waiting = permit.key.result_slots.clone().acquire_owned();
-            let slot = permit.key.revoked.run_until_cancelled(waiting).await;
-            permit.result_slot = slot.ok_or_else(Rejected::revoked)?.ok();
-        }
-        Ok(permit)
+        Ok(KeyPermit { key, call })
     }
 
     fn record_use(&self, uid: &str, now: Timestamp) {
@@ -283,6 +272,13 @@ impl Key {
 }
 
 // === impl KeyPermit ===
+
+impl KeyPermit {
+    /// Returns true if the request is the result of a workflow worker.
+    pub(super) fn is_result(&self) -> bool {
+        self.call == Some(WorkerCall::Unary)
+    }
+}
 
 impl Drop for KeyPermit {
     fn drop(&mut self) {

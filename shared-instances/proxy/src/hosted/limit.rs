@@ -47,7 +47,7 @@ pub(super) async fn limit(
         RequestProtocol::Grpc => route::worker_call(http.uri().path()),
         _ => None,
     };
-    let permit = hosted.keys.begin(key, worker_call).await?;
+    let permit = hosted.keys.begin(key, worker_call)?;
     let max = hosted.settings.max_body;
     let http = match protocol {
         RequestProtocol::Grpc => http.map(Body::new),

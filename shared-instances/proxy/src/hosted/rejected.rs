@@ -1,5 +1,7 @@
 //! The errors that the proxy returns to clients outside the app's pods.
 
+use std::time::Duration;
+
 use http::Response;
 use trilby_proxy_core::{access::Denied, api, budget::OverLimit};
 use trilby_tunnel::Refusal;
@@ -8,6 +10,10 @@ use crate::{body::Body, response::Rejection};
 
 /// The error message for a request or stream whose key is no longer valid.
 pub(super) const REVOKED: &str = "the API key was deleted, has expired, or has lost a permission";
+
+/// Timeout for each part of a message that occupies a buffer or a slot of its key. There is no
+/// timeout for the whole message, which may wait for the key's other messages on a slow link.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An error that the proxy returns to a client.
 #[derive(Debug)]
@@ -30,6 +36,12 @@ impl Rejected {
     pub(super) fn too_large(max: usize) -> Self {
         let message = format!("the request is larger than {max} bytes (dapr.io/max-body-size)");
         Self::new(Rejection::TooLarge, message)
+    }
+
+    pub(super) fn too_slow() -> Self {
+        let seconds = READ_TIMEOUT.as_secs();
+        let message = format!("no part of the request's message arrived for {seconds} seconds");
+        Self::new(Rejection::Unavailable, message)
     }
 
     pub(super) fn response(&self, grpc: bool) -> Response<Body> {

@@ -10,6 +10,7 @@ use super::{
     dispatch::{dispatch_key, dispatch_port_forward},
     limit::{end_on_revocation, limit},
     observe::{count_key_usage, count_requests},
+    results::queue_results,
     service::{ClientRequest, Stack, layer, service},
     settings::Authorization,
     state::Hosted,
@@ -24,6 +25,7 @@ pub(super) fn build(hosted: &Arc<Hosted>, authorization: Authorization) -> Stack
             .layer(layer(hosted, count_key_usage))
             .layer(layer(hosted, limit))
             .layer(layer(hosted, end_on_revocation))
+            .layer(layer(hosted, queue_results))
             .layer(layer(hosted, authorize))
             .service(service(hosted, dispatch_key)),
         Authorization::PortForward => counted

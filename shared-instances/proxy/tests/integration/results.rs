@@ -1,15 +1,28 @@
 //! Tests that no limit refuses the result of a workflow's work item.
 
-use std::sync::Arc;
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use futures::future::join_all;
-use http::Request;
+use axum::body::Body;
+use bytes::Bytes;
+use futures::{
+    channel::mpsc,
+    future::{join_all, select_all},
+    stream,
+};
+use http::{Request, Response};
+use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Incoming;
 use rstest::rstest;
-use tokio::{sync::Notify, time::timeout};
+use tokio::{
+    sync::Notify,
+    task::JoinHandle,
+    time::{self, timeout},
+};
 use trilby_crds::api_key::Limits;
+use trilby_net::http2::Windows;
 use trilby_proxy::guard;
 use trilby_proxy_core::{keys::Grant, limits::Bounds};
+use trilby_runtime::CapturedLog;
 
 use crate::{
     backend::{Backend, reply},
@@ -19,6 +32,14 @@ use crate::{
 };
 
 const EMPTY_MESSAGE: &[u8] = &[0; 5];
+/// Number of results that a key sends to daprd at once.
+const SLOTS: usize = 32;
+
+/// A result whose body is sent through a channel.
+struct Upload {
+    body: mpsc::UnboundedSender<Result<Bytes, Infallible>>,
+    response: JoinHandle<Response<Incoming>>,
+}
 
 async fn call(caller: &Caller, method: &str) -> FullResponse {
     let path = format!("/TaskHubSidecarService/{method}");
@@ -107,4 +128,118 @@ async fn calls_that_wait_for_workflows_leave_streams_for_results() {
         _ = waiting => unreachable!("the workflows never complete"),
         result = result => assert_eq!(result.unwrap().body, "accepted"),
     }
+}
+
+async fn key_port(daprd: &Backend) -> HostedProxy {
+    let proxy = HostedProxy::start("pod", daprd.address, HTTP_APP, &forwarder_for(&[]).await);
+    proxy.set_keys([grant("key")]);
+    proxy
+}
+
+/// Starts a daprd that responds after it has read the whole request.
+async fn reading_daprd() -> Backend {
+    Backend::start(
+        async |request: Request<Incoming>| match request.into_body().collect().await {
+            Ok(_) => reply(200, "accepted"),
+            Err(_) => reply(400, "cut off"),
+        },
+    )
+    .await
+}
+
+/// Starts `count` results that send only their first byte, and waits until daprd has seen them.
+async fn stall(count: usize, proxy: &HostedProxy, daprd: &Backend) -> Vec<Upload> {
+    let client = Windows::CLIENT.client().http2_only(true).build_http();
+    let address = proxy.address;
+    let start = |_| {
+        let (body, chunks) = mpsc::unbounded();
+        body.unbounded_send(Ok(Bytes::from_static(&[0]))).unwrap();
+        let url = format!("http://{address}/TaskHubSidecarService/CompleteActivityTask");
+        let request = Request::post(url)
+            .header("content-type", "application/grpc")
+            .header("dapr-api-token", "key");
+        let response = client.request(request.body(Body::from_stream(chunks)).unwrap());
+        let response = tokio::spawn(async { response.await.unwrap() });
+        Upload { body, response }
+    };
+    let uploads = (0..count).map(start).collect();
+    until("the uploads have begun", async || {
+        daprd.requests().len() == count
+    })
+    .await;
+    // Let the last first byte reach the proxy.
+    assert_eq!(
+        call(&Caller::new(address, Http::Two), "GetInstance")
+            .await
+            .body,
+        "accepted"
+    );
+    uploads
+}
+
+async fn pass_the_read_timeout() {
+    time::pause();
+    time::advance(Duration::from_secs(31)).await;
+    time::resume();
+}
+
+#[tokio::test]
+async fn stalled_uploads_give_way_to_a_waiting_result() {
+    let daprd = reading_daprd().await;
+    let proxy = key_port(&daprd).await;
+    let mut uploads = stall(SLOTS, &proxy, &daprd).await;
+    let worker = Caller::new(proxy.address, Http::Two);
+    let log = CapturedLog::start();
+    let meanwhile = async {
+        until("the result waits", async || {
+            log.find("result waits").is_some()
+        })
+        .await;
+        pass_the_read_timeout().await;
+    };
+    let result = timeout(
+        Duration::from_secs(31) + DEADLINE,
+        call(&worker, "CompleteActivityTask"),
+    );
+    let (result, ()) = tokio::join!(result, meanwhile);
+    assert_eq!(result.unwrap().body, "accepted");
+    let responses = uploads.iter_mut().map(|upload| &mut upload.response);
+    let (refused, ..) = timeout(DEADLINE, select_all(responses)).await.unwrap();
+    let refused = refused.unwrap();
+    assert_eq!(refused.headers()["grpc-status"], "14");
+    assert_eq!(
+        refused.headers()["grpc-message"],
+        "no part of the request's message arrived for 30 seconds"
+    );
+}
+
+#[tokio::test]
+async fn stalled_upload_may_continue_while_a_slot_is_free() {
+    let daprd = reading_daprd().await;
+    let proxy = key_port(&daprd).await;
+    let uploads = stall(SLOTS - 1, &proxy, &daprd).await;
+    pass_the_read_timeout().await;
+    for Upload { body, response } in uploads {
+        body.unbounded_send(Ok(Bytes::from_static(&[0; 4])))
+            .unwrap();
+        drop(body);
+        let response = timeout(DEADLINE, response).await.unwrap().unwrap();
+        assert_eq!(response.collect().await.unwrap().to_bytes(), "accepted");
+    }
+}
+
+#[tokio::test]
+async fn unfinished_responses_hold_no_slots() {
+    let daprd =
+        Backend::start(async |_| Response::new(StreamBody::new(stream::pending()).boxed())).await;
+    let proxy = key_port(&daprd).await;
+    let worker = Caller::new(proxy.address, Http::Two);
+    let headers = [
+        ("content-type", "application/grpc"),
+        ("dapr-api-token", "key"),
+    ];
+    let path = "/TaskHubSidecarService/CompleteActivityTask";
+    let results = (0..=SLOTS).map(|_| worker.send("POST", path, &headers, EMPTY_MESSAGE));
+    timeout(DEADLINE, join_all(results)).await.unwrap();
+    assert_eq!(daprd.requests().len(), SLOTS + 1);
 }
