@@ -13,7 +13,7 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
-use trilby_runtime::BoxError;
+use trilby_runtime::{BoxError, chain};
 
 /// Maximum size of a response that the proxy reads itself, in bytes. Such responses hold the app's
 /// configuration or its health.
@@ -71,7 +71,14 @@ impl ReplayBody {
         };
         let frame =
             poll_fn(|context| Pin::new(&mut received.lock().body).poll_frame(context)).await;
-        let data = frame.and_then(|frame| frame.ok()?.into_data().ok());
+        let data = match frame {
+            Some(Ok(frame)) => frame.into_data().ok(),
+            Some(Err(error)) => {
+                tracing::debug!(error = chain(&error), "failed to read a request's body");
+                None
+            }
+            None => None,
+        };
         let has_data = data.is_some();
         received.lock().buffer.extend(data);
         has_data

@@ -1,9 +1,15 @@
 //! The steps that all listeners take when they forward a request to daprd.
 
-use http::{HeaderValue, request::Parts};
+use http::{HeaderValue, Response, request::Parts};
 use trilby_proxy_core::route::{self, TOKEN};
+use trilby_runtime::chain;
 
-use crate::{headers, response::Rejection, server::Worker, upstream::SendError};
+use crate::{
+    headers,
+    response::{GRPC_STATUS, Rejection},
+    server::Worker,
+    upstream::SendError,
+};
 
 /// The API token that daprd requires, if any.
 #[derive(Clone, Debug, Default)]
@@ -31,10 +37,26 @@ pub(crate) fn prepare(parts: &mut Parts, daprd_token: &DaprdToken) {
     }
 }
 
+/// Logs a response in which daprd reports an error. This shows that the proxy has not refused the call.
+pub(crate) fn log_error<B>(response: &Response<B>) {
+    if !tracing::enabled!(tracing::Level::DEBUG) {
+        return;
+    }
+    let status = response.status().as_u16();
+    let grpc_status = response.headers().get(GRPC_STATUS);
+    let grpc_status = grpc_status.and_then(|code| code.to_str().ok()?.parse::<u16>().ok());
+    if status >= 400 || grpc_status.is_some_and(|code| code != 0) {
+        tracing::debug!(status, grpc_status, "daprd returned an error");
+    }
+}
+
 /// Returns the rejection and its message for a request to which daprd did not respond.
 pub(crate) fn rejection(error: &SendError) -> (Rejection, &'static str) {
     match error {
         SendError::NotSent => (Rejection::Unavailable, "failed to connect to daprd"),
-        SendError::Broken(_) => (Rejection::Broken, "the connection to daprd was lost"),
+        SendError::Broken(error) => {
+            tracing::debug!(error = chain(&**error), "failed to read daprd's response");
+            (Rejection::Broken, "the connection to daprd was lost")
+        }
     }
 }

@@ -157,6 +157,10 @@ impl Exclusive {
         let arrived = Instant::now();
         let mut changes = self.changes.subscribe();
         let Some(_pending) = PendingEvent::new(self) else {
+            tracing::debug!(
+                limit = self.bounds.events,
+                "too many events are waiting for a leader"
+            );
             return Delivery::Unknown;
         };
         let decided = async {

@@ -39,6 +39,7 @@ use trilby_proxy_core::{
     route::{self, AppCall, Route},
     tunnels::{TooManyTunnels, is_tunnel},
 };
+use trilby_runtime::chain;
 
 use crate::{
     body::{Body, ReplayBody},
@@ -212,7 +213,10 @@ impl Forwarder {
             }
             AppCall::Event => match self.delivery(&parts, &body).await {
                 Delivery::Deliver => self.forward_event(&parts, &body).await,
-                Delivery::Drop => Ok(acknowledgment(grpc)),
+                Delivery::Drop => {
+                    tracing::debug!("left an event of an exclusive binding to the leader");
+                    Ok(acknowledgment(grpc))
+                }
                 Delivery::Unknown => Err(Failure::NoLeader),
             },
             AppCall::Other(route) => {
@@ -228,7 +232,9 @@ impl Forwarder {
         if self.balancer.lock().pool.app_is_healthy() {
             return response::done(grpc);
         }
-        response::Rejection::Unavailable.response(grpc, "no endpoint of the app is healthy")
+        let reason = "no endpoint of the app is healthy";
+        tracing::debug!(reason, "reported the app as unhealthy");
+        response::Rejection::Unavailable.response(grpc, reason)
     }
 
     async fn deliver_startup_request(
@@ -312,6 +318,10 @@ impl App for Arc<Forwarder> {
         let protocol = RequestProtocol::of(&request);
         let grpc = protocol.expects_grpc_status();
         let response = self.respond(request, grpc).await.unwrap_or_else(|failure| {
+            tracing::debug!(
+                reason = chain(&failure),
+                "failed to deliver a call to the app"
+            );
             metrics.rejected(Side::App, failure.reason());
             failure.response(grpc)
         });

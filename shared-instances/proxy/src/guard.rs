@@ -123,16 +123,13 @@ impl Guard {
         grpc: bool,
     ) -> Response<Body> {
         let reject = |rejection: Rejection, reason: &'static str, message: &str| {
+            rejection.log(message);
             self.metrics.rejected(Side::Api, reason);
             rejection.response(grpc, message)
         };
         let call = route::api_call(request.method().as_str(), request.uri().path());
         if call != ApiCall::Health && !self.is_authenticated(request.headers()) {
-            return reject(
-                Rejection::Unauthenticated,
-                "token",
-                "the API token is missing or invalid",
-            );
+            return self.refuse_token(request.headers(), grpc);
         }
         if call == ApiCall::Shutdown {
             tracing::info!(client = %client.ip, "ignored a request to shut down the shared daprd");
@@ -151,6 +148,17 @@ impl Guard {
                 reject(rejection, rejection.reason(), message)
             }
         }
+    }
+
+    fn refuse_token(&self, headers: &HeaderMap, grpc: bool) -> Response<Body> {
+        let rejection = Rejection::Unauthenticated;
+        rejection.log(if headers.contains_key(TOKEN) {
+            "the request's token is not an API token of this instance"
+        } else {
+            "the request has no dapr-api-token header"
+        });
+        self.metrics.rejected(Side::Api, "token");
+        rejection.response(grpc, "the API token is missing or invalid")
     }
 
     /// Counts a request toward its client's limit. SDKs never send the result of a work item again,
@@ -180,6 +188,7 @@ impl Guard {
             .upstream()
             .send(to, &parts, ReplayBody::new(body))
             .await
+            .inspect(daprd::log_error)
     }
 
     fn is_authenticated(&self, headers: &HeaderMap) -> bool {
@@ -200,7 +209,9 @@ impl App for GuardedPort {
 
     fn accept(&self, ip: IpAddr) -> Option<Client> {
         let guard = &self.guard;
-        if guard.limits.lock().connect(ip).is_err() {
+        let connected = guard.limits.lock().connect(ip);
+        if let Err(reason) = connected {
+            tracing::debug!(client = %ip, %reason, "refused a connection");
             guard.metrics.rejected(Side::Api, "connections");
             return None;
         }

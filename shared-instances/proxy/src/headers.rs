@@ -75,3 +75,9 @@ pub(crate) fn token(token: &str) -> Option<HeaderValue> {
     header.set_sensitive(true);
     (!header.is_empty()).then_some(header)
 }
+
+/// Returns the name of the method if `request` is a gRPC call.
+pub(crate) fn grpc_method<B>(request: &http::Request<B>) -> Option<&str> {
+    let (_service, method) = request.uri().path().strip_prefix('/')?.split_once('/')?;
+    (is_grpc(request.headers()) && !method.contains('/')).then_some(method)
+}

@@ -65,6 +65,11 @@ impl Rejection {
         }
     }
 
+    /// Logs that the proxy refuses a call to the Dapr API. The spans name the client and its key.
+    pub(crate) fn log(self, reason: &str) {
+        tracing::debug!(status = self.http().as_u16(), reason, "refused a call");
+    }
+
     /// Returns the gRPC status code.
     fn grpc(self) -> u16 {
         match self {

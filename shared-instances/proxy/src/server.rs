@@ -21,6 +21,7 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
     server::conn::auto::Builder,
 };
+use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     time::{sleep, timeout},
@@ -155,9 +156,12 @@ impl<A: App> Server<A> {
         let Some(connection) = self.app.accept(ip) else {
             return;
         };
-        // Ignore errors: without keepalive, it only takes longer to detect a dead client.
-        let _ = rustix::net::sockopt::set_socket_keepalive(&socket, true);
-        let _ = rustix::net::sockopt::set_tcp_keepidle(&socket, KEEP_ALIVE_INTERVAL);
+        // Without keepalive, it only takes longer to detect a dead client.
+        if let Err(error) = set_socket_keepalive(&socket, true)
+            .and_then(|()| set_tcp_keepidle(&socket, KEEP_ALIVE_INTERVAL))
+        {
+            tracing::debug!(%error, "failed to enable TCP keepalive");
+        }
         let server = self.clone();
         let span = tracing::debug_span!("connection", client = %socket.client().address());
         connections.spawn(async move { server.serve(socket, connection).await }.instrument(span));
@@ -270,10 +274,11 @@ impl<A: App> Server<A> {
         if !http1 && route::worker_call(request.uri().path()) == Some(WorkerCall::Stream) {
             request.extensions_mut().insert(Worker(state.clone()));
         }
-        // The span has no path, because paths can contain users' data, such as the keys of state.
+        // The span has no HTTP path, because paths can contain users' data, such as the keys of state.
         let span = tracing::debug_span!(
             "request",
             method = %request.method(),
+            rpc = headers::grpc_method(&request),
             key_name = Empty,
             api = Empty
         );

@@ -28,7 +28,7 @@ use trilby_proxy_core::{
     streams::MAX_STREAMS,
     tunnels::is_tunnel,
 };
-use trilby_runtime::BoxError;
+use trilby_runtime::{BoxError, chain};
 
 use crate::{body::ReplayBody, headers};
 
@@ -156,7 +156,8 @@ impl Upstream {
         if let Some(token) = &self.app_token {
             request.headers_mut().insert(TOKEN, token.clone());
         }
-        let mut response = self.start(to, request, http2).await?;
+        let sent = self.start(to, request, http2).await;
+        let mut response = sent.map_err(|error| SendError::new(to, error))?;
         headers::strip(response.headers_mut());
         Ok(response)
     }
@@ -201,20 +202,18 @@ impl Upstream {
 // === impl SendError ===
 
 impl SendError {
+    fn new(endpoint: SocketAddr, error: legacy::Error) -> Self {
+        if !error.is_connect() {
+            return Self::Broken(error.into());
+        }
+        tracing::debug!(%endpoint, error = chain(&error), "failed to connect");
+        Self::NotSent
+    }
+
     /// Returns true if an error of type `E` is among the causes.
     pub(crate) fn is_caused_by<E: Error + 'static>(&self) -> bool {
         let mut causes = std::iter::successors(self.source(), |cause| (*cause).source());
         causes.any(<dyn Error>::is::<E>)
-    }
-}
-
-impl From<legacy::Error> for SendError {
-    fn from(error: legacy::Error) -> Self {
-        if error.is_connect() {
-            Self::NotSent
-        } else {
-            Self::Broken(error.into())
-        }
     }
 }
 

@@ -1,7 +1,10 @@
 //! Queues calls that cannot be delivered yet. Limits the number of these calls and their waiting
 //! time.
 
-use std::time::{Duration, Instant};
+use std::{
+    fmt,
+    time::{Duration, Instant},
+};
 
 use crate::pool::Unavailable;
 
@@ -138,6 +141,18 @@ impl HoldQueue {
 
 fn before(deadline: Instant, now: Instant, otherwise: HoldError) -> Result<Instant, HoldError> {
     (now < deadline).then_some(deadline).ok_or(otherwise)
+}
+
+// === impl Reason ===
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unavailable(Unavailable::Empty) => "no ready endpoint can take the call",
+            Self::Unavailable(Unavailable::Refusing { .. }) => "the endpoints refuse connections",
+            Self::ActorBusy => "the actor has calls in flight at its previous endpoint",
+        })
+    }
 }
 
 // === impl HoldTimer ===

@@ -20,7 +20,7 @@ use trilby_proxy_core::{
     app_config_drift::{AppConfigDrift, Digest, deciding},
     route,
 };
-use trilby_runtime::BoxError;
+use trilby_runtime::{BoxError, chain};
 
 use super::{balancer::Balancer, dispatcher::Delivered, failure::Failure};
 use crate::{
@@ -214,14 +214,20 @@ impl AppConfig {
 
     async fn poll(&self, endpoint: SocketAddr, parts: &Parts) -> Option<Digest> {
         let body = ReplayBody::without_content(&parts.headers);
-        let response = async {
-            let response = self.upstream.send(endpoint, parts, body).await.ok()?;
-            self.read_config(endpoint, parts, response)
-                .await
-                .ok()?
-                .digest(parts)
+        let request = async {
+            let response = self.upstream.send(endpoint, parts, body).await?;
+            let response = self.read_config(endpoint, parts, response).await?;
+            let status = response.head.status;
+            let failed = || format!("the app returned an error (HTTP status {status})").into();
+            response.digest(parts).ok_or_else(failed)
         };
-        timeout(REQUEST_TIMEOUT, response).await.ok().flatten()
+        let polled: Result<_, BoxError> = timeout(REQUEST_TIMEOUT, request)
+            .await
+            .unwrap_or_else(|elapsed| Err(elapsed.into()));
+        if let Err(error) = &polled {
+            tracing::debug!(%endpoint, path = parts.uri.path(), error = chain(&**error), "failed to read the app's configuration");
+        }
+        polled.ok()
     }
 }
 

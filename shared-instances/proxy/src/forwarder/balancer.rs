@@ -118,8 +118,15 @@ impl Balancer {
         } = &mut *state;
         pool.update(tunnels.endpoints(pods));
         actors.retain(|address| pool.knows(address));
-        self.metrics.endpoints(pool.counts());
+        let counts = pool.counts();
+        self.metrics.endpoints(counts);
         drop(state);
+        let Counts {
+            ready,
+            unready,
+            terminating,
+        } = counts;
+        tracing::debug!(ready, unready, terminating, "updated the app's endpoints");
         self.notify();
     }
 
@@ -138,6 +145,11 @@ impl Balancer {
         let mut changes = self.changes();
         let has_client = |(): &()| self.lock().pool.has_ready_tunnel();
         // Without a client, the caller uses the app's pods or fails.
-        let _ = timeout_at(deadline, changes.wait_for(has_client)).await;
+        if timeout_at(deadline, changes.wait_for(has_client))
+            .await
+            .is_err()
+        {
+            tracing::debug!("no client became ready before daprd's startup request was due");
+        }
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct ActorMove {
     balancer: Arc<Balancer>,
     actor: u64,
     pub(super) from: SocketAddr,
-    to: SocketAddr,
+    pub(super) to: SocketAddr,
     /// True after the deactivation at the old endpoint has been attempted.
     is_complete: bool,
 }

@@ -1,6 +1,7 @@
 //! Sends a call to an endpoint, and retries the call if the connection cannot be established.
 
 use std::{
+    net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -15,6 +16,7 @@ use trilby_proxy_core::{
     route::{ActorCall, Route, TOKEN},
     tunnels::is_tunnel,
 };
+use trilby_runtime::{BoxError, chain};
 
 use super::{
     balancer::Balancer,
@@ -108,10 +110,7 @@ impl Dispatcher {
                     match upstream.send(permit.address, parts, body.clone()).await {
                         Ok(response) => return Ok(Delivered { response, permit }),
                         Err(SendError::NotSent) => self.refused(&permit)?,
-                        Err(SendError::Broken(_)) if is_tunnel(permit.address) => {
-                            return Err(Failure::TunnelBroken);
-                        }
-                        Err(SendError::Broken(error)) => return Err(Failure::Broken(error)),
+                        Err(SendError::Broken(error)) => return Err(broken(permit.address, error)),
                     }
                 }
                 (Ok(Step::Move(call, actor_move)), _) => {
@@ -120,7 +119,8 @@ impl Dispatcher {
                 (Err(reason), Some(held)) => held.wait(reason).await?,
                 // Enter the hold queue and retry immediately, so that no change in between is
                 // missed.
-                (Err(_), None) => {
+                (Err(reason), None) => {
+                    tracing::debug!(%reason, "a call waits for an endpoint");
                     held = Some(HeldCall::new(&self.balancer, *route == Route::Once)?);
                 }
             }
@@ -156,19 +156,21 @@ impl Dispatcher {
     /// terminate.
     async fn move_actor(&self, parts: &Parts, call: &ActorCall<'_>, actor_move: ActorMove) {
         let from = actor_move.from;
-        let request = deactivation(parts, call);
-        let deactivated = timeout(
-            DEACTIVATION_TIMEOUT,
-            self.upstream.send(from, &request, ReplayBody::empty()),
-        )
-        .await;
-        if !deactivated
-            .is_ok_and(|result| result.is_ok_and(|response| response.status().is_success()))
-        {
-            tracing::debug!(%from, "failed to deactivate actor at its previous endpoint");
+        if let Err(error) = self.deactivate(from, &deactivation(parts, call)).await {
+            tracing::debug!(%from, error = chain(&*error), "failed to deactivate actor at its previous endpoint");
         }
+        tracing::debug!(actor_type = &*call.actor_type(), %from, to = %actor_move.to, "moved an actor to another endpoint");
         self.balancer.metrics.actor_moves.inc();
         actor_move.complete();
+    }
+
+    async fn deactivate(&self, endpoint: SocketAddr, request: &Parts) -> Result<(), BoxError> {
+        let sending = self.upstream.send(endpoint, request, ReplayBody::empty());
+        let status = timeout(DEACTIVATION_TIMEOUT, sending).await??.status();
+        if !status.is_success() {
+            return Err(format!("the app returned status {status}").into());
+        }
+        Ok(())
     }
 }
 
@@ -198,6 +200,16 @@ impl Delivered {
             && headers
                 .get(GRPC_STATUS)
                 .is_some_and(|status| status == code)
+    }
+}
+
+/// Returns the failure of a call whose connection to `endpoint` was lost.
+fn broken(endpoint: SocketAddr, error: BoxError) -> Failure {
+    tracing::debug!(%endpoint, error = chain(&*error), "lost the connection to an endpoint");
+    if is_tunnel(endpoint) {
+        Failure::TunnelBroken
+    } else {
+        Failure::Broken(error)
     }
 }
 

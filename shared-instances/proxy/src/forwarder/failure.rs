@@ -42,12 +42,7 @@ impl Failure {
     pub(super) fn response(&self, grpc: bool) -> Response<Body> {
         let rejection = match self {
             Self::Held(_) | Self::NotFound | Self::NoLeader => Rejection::Unavailable,
-            Self::TunnelBroken => Rejection::Broken,
-            Self::Broken(error) => {
-                let error = trilby_runtime::chain(&**error);
-                tracing::debug!(error, "an endpoint closed the connection during a call");
-                Rejection::Broken
-            }
+            Self::TunnelBroken | Self::Broken(_) => Rejection::Broken,
         };
         rejection.response(grpc, &self.to_string())
     }

@@ -14,6 +14,7 @@ use hyper::body::Incoming;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use trilby_proxy_core::route::GRPC_HEALTH;
+use trilby_runtime::{BoxError, chain};
 
 use super::balancer::Balancer;
 use crate::{
@@ -122,15 +123,21 @@ impl Checks {
     }
 
     async fn is_healthy(&self, upstream: &Upstream, endpoint: SocketAddr) -> bool {
+        let checked = self.check(upstream, endpoint).await;
+        if let Err(error) = &checked {
+            tracing::debug!(%endpoint, error = chain(&**error), "an endpoint failed its health check");
+        }
+        checked.is_ok()
+    }
+
+    async fn check(&self, upstream: &Upstream, endpoint: SocketAddr) -> Result<(), BoxError> {
         let request = self.request();
         let body = ReplayBody::without_content(&request.headers);
         let check = async {
-            match upstream.send(endpoint, &request, body).await {
-                Ok(response) => is_success(response, self.protocol).await,
-                Err(_) => false,
-            }
+            let response = upstream.send(endpoint, &request, body).await?;
+            require_success(response, self.protocol).await
         };
-        timeout(self.timeout, check).await.unwrap_or(false)
+        timeout(self.timeout, check).await?
     }
 
     fn request(&self) -> Parts {
@@ -154,19 +161,27 @@ impl Checks {
     }
 }
 
-/// Returns true if a health check succeeded. gRPC reports its status in the trailers, or in the
-/// headers if the response has no body.
-async fn is_success(response: Response<Incoming>, protocol: Protocol) -> bool {
+/// Fails unless a health check succeeded. gRPC reports its status in the trailers, or in the headers
+/// if the response has no body.
+async fn require_success(response: Response<Incoming>, protocol: Protocol) -> Result<(), BoxError> {
     let (head, body) = response.into_parts();
     if protocol != Protocol::Grpc {
-        return head.status.is_success();
+        if head.status.is_success() {
+            return Ok(());
+        }
+        return Err(format!("the app returned status {}", head.status).into());
     }
-    let Ok(body) = Limited::new(body, MAX_RESPONSE_BYTES).collect().await else {
-        return false;
-    };
+    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?;
     let trailed = body
         .trailers()
         .and_then(|trailers| trailers.get("grpc-status"));
-    let code = trailed.or_else(|| head.headers.get("grpc-status"));
-    code.is_some_and(|code| code == "0")
+    match trailed.or_else(|| head.headers.get("grpc-status")) {
+        Some(code) if code == "0" => Ok(()),
+        Some(code) => Err(format!(
+            "the app returned gRPC status {}",
+            code.to_str()?.parse::<u16>()?
+        )
+        .into()),
+        None => Err("the app returned no gRPC status".into()),
+    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use http::{HeaderValue, Request, request::Parts};
 use tokio::time::{sleep, timeout};
 use trilby_proxy_core::{hold_queue::HoldError, route::Route};
+use trilby_runtime::{BoxError, chain};
 
 use super::{
     dispatcher::{Delivered, Dispatcher},
@@ -25,11 +26,12 @@ pub(super) async fn deliver_startup_request(
     let body = ReplayBody::without_content(&parts.headers);
     let repeating = async {
         loop {
-            if has_route(dispatcher, parts).await
-                && let Ok(delivered) = dispatcher.deliver(parts, &body, &Route::Once).await
-                && !delivered.is_gateway_error()
-            {
-                return delivered;
+            match attempt(dispatcher, parts, &body).await {
+                Ok(delivered) => return delivered,
+                Err(error) => tracing::debug!(
+                    error = chain(&*error),
+                    "failed to deliver a startup request; retrying"
+                ),
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -38,9 +40,24 @@ pub(super) async fn deliver_startup_request(
     delivered.map_err(|_| HoldError::NoEndpoint.into())
 }
 
+async fn attempt(
+    dispatcher: &Dispatcher,
+    parts: &Parts,
+    body: &ReplayBody,
+) -> Result<Delivered, BoxError> {
+    if !has_route(dispatcher, parts).await? {
+        return Err("the ingress has no route to the Knative Service".into());
+    }
+    let delivered = dispatcher.deliver(parts, body, &Route::Once).await?;
+    if delivered.is_gateway_error() {
+        return Err("the ingress failed to reach the app".into());
+    }
+    Ok(delivered)
+}
+
 /// Returns true if the ingress has a route to the Knative Service. Knative responds to this probe
 /// without starting the app (Knative networking: `pkg/http/probe/handler.go`).
-async fn has_route(dispatcher: &Dispatcher, like: &Parts) -> bool {
+async fn has_route(dispatcher: &Dispatcher, like: &Parts) -> Result<bool, Failure> {
     let (mut probe, ()) = Request::new(()).into_parts();
     probe.version = like.version;
     for (name, value) in [("k-network-probe", "probe"), ("k-network-hash", "trilby")] {
@@ -48,6 +65,6 @@ async fn has_route(dispatcher: &Dispatcher, like: &Parts) -> bool {
     }
     let delivered = dispatcher
         .deliver(&probe, &ReplayBody::empty(), &Route::Once)
-        .await;
-    delivered.is_ok_and(|delivered| !delivered.is_not_found())
+        .await?;
+    Ok(!delivered.is_not_found())
 }

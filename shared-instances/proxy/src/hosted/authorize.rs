@@ -12,6 +12,7 @@ use trilby_proxy_core::{
     access::Access,
     api::{Call, GRPC_PREFIX_BYTES, Refusal, message_length},
 };
+use trilby_runtime::chain;
 
 use super::{
     limit::Admitted,
@@ -84,7 +85,10 @@ async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Res
             *body = Body::empty();
             break;
         };
-        let frame = frame.map_err(|_| Refusal::Unreadable)?;
+        let frame = frame.map_err(|error| {
+            tracing::debug!(error = chain(&error), "failed to read a request's message");
+            Refusal::Unreadable
+        })?;
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
     }
     Ok(())

@@ -40,6 +40,7 @@ pub(super) async fn dispatch_port_forward(hosted: Arc<Hosted>, request: ClientRe
     }
     let ClientRequest { http, protocol, .. } = request;
     if route::api_call(http.method().as_str(), http.uri().path()) == ApiCall::Shutdown {
+        tracing::debug!("ignored a request to shut down the shared daprd");
         hosted.metrics.rejected(Side::Api, "shutdown");
         return Ok(response::done(protocol == RequestProtocol::Grpc));
     }
@@ -63,7 +64,8 @@ impl Hosted {
         // Without a token of its own, daprd would pass the client's on to the apps that it calls.
         parts.headers.remove(route::TOKEN);
         daprd::prepare(&mut parts, &self.settings.daprd_token);
-        match upstream.send(to, &parts, ReplayBody::new(body)).await {
+        let sent = upstream.send(to, &parts, ReplayBody::new(body)).await;
+        match sent.inspect(daprd::log_error) {
             Ok(response) => Ok(response.map(Body::new)),
             Err(error) if error.is_caused_by::<LengthLimitError>() => {
                 Err(Rejected::too_large(self.settings.max_body))

@@ -102,7 +102,20 @@ impl Keys {
     pub async fn follow(self: Arc<Self>, api: Api<ApiKey>, app_id: String) {
         let reduce = move |key: ApiKey| {
             let uid = key.metadata.uid.clone()?;
-            (key.spec.app_id == app_id).then(|| (uid, Grant::of(&key)))
+            let name = key.metadata.name.as_deref();
+            if key.spec.app_id != app_id {
+                let app_id = &key.spec.app_id;
+                tracing::debug!(key_name = name, app_id, "ignored an API key of another app");
+                return None;
+            }
+            let grant = Grant::of(&key);
+            if grant.is_none() {
+                tracing::debug!(
+                    key_name = name,
+                    "ignored an API key that is not issued or is being deleted"
+                );
+            }
+            Some((uid, grant))
         };
         self.apply(watch_reduced(api, "ApiKey", ListParams::default(), reduce))
             .await;
@@ -148,7 +161,7 @@ impl Keys {
             after.insert(grant.digest, key.unwrap_or_else(|| self.key(uid, grant)));
         }
         for key in before.into_values() {
-            key.revoke();
+            key.revoke("the key was deleted or replaced, or has lost a permission");
             let name = &key.grant().name;
             if grants.values().all(|grant| grant.name != *name) {
                 tracing::info!(key = &**name, "revoked an API key");
@@ -163,6 +176,7 @@ impl Keys {
     }
 
     fn key(&self, uid: &str, grant: &Grant) -> Arc<Key> {
+        tracing::debug!(key_name = &*grant.name, "loaded an API key");
         Arc::new(Key {
             uid: uid.to_owned(),
             grant: RwLock::new(Arc::new(grant.clone())),
@@ -181,7 +195,7 @@ impl Keys {
         let mut next = None;
         for key in by_digest.iter().flat_map(HashMap::values) {
             match key.grant().expires_at {
-                Some(expiry) if expiry <= now => key.revoke(),
+                Some(expiry) if expiry <= now => key.revoke("the key has expired"),
                 Some(expiry) => {
                     let remaining = expiry.duration_since(now).unsigned_abs();
                     next = Some(remaining.min(next.unwrap_or(MAX_SLEEP)));
@@ -200,10 +214,7 @@ impl Keys {
         let by_digest = by_digest.as_ref().ok_or_else(loading)?;
         let token = headers.get(TOKEN).map(HeaderValue::as_bytes);
         let key = token.and_then(|token| by_digest.get(&TokenDigest::of(token)));
-        let invalid =
-            "the API key in the dapr-api-token header is missing or invalid, or was revoked";
-        key.cloned()
-            .ok_or_else(|| Rejected::new(Rejection::Unauthenticated, invalid))
+        key.cloned().ok_or_else(|| Rejected::unknown_key(token))
     }
 
     /// Admits a request of a key that is within its limits.
@@ -251,7 +262,14 @@ impl Key {
         body
     }
 
-    fn revoke(&self) {
+    fn revoke(&self, reason: &str) {
+        if !self.revoked.is_cancelled() {
+            tracing::debug!(
+                key_name = &*self.grant().name,
+                reason,
+                "closed the streams of an API key"
+            );
+        }
         self.revoked.cancel();
         let bodies = std::mem::take(&mut *self.bodies.lock());
         for body in bodies.iter().filter_map(Weak::upgrade) {

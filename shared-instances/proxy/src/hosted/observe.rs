@@ -1,4 +1,4 @@
-//! Counts requests in the metrics.
+//! Counts requests in the metrics, and logs the refused ones.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::{
     metrics::{GaugeGuard, Side},
 };
 
-/// Counts the requests in flight, and the rejections.
+/// Counts the requests in flight, and counts and logs the rejections.
 pub(super) async fn count_requests(
     hosted: Arc<Hosted>,
     request: ClientRequest,
@@ -22,7 +22,7 @@ pub(super) async fn count_requests(
 ) -> Outcome {
     let in_flight = GaugeGuard::new(hosted.metrics.in_flight(Side::Api));
     let response = inner.oneshot(request).await.inspect_err(|rejected| {
-        tracing::debug!(reason = rejected.message, "rejected a request");
+        rejected.log();
         hosted
             .metrics
             .rejected(Side::Api, rejected.rejection.reason());

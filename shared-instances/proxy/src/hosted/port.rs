@@ -78,6 +78,7 @@ impl App for HostedPort {
     fn accept(&self, ip: IpAddr) -> Option<Connection> {
         let hosted = &self.hosted;
         let Some(share) = hosted.connections.try_take_many(ip, 1) else {
+            tracing::debug!(client = %ip, reason = "too many concurrent connections from this client", "refused a connection");
             hosted.metrics.rejected(Side::Api, "connections");
             return None;
         };
@@ -93,8 +94,10 @@ impl App for HostedPort {
             return true;
         }
         let mut bytes = [0; preface::LEN];
-        let read = socket.read_exact(&mut bytes).await;
-        connection.token = read.ok().and_then(|_| preface::parse(&bytes));
+        match socket.read_exact(&mut bytes).await {
+            Ok(_) => connection.token = preface::parse(&bytes),
+            Err(error) => tracing::debug!(%error, "failed to read the preface"),
+        }
         connection.token.is_some()
     }
 

@@ -21,12 +21,32 @@ pub(super) struct Rejected {
     pub(super) rejection: Rejection,
     /// The explanation, in plain ASCII.
     pub(super) message: String,
+    /// A more specific explanation for the log, which the client must not see.
+    cause: Option<&'static str>,
 }
 
 impl Rejected {
     pub(super) fn new(rejection: Rejection, message: impl std::fmt::Display) -> Self {
         let message = message.to_string();
-        Self { rejection, message }
+        Self {
+            rejection,
+            message,
+            cause: None,
+        }
+    }
+
+    /// Returns the error for a token that belongs to no key.
+    pub(super) fn unknown_key(token: Option<&[u8]>) -> Self {
+        let cause = match token {
+            None => "the request has no dapr-api-token header",
+            Some(_) => "no issued ApiKey of this app has the request's token",
+        };
+        let message =
+            "the API key in the dapr-api-token header is missing or invalid, or was revoked";
+        Self {
+            cause: Some(cause),
+            ..Self::new(Rejection::Unauthenticated, message)
+        }
     }
 
     pub(super) fn revoked() -> Self {
@@ -42,6 +62,10 @@ impl Rejected {
         let seconds = READ_TIMEOUT.as_secs();
         let message = format!("no part of the request's message arrived for {seconds} seconds");
         Self::new(Rejection::Unavailable, message)
+    }
+
+    pub(super) fn log(&self) {
+        self.rejection.log(self.cause.unwrap_or(&self.message));
     }
 
     pub(super) fn response(&self, grpc: bool) -> Response<Body> {

@@ -22,6 +22,7 @@ mod hosted;
 mod keys;
 mod knative;
 mod limits;
+mod logs;
 mod named_host;
 mod program;
 mod results;
