@@ -44,9 +44,12 @@ pub(crate) async fn run(client: &Client, namespace: &str, actions: Vec<Action>) 
     let mut outcome = Outcome::default();
     for action in actions {
         let result = run_one(client, namespace, &action).await;
-        if let Err(error) = &result {
-            tracing::warn!(error = chain(error), ?action, "failed to run action");
-            outcome.completion = Completion::Partial;
+        match &result {
+            Ok(()) => tracing::debug!(?action, "ran an action"),
+            Err(error) => {
+                tracing::warn!(error = chain(error), ?action, "failed to run action");
+                outcome.completion = Completion::Partial;
+            }
         }
         if let (Action::WriteImages(_), Err(error)) = (&action, &result) {
             outcome.images_error = Some(match error {

@@ -14,6 +14,7 @@ use trilby_runtime::{Target, chain, reconcile_span};
 
 use crate::{
     actions::{self, Completion},
+    explain::explain,
     metrics::Metrics,
     samples,
     store::Store,
@@ -83,6 +84,7 @@ impl Controller {
             Change::Cluster(source, Event::Reset(items)) => {
                 self.cluster.reset(source, items);
                 self.unlisted.remove(&source);
+                tracing::debug!(?source, unlisted = self.unlisted.len(), "listed a source");
                 true
             }
             Change::Cluster(_, Event::Apply(item)) => self.cluster.apply(item),
@@ -119,6 +121,13 @@ impl Controller {
             &self.feedback,
             trilby_runtime::now(),
         );
+        // The first round logs all workloads, because an earlier process wrote the status.
+        let logged = if self.feedback.has_acted {
+            status
+        } else {
+            None
+        };
+        explain(logged, &decision.status);
         self.store.set_status(decision.status.clone()).await?;
         self.metrics.observe(&decision.status);
         let outcome = actions::run(&self.client, &self.namespace, decision.actions).await;
@@ -143,7 +152,15 @@ impl Controller {
             reason,
             message,
         } = notice;
-        if workload.is_none() {
+        if let Some(workload) = &workload {
+            tracing::debug!(
+                namespace = workload.namespace,
+                kind = workload.kind,
+                name = workload.name,
+                reason = reason.name(),
+                "reporting on a workload"
+            );
+        } else {
             tracing::info!(reason = reason.name(), "{message}");
         }
         let about = workload.unwrap_or_else(|| self.store.reference());

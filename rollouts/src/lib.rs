@@ -9,6 +9,7 @@
 
 mod actions;
 mod controller;
+mod explain;
 mod flags;
 mod metrics;
 mod samples;

@@ -40,6 +40,12 @@ impl Reconciler<'_> {
         if let Some(uid) = incomplete {
             outcome.rejected_pod = self.rejected_pod(uid).await;
         }
+        for object in &outcome.blocked {
+            tracing::debug!(
+                name = object,
+                "applied nothing, because an object belongs to another owner"
+            );
+        }
         if !outcome.blocked.is_empty() || incomplete.is_some() {
             self.requeue(BLOCKED_RETRY_INTERVAL);
         }
@@ -186,7 +192,7 @@ impl Reconciler<'_> {
             .patch(&desired.key.name, &params, &Patch::Apply(&desired.body))
             .await;
         let applied = applied.map_err(|error| failed(format!("apply {}", desired.key), error))?;
-        tracing::debug!(object = %desired.key, "applied an object");
+        tracing::debug!(name = %desired.key, "applied an object");
         if let Some(result) = ObservedObject::of(&applied.metadata) {
             self.applied.insert(desired, result);
         }
@@ -206,10 +212,11 @@ impl Reconciler<'_> {
             ..DeleteParams::default()
         };
         match self.objects(key).delete(&key.name, &params).await {
-            Ok(_) => Ok(()),
-            Err(error) if is_missing(&error) => Ok(()),
-            Err(error) => Err(failed(format!("delete {key}"), error)),
+            Ok(_) => tracing::debug!(name = %key, "deleted an object"),
+            Err(error) if is_missing(&error) => {}
+            Err(error) => return Err(failed(format!("delete {key}"), error)),
         }
+        Ok(())
     }
 
     /// Creates the token Secret or advances its rotation. If the Secret exists but belongs to

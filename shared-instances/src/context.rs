@@ -65,7 +65,10 @@ impl Environment {
         scheduler: bool,
     ) -> Result<Self, EnvironmentError> {
         const PROXY: &str = "SHARED_PROXY_IMAGE";
-        let resolv_conf = fs::read_to_string(RESOLV_CONF).unwrap_or_default();
+        let resolv_conf = fs::read_to_string(RESOLV_CONF).unwrap_or_else(|error| {
+            tracing::debug!(file = RESOLV_CONF, %error, "failed to read the cluster domain");
+            String::new()
+        });
         let (sidecars, warnings) = SidecarConfig::read(env, &resolv_conf, scheduler)?;
         for warning in warnings {
             tracing::warn!("{warning}");
@@ -150,7 +153,13 @@ impl Context {
         for account in plan.accounts() {
             match self.review_secret_access(&plan.namespace, account).await {
                 Ok(true) => {}
-                Ok(false) => return Ok(false),
+                Ok(false) => {
+                    tracing::debug!(
+                        account,
+                        "withheld access to Secrets, because a service account lacks it"
+                    );
+                    return Ok(false);
+                }
                 Err(error) if is_forbidden(&error) => {
                     tracing::warn!(
                         error = chain(&error),

@@ -90,7 +90,10 @@ impl Controller {
                 self.registry.apply(watched, &into_json(object))
             }
             Ok(Event::Delete(object)) => self.registry.delete(watched, &into_json(object)),
-            Ok(Event::InitDone) => self.registry.end_list(watched),
+            Ok(Event::InitDone) => {
+                tracing::debug!(kind = watched.resource_type().kind, "listed a kind");
+                self.registry.end_list(watched)
+            }
             Err(error) => self.handle_watch_error(watched, &error),
         };
         self.enqueue(apps);
@@ -111,6 +114,7 @@ impl Controller {
             return Apps::new();
         }
         if self.registry.is_listed(watched) {
+            tracing::debug!(kind, error = chain(error), "failed to list kind again");
             return Apps::new();
         }
         tracing::info!(kind, "failed to list kind; skipping it: {error}");

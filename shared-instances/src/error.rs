@@ -1,6 +1,7 @@
 //! The error of a reconciliation.
 
 use trilby_k8s::{is_conflict, is_forbidden, is_missing};
+use trilby_runtime::chain;
 
 /// Error returned if a reconciliation fails.
 #[derive(Debug, thiserror::Error)]
@@ -45,7 +46,13 @@ impl ReconcileError {
 /// Treats a write as done if its object was deleted or replaced in the meantime.
 pub(crate) fn ignore_if_gone<T>(written: kube::Result<T>) -> kube::Result<()> {
     match written {
-        Err(error) if is_missing(&error) || is_conflict(&error) => Ok(()),
+        Err(error) if is_missing(&error) || is_conflict(&error) => {
+            tracing::debug!(
+                error = chain(&error),
+                "skipped a write to a deleted or changed object"
+            );
+            Ok(())
+        }
         written => written.map(drop),
     }
 }

@@ -13,7 +13,7 @@ use trilby_runtime::chain;
 use trilby_shared_instances_core::{FIELD_MANAGER, ServicePatch, strategy_patch};
 
 use crate::error::{ReconcileError, failed, ignore_if_gone};
-use crate::reconciler::{Reconciler, merge_params};
+use crate::reconciler::{Reconciler, log_conditions, merge_params};
 
 // === impl Reconciler ===
 
@@ -33,7 +33,9 @@ impl Reconciler<'_> {
         let object: DynamicObject = serde_json::from_value(with_type_meta(&json!(instance)))?;
         match self.instances().create(&params, &object).await {
             Ok(_) => tracing::info!("created a SharedInstance"),
-            Err(error) if is_conflict(&error) => {}
+            Err(error) if is_conflict(&error) => {
+                tracing::debug!("the SharedInstance already exists");
+            }
             Err(source) => {
                 let error = failed("create a SharedInstance", source);
                 if error.is_forbidden() && !self.may_be_transient(&error) {
@@ -65,11 +67,17 @@ impl Reconciler<'_> {
             .map_err(|error| failed(operation, error))?;
         let patch = existing.and_then(|existing| strategy_patch(&existing.metadata, strategy));
         let Some(patch) = patch else {
+            tracing::debug!(
+                name,
+                "kept the strategy, because a user has set it or the SharedInstance is gone"
+            );
             return Ok(());
         };
         let params = merge_params();
         let patched = api.patch(name, &params, &Patch::Merge(patch)).await;
-        patched.map(drop).map_err(|error| failed(operation, error))
+        patched.map_err(|error| failed(operation, error))?;
+        tracing::debug!(name, ?strategy, "changed the strategy of a SharedInstance");
+        Ok(())
     }
 
     /// Patches the annotations of a `SharedInstance`, unless it was deleted or replaced.
@@ -89,12 +97,10 @@ impl Reconciler<'_> {
             let done = api
                 .patch_metadata(name, &params, &Patch::Merge(patch))
                 .await;
-            if let Err(error) = done
-                && !is_missing(&error)
-                && !is_conflict(&error)
-            {
-                return Err(failed(format!("hand over Service {name}"), error));
-            }
+            let done = done
+                .inspect(|_| tracing::debug!(name, "handed a Service over to the app's sidecars"));
+            ignore_if_gone(done)
+                .map_err(|error| failed(format!("hand over Service {name}"), error))?;
         }
         Ok(())
     }
@@ -104,6 +110,11 @@ impl Reconciler<'_> {
         name: &str,
         status: &SharedInstanceStatus,
     ) -> Result<(), ReconcileError> {
+        log_conditions(
+            "SharedInstance",
+            name,
+            status.conditions.as_deref().unwrap_or_default(),
+        );
         let object = with_type_meta(&json!({
             "metadata": {"name": name, "namespace": self.app.namespace}, "status": status,
         }));
@@ -133,12 +144,9 @@ impl Reconciler<'_> {
             }),
             ..DeleteParams::default()
         };
-        match self.instances().delete(name, &params).await {
-            Ok(_) => tracing::info!("deleted an idle SharedInstance"),
-            Err(error) if is_missing(&error) || is_conflict(&error) => {}
-            Err(source) => return Err(failed("delete a SharedInstance", source)),
-        }
-        Ok(())
+        let deleted = self.instances().delete(name, &params).await;
+        let deleted = deleted.inspect(|_| tracing::info!("deleted an idle SharedInstance"));
+        ignore_if_gone(deleted).map_err(|error| failed("delete a SharedInstance", error))
     }
 
     fn instances(&self) -> Api<DynamicObject> {

@@ -11,7 +11,9 @@ use trilby_runtime::chain;
 use trilby_shared_instances_core::{FIELD_MANAGER, KeyPlan, SecretState, SecretStep};
 
 use crate::error::{ReconcileError, failed, ignore_if_gone};
-use crate::reconciler::{BLOCKED_RETRY_INTERVAL, Reconciler, entropy, merge_params};
+use crate::reconciler::{
+    BLOCKED_RETRY_INTERVAL, Reconciler, entropy, log_conditions, merge_params,
+};
 
 impl Reconciler<'_> {
     /// Writes the key's Secret if the key needs one, and then the key's status.
@@ -57,6 +59,7 @@ impl Reconciler<'_> {
         // With the UID, the write fails for a newer key of the same name. That key would otherwise
         // accept the token of the deleted key.
         let name = plan.key.name_any();
+        log_conditions("ApiKey", &name, &status.conditions);
         let uid = plan.key.uid();
         let object = json!({
             "apiVersion": ApiKey::api_version(&()), "kind": ApiKey::kind(&()),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use k8s_openapi::jiff::SignedDuration;
 use tokio::time::Instant;
 use trilby_model::NamespacedName;
+use trilby_runtime::chain;
 use trilby_shared_instances_core::{Action, AppliedObjects, Notice};
 
 use crate::context::Context;
@@ -44,7 +45,19 @@ pub(crate) async fn reconcile(
     job: ReconcileJob,
     mut state: State,
 ) -> Reconciled {
+    tracing::debug!(
+        namespace = &*app.namespace,
+        app_id = &*app.name,
+        reason = job.decision.reason,
+        "reconciling a shared instance"
+    );
     for notice in &job.new_notices {
+        tracing::debug!(
+            kind = notice.regarding.kind,
+            name = notice.regarding.name,
+            reason = notice.reason.name(),
+            "found a problem"
+        );
         context
             .events
             .publish(&notice.regarding, "Bind", notice.reason, &notice.note)
@@ -92,7 +105,11 @@ async fn run(reconciler: &mut Reconciler<'_>, mut job: ReconcileJob) -> Result<(
             Action::Stop { workload, uid } => reconciler.delete_object(&workload, &uid).await,
             Action::Delete { name, uid, version } => reconciler.delete(&name, uid, version).await,
         };
-        result = result.and(done);
+        if result.is_ok() {
+            result = done;
+        } else if let Err(error) = done {
+            tracing::debug!(error = chain(&error), "another action failed too");
+        }
     }
     result
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Api;
 use kube::api::{DynamicObject, PatchParams};
 use trilby_model::NamespacedName;
@@ -69,6 +70,20 @@ pub(crate) fn merge_params() -> PatchParams {
     PatchParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
         ..PatchParams::default()
+    }
+}
+
+/// Logs the conditions of a status that is about to be written.
+pub(crate) fn log_conditions(kind: &str, name: &str, conditions: &[Condition]) {
+    for condition in conditions {
+        tracing::debug!(
+            kind,
+            name,
+            condition = condition.type_,
+            status = condition.status,
+            reason = condition.reason,
+            "reporting a condition"
+        );
     }
 }
 

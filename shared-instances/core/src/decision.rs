@@ -29,6 +29,8 @@ use crate::registry::Registry;
 use crate::registry::binding::Binding;
 use crate::status::Outcome;
 
+const FROZEN: &str = "the app ID is in conflict";
+
 /// Decides how to reconcile the shared instance and the API keys of an app.
 pub fn decide(registry: &Registry, app: &NamespacedName, now: Timestamp) -> Decision {
     let app = App::new(registry, app, now);
@@ -38,10 +40,11 @@ pub fn decide(registry: &Registry, app: &NamespacedName, now: Timestamp) -> Deci
     }
     match Names::of(app.id()) {
         Ok(names) => {
-            decide_instance(&app, &names, &mut decision);
+            decision.reason = decide_instance(&app, &names, &mut decision);
             decide_keys(&app, &names, &mut decision);
         }
         Err(error) => {
+            decision.reason = "the app ID is not valid for a shared instance";
             for workload in app.shared_workloads() {
                 decision.notice(
                     workload.reference(),
@@ -54,22 +57,29 @@ pub fn decide(registry: &Registry, app: &NamespacedName, now: Timestamp) -> Deci
     decision
 }
 
-fn decide_instance(app: &App<'_>, names: &Names, decision: &mut Decision) {
+/// Adds the actions for the app's instance, and returns the reason for them.
+fn decide_instance(app: &App<'_>, names: &Names, decision: &mut Decision) -> &'static str {
     let app_id_conflict = app_id_conflict(app, decision);
     let settings_conflict = settings_conflict(app, decision);
     let is_frozen = app_id_conflict.is_some();
     match app.instances.as_slice() {
-        [] if is_frozen => {}
+        [] if is_frozen => FROZEN,
         [] => match restore::remaining_wait(app, names) {
-            Some(remaining) => decision.requeue(remaining),
+            Some(remaining) => {
+                decision.requeue(remaining);
+                "a restore may still create the SharedInstance"
+            }
             None => create(app, decision),
         },
         // The desired state depends on workloads that cannot be listed, so change nothing.
-        [instance, ..] if app.registry.has_unlisted_workloads(instance) => {}
+        [instance, ..] if app.registry.has_unlisted_workloads(instance) => {
+            "a kind of workload could not be listed"
+        }
         [instance, others @ ..] => {
             let plan = Plan::new(app, instance, names, app_id_conflict.or(settings_conflict));
-            reconcile(app, instance, plan, is_frozen, decision);
+            let reason = reconcile(app, instance, plan, is_frozen, decision);
             reject_duplicates(app, instance, others, decision);
+            reason
         }
     }
 }
@@ -87,34 +97,40 @@ fn decide_keys(app: &App<'_>, names: &Names, decision: &mut Decision) {
     }
 }
 
-fn create(app: &App<'_>, decision: &mut Decision) {
+/// Adds the action that creates an instance if the app needs one. Returns the reason.
+fn create(app: &App<'_>, decision: &mut Decision) -> &'static str {
     let for_keys = || app.keys_in_use().next().map(|_| Mode::SharedDeployment);
-    if let Some(mode) = app.shared.first().map(|(_, mode)| *mode).or_else(for_keys) {
-        let instance = new_managed_instance(app.name, mode, lost_configuration(app));
-        decision.actions.push(Action::Create(Box::new(instance)));
-        let workloads = app.shared_workloads().map(Binding::reference);
-        let keys = app.keys_in_use().map(|key| key.object_ref(&()));
-        decision.requesters = workloads.chain(keys).collect();
-    }
+    let Some(mode) = app.shared.first().map(|(_, mode)| *mode).or_else(for_keys) else {
+        return "no workload or API key requests a shared instance";
+    };
+    let instance = new_managed_instance(app.name, mode, lost_configuration(app));
+    decision.actions.push(Action::Create(Box::new(instance)));
+    let workloads = app.shared_workloads().map(Binding::reference);
+    let keys = app.keys_in_use().map(|key| key.object_ref(&()));
+    decision.requesters = workloads.chain(keys).collect();
+    "a workload or an API key requests a shared instance"
 }
 
-/// Adds the actions for an existing instance. A frozen instance keeps its strategy and its objects.
+/// Adds the actions for an existing instance, and returns the reason for them. A frozen instance
+/// keeps its strategy and its objects.
 fn reconcile(
     app: &App<'_>,
     instance: &SharedInstance,
     plan: Plan,
     is_frozen: bool,
     decision: &mut Decision,
-) {
+) -> &'static str {
     if instance.metadata.deletion_timestamp.is_some() {
-        return;
+        return "the SharedInstance is being deleted";
     }
     decision.actions.extend(restore::adoption(app, &plan));
     decision.actions.extend(restore::record(instance, &plan));
     let idle_since = plan.inputs.idle_since;
-    if is_managed(instance) && has_timed_out(app, instance, idle_since, decision) {
+    let is_expired = is_managed(instance) && has_timed_out(app, instance, idle_since, decision);
+    if is_expired {
         if !is_retained(app, instance) {
-            return decision.actions.extend(deletion(instance));
+            decision.actions.extend(deletion(instance));
+            return "the instance has been idle for too long";
         }
         decision.actions.extend(stop(app, &plan));
     }
@@ -128,7 +144,7 @@ fn reconcile(
         report_accounts(app, &plan, decision);
         decision.inputs = TemplateInputs::new(app, &plan);
         decision.actions.push(Action::Apply(Box::new(plan)));
-        return;
+        return "the instance is requested";
     }
     if is_orphaned && idle_since.is_some() && app.has_switched_to_sidecars() {
         decision
@@ -136,6 +152,13 @@ fn reconcile(
             .push(Action::HandOver(hand_over(app, &plan)));
     }
     decision.actions.extend(status_update(&plan, app.now));
+    if is_frozen {
+        FROZEN
+    } else if is_expired {
+        "the instance is idle, but is kept for its API keys or settings"
+    } else {
+        "no workload or API key requests the instance any longer"
+    }
 }
 
 /// Adds an Event for each workload whose service account daprd does not use.

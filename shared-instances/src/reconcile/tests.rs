@@ -2,6 +2,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_crds::shared_instance::Strategy;
 use trilby_k8s::testing::{Script, scripted_api};
+use trilby_runtime::CapturedLog;
 use trilby_shared_instances_core::{BoundKind, Registry, ServicePatch, WatchedKind};
 
 use super::*;
@@ -175,4 +176,23 @@ async fn handover_skips_deleted_or_replaced_services(#[case] code: u16, #[case] 
     let done = reconciler.hand_over(&[patch]).await;
     assert_eq!(done.is_ok(), succeeds, "{done:?}");
     assert_eq!(script.calls(), [MERGE]);
+}
+
+#[rstest]
+#[case::requested(with_workload(), "a workload or an API key requests a shared instance")]
+#[case::not_requested(
+    Registry::default(),
+    "no workload or API key requests a shared instance"
+)]
+#[case::orphaned(
+    with_instance(&json!({"app.kubernetes.io/managed-by": "trilby"}), &json!({})),
+    "no workload or API key requests the instance any longer"
+)]
+#[tokio::test]
+async fn logs_the_reason_for_a_decision(#[case] registry: Registry, #[case] reason: &str) {
+    let log = CapturedLog::start();
+    reconciled(&registry, |_, _| not_found()).await;
+    let line = log.find("reconciling a shared instance").unwrap();
+    assert_eq!(line["app_id"], "checkout");
+    assert_eq!(line["reason"], reason);
 }

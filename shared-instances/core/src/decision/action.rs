@@ -17,6 +17,8 @@ use crate::plan::Plan;
 /// The actions and Events that reconcile the shared instance of an app.
 #[derive(Debug, Default)]
 pub struct Decision {
+    /// Explains the actions for the instance, or their absence, in the log.
+    pub reason: &'static str,
     /// The actions to run, in order.
     pub actions: Vec<Action>,
     /// Warning Events to publish.
