@@ -200,7 +200,13 @@ impl Cluster {
         let mut last = None;
         loop {
             let version = timeout(PROBE_INTERVAL, client.apiserver_version()).await;
-            let version = version.ok().and_then(Result::ok);
+            let version = match version {
+                Ok(version) => version.map_err(|error| chain(&error)),
+                Err(elapsed) => Err(elapsed.to_string()),
+            };
+            let version = version
+                .inspect_err(|error| tracing::debug!(error, "failed to reach the API server"))
+                .ok();
             match &version {
                 // Skip an unchanged version, because every change renders all open pages again.
                 Some(_) if version == last => {}

@@ -68,6 +68,7 @@ impl Updates {
                 if let Some(html) = self.render_if_changed(content) {
                     let tenant = self.request.caller.tenant();
                     let Ok(_unread) = self.console.unread.charge(tenant, &html) else {
+                        tracing::debug!("closed an update stream, because too many updates are unread");
                         return;
                     };
                     yield event(html);

@@ -121,7 +121,9 @@ impl PeerSettings {
         let peers: Vec<_> = self.peers().collect();
         loop {
             for (peer, host) in &peers {
-                if let Ok(metrics) = probe::metrics(host, metrics_port).await
+                let metrics = probe::metrics(host, metrics_port).await;
+                let metrics = metrics.inspect_err(|error| tracing::debug!(host = %peer, error = format!("{error:#}"), "failed to read the settings of a host"));
+                if let Ok(metrics) = metrics
                     && let Some(difference) = self.difference(&Self::parse(&metrics))
                 {
                     tracing::warn!("configuration mismatch with host {peer}: {difference}");

@@ -8,13 +8,21 @@ use trilby_console_core::LocalSidecar;
 
 /// Returns one sidecar of each app, sorted by app ID.
 pub(crate) async fn local_sidecars() -> Vec<LocalSidecar> {
-    spawn_blocking(from_processes).await.unwrap_or_default()
+    let listed = spawn_blocking(from_processes).await;
+    listed.unwrap_or_else(|error| {
+        tracing::debug!(%error, "failed to find local sidecars");
+        Vec::new()
+    })
 }
 
 fn from_processes() -> Vec<LocalSidecar> {
     let details = ProcessRefreshKind::nothing().without_tasks();
-    let Ok(mut system) = System::new() else {
-        return Vec::new();
+    let mut system = match System::new() {
+        Ok(system) => system,
+        Err(error) => {
+            tracing::debug!(%error, "failed to list processes");
+            return Vec::new();
+        }
     };
     system.refresh_processes_specifics(
         ProcessesToUpdate::All,

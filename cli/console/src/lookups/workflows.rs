@@ -85,7 +85,10 @@ impl Workflows {
                 Ok(Some(instance)) => search.examine(&instance, found),
                 // The instance was purged between the two requests.
                 Ok(None) => {}
-                Err(_) => found.unreadable += 1,
+                Err(error) => {
+                    tracing::debug!(error = chain(&*error), "failed to read a workflow instance");
+                    found.unreadable += 1;
+                }
             }
         }
         Ok(())
