@@ -7,7 +7,7 @@ updates:
       crates: {patterns: ["*"]}
   # This module pins the etcd that ships with the scheduler.
   - package-ecosystem: gomod
-    directory: /e2e/tools/etcd
+    directory: /lib/testing/tools/pins/etcd
     schedule: {interval: weekly}
     groups:
       modules: {patterns: ["*"]}

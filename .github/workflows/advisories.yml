@@ -35,7 +35,7 @@ jobs:
           cache: false
       - run: go install golang.org/x/vuln/cmd/govulncheck@v1.11.0
       - name: Check etcd, which is compiled from source
-        working-directory: e2e/tools/etcd
+        working-directory: lib/testing/tools/pins/etcd
         run: govulncheck go.etcd.io/etcd/server/v3
 
   base:

@@ -1,5 +1,5 @@
 # Runs the parity tests and Dapr's short suites with Dapr's published sidecars. The other tests use
-# the daprd that e2e/tools pins.
+# the daprd that lib/testing/tools/pins pins.
 name: sidecars
 
 on:

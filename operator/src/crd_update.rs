@@ -97,7 +97,7 @@ async fn apply(api: &Api, desired: &CustomResourceDefinition) -> Result<(), kube
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use trilby_faults::{ApiServer, Reaction};
+    use trilby_fake_kube::{ApiServer, Reaction};
 
     use super::*;
 

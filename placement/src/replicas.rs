@@ -296,7 +296,7 @@ mod tests {
 
     impl Cluster {
         fn new() -> Self {
-            let entry = |id| format!("{id}=127.0.0.1:{}", trilby_faults::uptime::free_port());
+            let entry = |id| format!("{id}=127.0.0.1:{}", trilby_fake_kube::uptime::free_port());
             Self {
                 entries: IDS.map(entry),
             }

@@ -1,7 +1,7 @@
 //! Simulates sixty days of uptime after a completed rollout.
 
 use serde_json::json;
-use trilby_faults::{
+use trilby_fake_kube::{
     ApiServer,
     uptime::{command_line, sixty_days},
 };

@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 use serde_json::{Value, json};
-use trilby_faults::{
+use trilby_fake_kube::{
     ApiServer, Authority,
     uptime::{command_line, sixty_days},
 };

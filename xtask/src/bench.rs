@@ -4,7 +4,7 @@ use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools};
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 

@@ -7,8 +7,9 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use trilby_cluster::{Progress, output, stream_stderr};
 use trilby_packaging::image::PROGRAMS;
+use trilby_test_process::{output, stream_stderr};
+use trilby_test_tools::Progress;
 
 /// Cargo flags that enable every feature that any workspace crate uses. `--examples` makes Cargo
 /// include the features of dev-dependencies too.

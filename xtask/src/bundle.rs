@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools};
 use trilby_packaging::bundle;
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
     build::{self, Profile},

@@ -4,7 +4,8 @@ use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools, debian, postgres};
+use trilby_test_postgres as postgres;
+use trilby_test_tools::{Group, Progress, Tools, debian};
 
 use crate::build::{self, Profile};
 

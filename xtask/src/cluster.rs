@@ -4,8 +4,9 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use trilby_cluster::{Cluster, Lock, Progress};
+use trilby_cluster::{Cluster, Lock};
 use trilby_e2e::{Kube, disks};
+use trilby_test_tools::Progress;
 
 /// Arguments of `cargo xtask cluster`.
 #[derive(Debug, Args)]

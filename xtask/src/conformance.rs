@@ -2,7 +2,7 @@
 //!
 //! The suite runs each binary against a mock API server that lacks some features of a real API
 //! server. Trilby's services are therefore started through an adapter that adds the missing
-//! features (`e2e/faults/src/bin`).
+//! features (`e2e/conformance`).
 //!
 //! The suite runs as an unprivileged user, because Dapr's services refuse to run as root in
 //! Kubernetes. That user may not be able to read the checkout, so the suite runs from a staging
@@ -22,7 +22,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use trilby_cluster::{DaprModule, Group, Progress, Tools};
+use trilby_test_tools::{DaprModule, Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 use report::Report;

@@ -4,12 +4,13 @@ use std::{path::Path, time::Instant};
 
 use anyhow::{Result, ensure};
 use clap::{Args, builder::NonEmptyStringValueParser};
-use trilby_cluster::{Cluster, Group, Lock, Progress, Tools, images};
+use trilby_cluster::{Cluster, Lock, images};
 use trilby_e2e::{
     Apps, Images, Install, Kube, hosted, rollout,
     steps::{SLOW_STEPS, STEPS},
 };
 use trilby_packaging::image::PROGRAMS;
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
     build::Profile,

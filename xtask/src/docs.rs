@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::Result;
 use clap::Args;
-use trilby_cluster::output;
+use trilby_test_process::output;
 
 use crate::helpers::{LYCHEE, MARKDOWNLINT, MDBOOK, MERMAID, TYPOS, run_command};
 

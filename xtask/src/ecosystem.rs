@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
-use trilby_cluster::{Group, Progress, Tools, browser, prometheus};
+use trilby_test_tools::{Group, Progress, Tools, browser, prometheus};
 
 use crate::{
     cluster::while_running,

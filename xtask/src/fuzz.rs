@@ -9,7 +9,8 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Progress, stream_stderr};
+use trilby_test_process::stream_stderr;
+use trilby_test_tools::Progress;
 
 use crate::build::{self, Profile};
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use trilby_cluster::{Group, Progress, Tools};
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
     build::{self, Profile},

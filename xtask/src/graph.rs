@@ -8,7 +8,7 @@ mod modules;
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use trilby_cluster::output;
+use trilby_test_process::output;
 
 use crates::Metadata;
 use modules::Modules;

@@ -9,7 +9,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow, bail};
-use trilby_cluster::{Progress, debian, from_conda_forge, output};
+use trilby_test_process::output;
+use trilby_test_tools::{Progress, debian, from_conda_forge};
 
 /// A tool at a pinned version.
 pub(crate) struct Helper {

@@ -4,12 +4,13 @@ use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools, output};
 use trilby_packaging::{
     base::{self, Base},
     debian,
     image::{self, Image, PROGRAMS},
 };
+use trilby_test_process::output;
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 

@@ -3,9 +3,10 @@
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
-use trilby_cluster::{Cluster, Group, Progress, Tools, images};
+use trilby_cluster::{Cluster, images};
 use trilby_e2e::Images;
 use trilby_packaging::image::PROGRAMS;
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
     build::{self, Profile},

@@ -5,7 +5,8 @@ use std::{path::Path, process::Command};
 
 use anyhow::Result;
 use clap::Args;
-use trilby_cluster::{Group, Progress, Tools, debian, postgres, python};
+use trilby_test_postgres as postgres;
+use trilby_test_tools::{Group, Progress, Tools, debian, python};
 
 use crate::{
     build::{self, Profile},

@@ -3,12 +3,13 @@
 use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use trilby_cluster::{Cluster, output};
+use trilby_cluster::Cluster;
+use trilby_test_process::output;
 
 use crate::helpers::on_path;
 
-/// A Go module that requires the newest Go version among the modules in `e2e/tools`.
-const GO_MODULE: &str = "e2e/tools/dapr";
+/// A Go module that requires the newest Go version among the modules in `lib/testing/tools/pins`.
+const GO_MODULE: &str = "lib/testing/tools/pins/dapr";
 
 /// Something that the user must provide. The README lists these prerequisites.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, path::Path, process::Command};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
-use trilby_cluster::output;
+use trilby_test_process::output;
 
 use crate::helpers;
 

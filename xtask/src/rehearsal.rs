@@ -7,9 +7,11 @@ mod scripts;
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use trilby_cluster::{Cluster, Group, Progress, Tools, images as test_images, output};
+use trilby_cluster::{Cluster, images as test_images};
 use trilby_e2e::{Apps, Kube, disks, steps::STEPS};
 use trilby_packaging::{architecture, files, image};
+use trilby_test_process::output;
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{cluster::while_running, images, packages};
 use registry::Registry;

@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use trilby_cluster::output;
+use trilby_test_process::output;
 
 /// Paths in which the release version is updated. Other paths are excluded, because their tests
 /// contain version numbers that must not change.

@@ -7,7 +7,8 @@ use std::{path::Path, time::SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_cluster::{Cluster, Lock, Progress};
+use trilby_cluster::{Cluster, Lock};
+use trilby_test_tools::Progress;
 
 use crate::{helpers::concurrently, slowest};
 use checks::Check;

@@ -25,7 +25,7 @@ runs:
         go-version: "1.26"
         check-latest: true
         cache: ${{ inputs.cache-key != '' }}
-        cache-dependency-path: e2e/tools/*/go.sum
+        cache-dependency-path: lib/testing/tools/pins/*/go.sum
     # With micromamba on the PATH, `cargo xtask` installs prebuilt tools instead of compiling them.
     - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       with:

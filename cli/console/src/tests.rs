@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use trilby_check::{PodAccess, Pods, objects};
 use trilby_check_core::{FactSource, PodEndpoint, PodRequest};
-use trilby_faults::{ApiServer, Reaction};
+use trilby_fake_kube::{ApiServer, Reaction};
 use trilby_runtime::{Health, LoopMonitor};
 
 use crate::cluster::Cluster;
@@ -110,7 +110,7 @@ impl Fixture {
 }
 
 /// Responds to `TokenReview` and `SubjectAccessReview` requests.
-fn review(request: &trilby_faults::Request) -> Option<Reaction> {
+fn review(request: &trilby_fake_kube::Request) -> Option<Reaction> {
     let spec = &request.body["spec"];
     let status = match &*request.path {
         TOKEN_REVIEWS

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use trilby_faults::{ApiServer, Reaction};
+use trilby_fake_kube::{ApiServer, Reaction};
 
 /// Runs `trilby` without environment variables. The command therefore connects to a cluster only if
 /// `args` selects one.

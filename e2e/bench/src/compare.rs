@@ -17,7 +17,7 @@ mod summary;
 use std::{fs, path::Path};
 
 use anyhow::{Context, Result, bail};
-use trilby_cluster::Progress;
+use trilby_test_tools::Progress;
 
 use self::{
     cases::{Case, Cases},

@@ -25,7 +25,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
 };
-use trilby_cluster::{ApiServer, Progress};
+use trilby_test_tools::{ApiServer, Progress};
 
 use crate::{
     figures::median,

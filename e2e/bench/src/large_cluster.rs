@@ -34,7 +34,8 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::task::LocalSet;
-use trilby_cluster::{DaprModule, output};
+use trilby_test_process::output;
+use trilby_test_tools::DaprModule;
 use trilby_testbed::sandboxed;
 
 pub(crate) use self::layout::Size;

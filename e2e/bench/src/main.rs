@@ -40,7 +40,7 @@ mod workloads;
 use anyhow::{Result, bail};
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
-use trilby_cluster::usage;
+use trilby_test_process::usage;
 
 /// Runs the selected benchmarks. Uses a single thread, so that the load generator leaves the other
 /// cores to the process under test.

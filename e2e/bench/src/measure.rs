@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 
 use anyhow::{Context, Result};
 use tokio::time::sleep;
-use trilby_cluster::Progress;
+use trilby_test_tools::Progress;
 
 use crate::{
     figures::{Figure, Row, median},

@@ -28,8 +28,8 @@ use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval, sleep},
 };
-use trilby_cluster::free_ports;
 use trilby_net::http2::Windows;
+use trilby_test_process::free_ports;
 
 use crate::usage;
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use trilby_cluster::free_ports;
+use trilby_test_process::free_ports;
 
 use crate::running::Launch;
 

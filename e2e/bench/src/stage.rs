@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
-use trilby_cluster::ApiServer;
+use trilby_test_tools::ApiServer;
 
 use crate::{
     manifests,

@@ -5,7 +5,7 @@ use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result};
 use tokio::time::{Instant, sleep};
-use trilby_cluster::free_ports;
+use trilby_test_process::free_ports;
 
 use crate::{running::Launch, usage};
 

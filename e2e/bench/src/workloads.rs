@@ -18,7 +18,7 @@ mod workflows;
 use std::{path::Path, time::Duration};
 
 use anyhow::Result;
-use trilby_cluster::Progress;
+use trilby_test_tools::Progress;
 
 use self::{control_plane::ControlPlane, deployment::Deployment};
 use crate::{

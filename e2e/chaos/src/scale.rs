@@ -24,7 +24,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use trilby_cluster::output;
+use trilby_test_process::output;
 use trilby_testbed::{Node, Setup};
 
 use self::cluster::Cluster;

@@ -10,7 +10,6 @@ use crate::network::{MAX_NODES, NodeNetwork, node_networks};
 use crate::node::Node;
 use crate::paths::{Paths, RUN};
 use crate::pki::Pki;
-use crate::tools::{Group, Tools};
 use crate::{cgroups, control_plane, daemons, dns, images, needs, shims, sweep};
 use anyhow::{Context, Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
@@ -20,6 +19,7 @@ use std::process::Command;
 use std::time::Duration;
 use trilby_packaging::files;
 use trilby_packaging::progress::Progress;
+use trilby_test_tools::{Group, Tools};
 
 /// Maximum time for a component to become ready. A component usually needs five seconds.
 const READY_TIMEOUT: Duration = Duration::from_mins(2);
@@ -76,7 +76,7 @@ impl Cluster {
         );
         needs::check()?;
         let _lock = Lock::start_or_stop()?;
-        let tools = Tools::ensure(&self.paths.source(""), &[Group::Kubernetes], progress)?;
+        let tools = Tools::ensure(self.paths.checkout.root(), &[Group::Kubernetes], progress)?;
         let tools_stamp = tools.stamp(Group::Kubernetes)?;
         if self.healthy(nodes, &tools_stamp) {
             progress.note("the local cluster is already running");
@@ -105,7 +105,7 @@ impl Cluster {
     pub fn restart(&self, progress: Progress) -> Result<()> {
         let _lock = Lock::start_or_stop()?;
         let started = self.started()?;
-        let tools = Tools::ensure(&self.paths.source(""), &[Group::Kubernetes], progress)?;
+        let tools = Tools::ensure(self.paths.checkout.root(), &[Group::Kubernetes], progress)?;
         stop(progress)?;
         started.write()?;
         let pki = Pki::of(&self.paths);
@@ -147,7 +147,7 @@ impl Cluster {
 
     /// Returns a `helm` command that runs as the administrator.
     pub fn helm(&self) -> Command {
-        let mut command = Command::new(self.paths.bin().join("helm"));
+        let mut command = Command::new(self.paths.checkout.bin().join("helm"));
         command.env("KUBECONFIG", self.kubeconfig());
         command
     }
@@ -251,7 +251,7 @@ fn await_api_server(kubectl: &Kubectl) -> Result<()> {
         daemons::all_alive()?;
         Ok(kubectl.ready().then_some(()))
     };
-    crate::until("the API server is ready", READY_TIMEOUT, ready)
+    trilby_test_process::until("the API server is ready", READY_TIMEOUT, ready)
         .map_err(|error| anyhow!("{error}{}", daemons::log_tail("kube-apiserver")))
 }
 

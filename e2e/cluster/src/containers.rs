@@ -1,10 +1,10 @@
 use crate::paths::RUN;
-use crate::wait::until;
 use anyhow::Result;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 use trilby_packaging::command::output;
+use trilby_test_process::until;
 
 /// Client for a node's containerd, using the `ctr` command.
 pub(crate) struct Containers {

@@ -39,7 +39,7 @@ pub(crate) fn start_controllers(paths: &Paths, pki: &Pki, first: NodeNetwork) ->
 }
 
 fn start_component(paths: &Paths, name: &str, arguments: Vec<String>) -> Result<()> {
-    let program = paths.bin().join(name);
+    let program = paths.checkout.bin().join(name);
     daemons::start(
         paths,
         &Daemon {

@@ -1,5 +1,4 @@
 use crate::paths::{Paths, RUN};
-use crate::wait::until;
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
@@ -9,6 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use trilby_packaging::command::tail;
 use trilby_packaging::files;
+use trilby_test_process::until;
 
 /// How long a process may take to exit after SIGTERM. This is less than an API server may need,
 /// because it can wait over ten seconds for its clients. Killing a process early is safe, because

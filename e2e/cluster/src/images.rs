@@ -1,11 +1,11 @@
 //! Builds test-only container images, and imports images into the nodes.
 
 use crate::elf;
-use crate::tools::Tools;
 use anyhow::Result;
 use std::path::Path;
 use trilby_packaging::base::CA_BUNDLE;
 use trilby_packaging::image::{Image, Tree};
+use trilby_test_tools::Tools;
 
 /// Image of the pause container, which holds a pod's namespaces.
 pub(crate) const PAUSE: &str = "docker.io/local/pause:1";

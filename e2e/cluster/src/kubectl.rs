@@ -1,5 +1,4 @@
 use crate::paths::Paths;
-use crate::wait::until;
 use anyhow::{Context, Result, anyhow};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -7,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 use trilby_packaging::command::output;
 use trilby_packaging::files;
+use trilby_test_process::until;
 
 /// Runs `kubectl` as the cluster's administrator.
 pub(crate) struct Kubectl {
@@ -17,7 +17,7 @@ pub(crate) struct Kubectl {
 impl Kubectl {
     pub(crate) fn new(paths: &Paths) -> Self {
         Self {
-            program: paths.bin().join("kubectl"),
+            program: paths.checkout.bin().join("kubectl"),
             config: paths.kubeconfig(),
         }
     }

@@ -47,7 +47,7 @@ impl Node<'_> {
     pub(crate) fn join(&self, pki: &Pki) -> Result<()> {
         cgroups::create(&self.name())?;
         fresh(&self.file("kubelet"))?;
-        let bin = self.paths.bin();
+        let bin = self.paths.checkout.bin();
         self.start("kubelet", bin.join("kubelet"), self.kubelet(pki)?)?;
         self.start("kube-proxy", bin.join("kube-proxy"), self.kube_proxy(pki)?)
     }

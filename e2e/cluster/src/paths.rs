@@ -1,6 +1,7 @@
-use anyhow::{Context, Result};
+use anyhow::Result;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
+use trilby_test_tools::Checkout;
 
 /// Directory for process records, sockets and other state that is invalid after a reboot.
 ///
@@ -12,42 +13,22 @@ pub(crate) const RUN: &str = "/run/trilby-cluster";
 /// and the kubelet appends about 50 bytes to this path for its sockets.
 const MAX_STATE_PATH_LEN: usize = 55;
 
-/// File locations for one checkout.
+/// File locations of one checkout's cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Paths {
-    workspace: PathBuf,
+    pub(crate) checkout: Checkout,
 }
 
 impl Paths {
     /// Creates the paths for the checkout whose root is `workspace`.
     pub(crate) fn new(workspace: &Path) -> Result<Self> {
-        let workspace = workspace
-            .canonicalize()
-            .with_context(|| format!("failed to open the checkout {}", workspace.display()))?;
-        Ok(Self { workspace })
+        let checkout = Checkout::new(workspace)?;
+        Ok(Self { checkout })
     }
 
-    /// Returns the path of a file in the checkout.
-    pub(crate) fn source(&self, file: &str) -> PathBuf {
-        self.workspace.join(file)
-    }
-
-    /// Returns the directory of the external binaries.
-    pub(crate) fn bin(&self) -> PathBuf {
-        self.source(".cache/bin")
-    }
-
-    /// Returns the directory for all cluster state that is not in [`RUN`]. The directory is
-    /// normally in the checkout's cache. If socket paths there would be too long, the directory is
-    /// under `/var/tmp` instead.
+    /// Returns the directory for all cluster state that is not in [`RUN`].
     pub(crate) fn state(&self) -> PathBuf {
-        let inside = self.source(".cache/cluster");
-        if inside.as_os_str().len() <= MAX_STATE_PATH_LEN {
-            return inside;
-        }
-        let mut hasher = DefaultHasher::new();
-        self.workspace.hash(&mut hasher);
-        Path::new("/var/tmp").join(format!("trilby-cluster-{:016x}", hasher.finish()))
+        state_directory(self.checkout.root())
     }
 
     pub(crate) fn logs(&self) -> PathBuf {
@@ -68,13 +49,24 @@ impl Paths {
     }
 }
 
+/// Returns the state directory of a checkout. The directory is normally in the checkout's cache. If
+/// socket paths there would be too long, the directory is under `/var/tmp` instead.
+fn state_directory(workspace: &Path) -> PathBuf {
+    let inside = workspace.join(".cache/cluster");
+    if inside.as_os_str().len() <= MAX_STATE_PATH_LEN {
+        return inside;
+    }
+    let mut hasher = DefaultHasher::new();
+    workspace.hash(&mut hasher);
+    Path::new("/var/tmp").join(format!("trilby-cluster-{:016x}", hasher.finish()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn state(workspace: &str) -> PathBuf {
-        let workspace = PathBuf::from(workspace);
-        Paths { workspace }.state()
+        state_directory(Path::new(workspace))
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::{convert::Infallible, fs, path::Path, time::Duration};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tokio::{task::spawn_blocking, time::sleep};
-use trilby_cluster::postgres::Patroni;
+use trilby_test_postgres::Patroni;
 use trilby_testbed::{JobStore, Node, eventually, port};
 
 use self::pauses::Pauses;

@@ -12,10 +12,8 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use rustix::mount::{UnmountFlags, unmount};
 use tokio::{sync::Mutex, task::spawn_blocking, time::timeout};
-use trilby_cluster::{
-    Postgres, output,
-    postgres::{self, Options},
-};
+use trilby_test_postgres::{self as postgres, Options, Postgres};
+use trilby_test_process::output;
 
 use crate::{directories::Directories, network, node::Node, transaction::Transaction};
 

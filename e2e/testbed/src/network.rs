@@ -7,7 +7,7 @@
 use std::{fs, process::Command};
 
 use anyhow::{Context, Result};
-use trilby_cluster::output;
+use trilby_test_process::output;
 
 use crate::{names::dns_name, node::Node};
 

@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
-use trilby_cluster::usage;
+use trilby_test_process::usage;
 
 use crate::{
     databases::{DatabaseSetup, Databases, URL_FILE},

@@ -36,7 +36,8 @@ use std::{
 
 use anyhow::Result;
 use serde_json::Value;
-use trilby_cluster::{ApiServer, output};
+use trilby_test_process::output;
+use trilby_test_tools::ApiServer;
 
 /// Values that enable all workloads and their disruption budgets.
 const ALL_WORKLOADS: &str = "global.ha.enabled=true,global.sharedInstances.enabled=true,\
@@ -44,7 +45,7 @@ const ALL_WORKLOADS: &str = "global.ha.enabled=true,global.sharedInstances.enabl
     dapr_scheduler.backups.enabled=true";
 
 fn workspace() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Runs `helm template` on the control plane chart with these additional arguments.

@@ -41,11 +41,11 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use trilby_cluster::{output, until};
 use trilby_e2e::{
     Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks, hosted,
     steps::{SLOW_STEPS, STEPS, pod},
 };
+use trilby_test_process::{output, until};
 
 use stage::{with_apps, with_own_control_plane, without_apps, workspace};
 

@@ -10,8 +10,8 @@ mod three;
 use std::{net::TcpListener, path::Path, process::id};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{Tutorial, console::operate_workflow};
+use trilby_test_process::until;
 
 use machine::{DEADLINE, call, call_at, run_isolated, run_isolated_without_init};
 use three::{ThreeHosts, address, post_at};
@@ -98,7 +98,7 @@ fn first_workflow_tutorial() {
     let Some(host) = run_isolated_without_init() else {
         return;
     };
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let tutorial = Tutorial::read(&workspace, "first-workflow").unwrap();
     host.follow(&tutorial)
         .unwrap_or_else(|error| panic!("{error:#}"));

@@ -6,7 +6,7 @@ pub(crate) mod service;
 use std::{net::TcpStream, time::Duration};
 
 use rstest::rstest;
-use trilby_cluster::free_ports;
+use trilby_test_process::free_ports;
 
 use service::{Service, program};
 
@@ -51,7 +51,8 @@ fn unknown_log_level_exits_with_1_and_names_the_flag(
 /// `UPDATE_EXPECT=1` to regenerate the page.
 #[test]
 fn list_of_flags_is_up_to_date() {
-    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/flags.md");
+    let file =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/flags.md");
     let mut list = "# Command-line flags\n\nThis page is generated from the `--help` output of each program.\n\
                     On Kubernetes, the Helm chart sets the flags from its \
                     [values](values.md).\n"

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rstest::rstest;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
-use trilby_faults::{ApiServer, Reaction};
+use trilby_fake_kube::{ApiServer, Reaction};
 use trilby_injector_core::RETRIED_AT;
 
 use crate::uptime::{WEBHOOKS, cluster, with_injector};

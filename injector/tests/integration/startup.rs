@@ -7,7 +7,7 @@ use tokio::{
     sync::oneshot,
     time::{Instant, sleep},
 };
-use trilby_faults::{Reaction, uptime::free_port};
+use trilby_fake_kube::{Reaction, uptime::free_port};
 use trilby_injector::start_with;
 use trilby_runtime::supervise;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
-use trilby_faults::{
+use trilby_fake_kube::{
     ApiServer, Sentry,
     uptime::{assert_certified, command_line, free_port, sixty_days},
 };

@@ -1,7 +1,7 @@
 use rstest::rstest;
 use serde_json::json;
 use tokio::time::sleep;
-use trilby_faults::{ApiServer, Reaction, Request};
+use trilby_fake_kube::{ApiServer, Reaction, Request};
 use trilby_model::Kind;
 
 use super::*;

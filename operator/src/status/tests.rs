@@ -2,7 +2,7 @@ use std::ops::Range;
 
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_faults::{ApiServer, Reaction};
+use trilby_fake_kube::{ApiServer, Reaction};
 use trilby_k8s::{Events, testing::scripted_api};
 use trilby_runtime::CapturedLog;
 

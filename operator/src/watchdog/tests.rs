@@ -1,6 +1,6 @@
 use rstest::rstest;
 use serde_json::Value;
-use trilby_faults::{ApiServer, Reaction, Request};
+use trilby_fake_kube::{ApiServer, Reaction, Request};
 
 use super::*;
 

@@ -8,7 +8,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use trilby_faults::{ApiServer, Condition, Reaction};
+use trilby_fake_kube::{ApiServer, Condition, Reaction};
 use trilby_model::Kind;
 use trilby_operator::{Caches, api::Api, store::Stores};
 use trilby_operator_core::resource::Resource;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trilby_faults::{
+use trilby_fake_kube::{
     ApiServer, RawClient, Sentry,
     uptime::{assert_certified, command_line, free_port, sixty_days, when_ready},
 };

@@ -86,7 +86,7 @@ mod tests {
 
     #[tokio::test]
     async fn leads_and_closes_connections() {
-        let port = trilby_faults::uptime::free_port();
+        let port = trilby_fake_kube::uptime::free_port();
         let address = format!("127.0.0.1:{port}");
         let election = election_handle();
         let stopping = CancellationToken::new();

@@ -2,7 +2,7 @@
 
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
-use trilby_faults::{
+use trilby_fake_kube::{
     ApiServer, Reaction,
     uptime::{command_line, free_port},
 };

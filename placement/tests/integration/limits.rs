@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::{io::AsyncReadExt, net::TcpStream, task::JoinSet, time::timeout};
 use tonic::Code;
-use trilby_faults::RawClient;
+use trilby_fake_kube::RawClient;
 use trilby_proto::placement::v1::{Host, HostOperation, PlacementOrder};
 
 use crate::common::{Client, Server, TEST_TIMEOUT, host, sample};
@@ -157,7 +157,7 @@ async fn idle_connections_do_not_delay_active_clients() {
 /// open before the first client sends its request, as after a failover.
 #[tokio::test(start_paused = true)]
 async fn serves_five_thousand_sidecars_that_connect_simultaneously() {
-    let _clock = trilby_faults::uptime::hold_clock();
+    let _clock = trilby_fake_kube::uptime::hold_clock();
     let server = Server::start(TIMEOUT).await;
     let mut connections = Vec::new();
     for _ in 0..5_000 {

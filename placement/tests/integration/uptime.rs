@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use trilby_faults::{
+use trilby_fake_kube::{
     ApiServer, Authority, Sentry,
     uptime::{command_line, free_port, hold_clock, sixty_days},
 };

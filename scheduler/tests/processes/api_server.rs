@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use trilby_faults::{ApiServer, Reaction};
+use trilby_fake_kube::{ApiServer, Reaction};
 
 use crate::deployment::{Deployment, scale};
 

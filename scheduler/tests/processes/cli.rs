@@ -8,7 +8,7 @@ use std::{
 };
 
 use tempfile::TempDir;
-use trilby_cluster::{Group, Progress, Tools};
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
     replica::{DEADLINE, Replica},

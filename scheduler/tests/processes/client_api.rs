@@ -3,7 +3,7 @@
 use std::net::TcpStream;
 
 use rstest::rstest;
-use trilby_cluster::free_ports;
+use trilby_test_process::free_ports;
 
 use crate::{
     replica::{Replica, http},

@@ -6,13 +6,13 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
-use trilby_cluster::free_ports;
-use trilby_faults::{ApiServer, Authority, Sentry};
+use trilby_fake_kube::{ApiServer, Authority, Sentry};
 use trilby_identity::{Identity, tls};
 use trilby_proto::{
     etcd::{Member, MemberListRequest, cluster_client::ClusterClient},
     scheduler::v1::{ListJobsRequest, scheduler_client::SchedulerClient},
 };
+use trilby_test_process::free_ports;
 
 use crate::{
     replica::{DEADLINE, Replica},

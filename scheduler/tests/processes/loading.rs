@@ -1,11 +1,11 @@
 //! Tests what a starting replica reads from etcd.
 
-use trilby_cluster::free_ports;
 use trilby_proto::{
     etcd::{PutRequest, RequestOp, TxnRequest, kv_client::KvClient, request_op::Request},
     scheduler::v1::DeleteJobRequest,
 };
 use trilby_scheduler_core::etcd::keys::COUNTERS;
+use trilby_test_process::free_ports;
 
 use crate::{
     replica::{Replica, http},

@@ -15,8 +15,9 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tonic::transport::{Channel, Endpoint};
-use trilby_cluster::{Group, Progress, Tools, free_ports, output, until};
 use trilby_proto::scheduler::v1::{Host, WatchHostsRequest, scheduler_client::SchedulerClient};
+use trilby_test_process::{free_ports, output, until};
+use trilby_test_tools::{Group, Progress, Tools};
 
 /// Timeout for every wait in these tests. It is long enough for a heavily loaded host.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);

@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 
 use futures::future::try_join_all;
-use trilby_cluster::free_ports;
 use trilby_proto::etcd::{RangeRequest, kv_client::KvClient};
 use trilby_scheduler_core::etcd::{keys::JOBS, pagination::prefix_end};
+use trilby_test_process::free_ports;
 
 use crate::{replica::Replica, sidecar::later};
 

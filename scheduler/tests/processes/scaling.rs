@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use tonic::Code;
-use trilby_faults::ApiServer;
+use trilby_fake_kube::ApiServer;
 use trilby_proto::{
     replicas::v1::{
         GetShareRequest, InspectRequest, JoinRequest, ListPeersRequest,

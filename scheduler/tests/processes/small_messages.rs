@@ -2,8 +2,8 @@
 
 use rstest::rstest;
 use tokio::net::TcpStream;
-use trilby_cluster::free_ports;
-use trilby_faults::RawClient;
+use trilby_fake_kube::RawClient;
+use trilby_test_process::free_ports;
 
 use crate::replica::Replica;
 

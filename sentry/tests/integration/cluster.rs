@@ -9,7 +9,7 @@ use kube::Client;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_config::GoDuration;
-use trilby_faults::{ApiServer, Request};
+use trilby_fake_kube::{ApiServer, Request};
 use trilby_identity_core::TrustDomain;
 use trilby_sentry::{
     authority::Authority,

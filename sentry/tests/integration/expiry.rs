@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use trilby_faults::Request;
+use trilby_fake_kube::Request;
 use trilby_sentry::{expiry::TrustAnchorMonitor, kubernetes::Pods, metrics::Metrics};
 use trilby_sentry_core::Parts;
 
@@ -95,7 +95,7 @@ async fn writes_the_event_without_permission_to_set_the_condition() {
     let cluster = cluster(&bundle, &pod(&bundle, None));
     let forbid = || {
         cluster.server.react(|request| {
-            let refusal = trilby_faults::Reaction::Respond(403, json!({"code": 403}));
+            let refusal = trilby_fake_kube::Reaction::Respond(403, json!({"code": 403}));
             request.path.ends_with("/status").then_some(refusal)
         });
     };

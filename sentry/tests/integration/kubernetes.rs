@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use anyhow::Result;
 use futures::future::join_all;
 use serde_json::{Value, json};
-use trilby_faults::{ApiServer, Reaction, Request};
+use trilby_fake_kube::{ApiServer, Reaction, Request};
 use trilby_identity_core::{SpiffeId, TrustDomain};
 use trilby_sentry::kubernetes::{Kubernetes, Pods, Unavailable};
 use trilby_sentry_core::validator::{Grant, SigningCaller, kubernetes::ControlPlane};

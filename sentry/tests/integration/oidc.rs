@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
-use trilby_faults::uptime::free_port;
+use trilby_fake_kube::uptime::free_port;
 use trilby_runtime::Health;
 use trilby_sentry::{
     authority::Authority,

@@ -7,7 +7,7 @@ use futures::{FutureExt, future::BoxFuture};
 use rcgen::{CertificateParams, KeyPair};
 use rustls_pki_types::PrivateKeyDer;
 use serde_json::json;
-use trilby_faults::{
+use trilby_fake_kube::{
     ApiServer, RawClient, Reaction,
     uptime::{command_line, free_port, hold_clock, sixty_days, when_ready},
 };

@@ -9,7 +9,7 @@ mod suite;
 use std::{path::Path, sync::Mutex, thread};
 
 use anyhow::{Result, ensure};
-use trilby_cluster::{Group, Progress, Tools};
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::cluster::while_running;
 use environment::Environment;

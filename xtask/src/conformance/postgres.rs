@@ -1,12 +1,10 @@
-//! Runs the suite's schedulers on PostgreSQL, through the wrapper in `e2e/on-postgres`.
+//! Runs the suite's schedulers on PostgreSQL, through the wrapper in `e2e/conformance`.
 
 use std::{fs, path::Path};
 
 use anyhow::Result;
-use trilby_cluster::{
-    Postgres, Progress,
-    postgres::{Options, ROLE},
-};
+use trilby_test_postgres::{Options, Postgres, ROLE};
+use trilby_test_tools::Progress;
 
 use super::{StagingDir, report::SUITE};
 use crate::build::{self, Profile};

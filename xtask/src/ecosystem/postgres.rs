@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use trilby_cluster::{Progress, postgres, python};
+use trilby_test_postgres as postgres;
+use trilby_test_tools::{Progress, python};
 
 use crate::{
     build::Profile,

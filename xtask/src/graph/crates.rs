@@ -47,13 +47,18 @@ const RESTRICTED: [(&str, &[&str]); 7] = [
 /// The only crates that may depend on `trilby-check`. Others would wait for all checks to compile.
 const CHECK_USERS: [&str; 2] = ["trilby", "trilby-console"];
 
-/// The architectural layer of a crate. The crate's top-level folder determines the layer.
+/// The tooling crate that runs commands and installs packages. The testing libraries build on it.
+const PACKAGING: &str = "trilby-packaging";
+
+/// The architectural layer of a crate. The crate's folder determines the layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Layer<'m> {
     Library,
     /// A crate that belongs to a service. The value is the name of the service's folder.
     Service(&'m str),
     Cli,
+    /// A crate in `lib/testing`. Product crates may use it only in their tests.
+    Testing,
     Tooling,
 }
 
@@ -96,36 +101,53 @@ struct Kind {
     kind: Option<String>,
 }
 
-/// The workspace's dependency graph. For each package name, the graph lists the package's normal
-/// dependencies (not dev or build). It also records the architectural layer of each workspace
-/// crate.
+/// The workspace's dependency graph, and the architectural layer of each workspace crate.
 struct Graph<'m> {
+    /// The normal dependencies of each package.
     edges: BTreeMap<&'m str, BTreeSet<&'m str>>,
+    /// The dev-dependencies and build dependencies of each package.
+    dev_edges: BTreeMap<&'m str, BTreeSet<&'m str>>,
     members: BTreeMap<&'m str, Layer<'m>>,
 }
 
 // === impl Layer ===
 
 impl<'m> Layer<'m> {
-    fn of(folder: &'m str) -> Self {
-        match folder {
+    /// Returns the layer of a crate. `path` is relative to the workspace.
+    fn of(path: &'m Path) -> Option<Self> {
+        Some(match path.iter().next()?.to_str()? {
+            _ if path.starts_with("lib/testing") => Self::Testing,
             "lib" | "config" | "crds" => Self::Library,
             "cli" => Self::Cli,
             "e2e" | "packaging" | "xtask" => Self::Tooling,
             service => Self::Service(service),
-        }
+        })
     }
 
     /// Returns the rule that forbids a dependency on `other`, if there is one.
     fn forbids(self, other: Self) -> Option<&'static str> {
         match (self, other) {
-            (Self::Tooling, _) | (_, Self::Library) | (Self::Cli, Self::Cli | Self::Service(_)) => {
-                None
-            }
+            (Self::Tooling, _)
+            | (_, Self::Library)
+            | (Self::Cli, Self::Cli | Self::Service(_))
+            | (Self::Testing, Self::Testing) => None,
+            (_, Self::Testing) => Some("only a dev-dependency may name a testing library"),
+            (Self::Testing, _) => Some("a testing library may depend only on libraries"),
             (Self::Library, _) => Some("a library may depend only on libraries"),
             (Self::Service(_), _) => (self != other)
                 .then_some("a service may depend only on libraries and its own crates"),
             (Self::Cli, Self::Tooling) => Some("the CLI must not depend on test or build tooling"),
+        }
+    }
+
+    /// Returns the rule that forbids a dev-dependency on `other`, if there is one.
+    fn forbids_in_tests(self, other: Self) -> Option<&'static str> {
+        match (self, other) {
+            (Self::Testing, _) => self.forbids(other),
+            (Self::Library | Self::Service(_) | Self::Cli, Self::Tooling) => {
+                Some("tests must use lib/testing instead of the crates in e2e and xtask")
+            }
+            _ => None,
         }
     }
 }
@@ -156,7 +178,7 @@ impl Metadata {
                     .manifest_path
                     .strip_prefix(&self.workspace_root)
                     .ok()?;
-                Some((&*package.name, Layer::of(path.iter().next()?.to_str()?)))
+                Some((&*package.name, Layer::of(path)?))
             })
             .collect()
     }
@@ -172,19 +194,23 @@ impl<'m> Graph<'m> {
             .map(|package| (&*package.id, &*package.name))
             .collect();
         let name = |id: &'m str| names.get(id).copied().unwrap_or(id);
-        let normal =
-            |dependency: &&Dependency| dependency.dep_kinds.iter().any(|kind| kind.kind.is_none());
         let mut edges = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut dev_edges = edges.clone();
         for node in &metadata.resolve.nodes {
-            let to = node
-                .deps
-                .iter()
-                .filter(normal)
-                .map(|dependency| name(&dependency.pkg));
-            edges.entry(name(&node.id)).or_default().extend(to);
+            for dependency in &node.deps {
+                let is_normal = dependency.dep_kinds.iter().any(|kind| kind.kind.is_none());
+                let edges = if is_normal {
+                    &mut edges
+                } else {
+                    &mut dev_edges
+                };
+                let targets = edges.entry(name(&node.id)).or_default();
+                targets.insert(name(&dependency.pkg));
+            }
         }
         Self {
             edges,
+            dev_edges,
             members: metadata.members(),
         }
     }
@@ -197,6 +223,11 @@ impl<'m> Graph<'m> {
             }
             for &dependency in self.edges.get(member).into_iter().flatten() {
                 let rule = self.forbids(member, layer, dependency);
+                violations.extend(rule.map(|rule| format!("{member} -> {dependency}: {rule}")));
+            }
+            for &dependency in self.dev_edges.get(member).into_iter().flatten() {
+                let other = self.members.get(dependency);
+                let rule = other.and_then(|&other| layer.forbids_in_tests(other));
                 violations.extend(rule.map(|rule| format!("{member} -> {dependency}: {rule}")));
             }
             if is_pure(member) {
@@ -222,6 +253,9 @@ impl<'m> Graph<'m> {
         }
         if dependency == "trilby-check" && layer == Layer::Cli && !CHECK_USERS.contains(&member) {
             return Some("only crates that run checks may depend on the checker");
+        }
+        if layer == Layer::Testing && dependency == PACKAGING {
+            return None;
         }
         layer.forbids(other)
     }
@@ -265,7 +299,7 @@ mod tests {
         };
         let package = |id: &&str| {
             let name = id
-                .split_once('/')
+                .rsplit_once('/')
                 .map_or((*id).to_owned(), |(_, name)| format!("trilby-{name}"));
             json!({"id": id, "name": name, "manifest_path": format!("/w/{id}/Cargo.toml")})
         };
@@ -288,14 +322,35 @@ mod tests {
             ("lib/runtime", "config/config"),
             ("cli/standalone", "sentry/sentry"),
             ("e2e/bench", "cli/standalone"),
+            ("e2e/bench", "lib/testing/tools"),
+            ("lib/testing/tools", "lib/testing/process"),
+            ("lib/testing/process", "packaging/packaging"),
+            ("lib/testing/process", "anyhow"),
         ];
         assert_eq!(violations(&edges, None), [""; 0]);
     }
 
     #[test]
-    fn ignores_development_dependencies() {
-        let edges = [("sentry/sentry-core", "tokio"), ("lib/k8s", "e2e/faults")];
+    fn allows_tests_to_use_io_and_testing_libraries() {
+        let edges = [
+            ("sentry/sentry-core", "tokio"),
+            ("lib/k8s", "lib/testing/fake-kube"),
+        ];
         assert_eq!(violations(&edges, Some("dev")), [""; 0]);
+    }
+
+    #[test]
+    fn reports_each_forbidden_development_dependency() {
+        let forbidden = [
+            ("sentry/sentry", "e2e/cluster"),
+            ("lib/k8s", "e2e/cluster"),
+            ("cli/check", "e2e/testbed"),
+            ("lib/testing/process", "e2e/cluster"),
+            ("lib/testing/process", "sentry/sentry"),
+        ];
+        for edge in forbidden {
+            assert_eq!(violations(&[edge], Some("dev")).len(), 1, "{edge:?}");
+        }
     }
 
     #[test]
@@ -309,7 +364,12 @@ mod tests {
         let forbidden = [
             ("operator/operator-core", "injector/injector-core"),
             ("sentry/sentry", "cli/check"),
-            ("sentry/sentry", "e2e/faults"),
+            ("sentry/sentry", "e2e/testbed"),
+            ("sentry/sentry", "lib/testing/process"),
+            ("lib/k8s", "lib/testing/fake-kube"),
+            ("cli/check", "lib/testing/tools"),
+            ("lib/testing/process", "scheduler/scheduler"),
+            ("lib/testing/process", "e2e/cluster"),
             ("lib/k8s", "operator/operator"),
             ("cli/check", "e2e/cluster"),
             ("cli/connect", "cli/check"),

@@ -10,7 +10,8 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use serde_json::json;
-use trilby_cluster::{Progress, free_ports, output, services, until};
+use trilby_test_process::{free_ports, output, until};
+use trilby_test_tools::{Progress, services};
 
 const PROGRAM: &str = "/usr/bin/docker-registry";
 const ACCEPT: &str =

@@ -12,8 +12,9 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process_group};
-use trilby_cluster::{Progress, Tools, debian, output};
 use trilby_packaging::files;
+use trilby_test_process::output;
+use trilby_test_tools::{Progress, Tools, debian};
 
 use super::Registry;
 use crate::helpers::COSIGN;

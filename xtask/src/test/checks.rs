@@ -3,8 +3,10 @@
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
-use trilby_cluster::{Group, Progress, Tools, browser, debian, output, postgres, prometheus};
 use trilby_packaging::debian::Requirement;
+use trilby_test_postgres as postgres;
+use trilby_test_process::output;
+use trilby_test_tools::{Group, Progress, Tools, browser, debian, prometheus};
 
 use crate::{
     build::{self, Profile},

@@ -9,7 +9,7 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use trilby_check_core::FactSource;
-use trilby_faults::{ApiServer, Reaction, Request};
+use trilby_fake_kube::{ApiServer, Reaction, Request};
 
 /// Manifests of a healthy control plane and of one app in the `shop` namespace.
 const HEALTHY: &str = include_str!("../../../check/core/tests/checks/sound.yaml");

@@ -9,8 +9,8 @@ mod support;
 use rstest::rstest;
 use tempfile::TempDir;
 use tokio::time::Instant;
-use trilby_cluster::free_ports;
-use trilby_faults::ApiServer;
+use trilby_fake_kube::ApiServer;
+use trilby_test_process::free_ports;
 
 use crate::support::{console, login_listener, run_browser_tests, spawn};
 

@@ -11,7 +11,8 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use trilby_cluster::{ApiServer, browser, free_ports, output, until};
+use trilby_test_process::{free_ports, output, until};
+use trilby_test_tools::{ApiServer, browser};
 
 use crate::support::{SCRIPTS, console, login_listener, run_browser_tests};
 

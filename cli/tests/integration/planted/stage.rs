@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_check::objects;
 use trilby_check_core::FactSource;
-use trilby_cluster::ApiServer;
+use trilby_test_tools::ApiServer;
 
 /// The kind, name and replica count of each service that the chart installs.
 const SERVICES: [(&str, &str, i64); 5] = [

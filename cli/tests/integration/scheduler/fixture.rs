@@ -13,7 +13,6 @@ use prost::Message;
 use prost_types::Any;
 use serde_json::Value;
 use tempfile::TempDir;
-use trilby_cluster::{Group, Progress, Tools, free_ports, output, until};
 use trilby_proto::backup::v1::Job;
 use trilby_runtime::now;
 use trilby_scheduler_backup::{
@@ -26,6 +25,8 @@ use trilby_scheduler_core::{
     record::{self, Counter, JobTargetMetadata, Target, TargetJob},
     restore::plan::progress,
 };
+use trilby_test_process::{free_ports, output, until};
+use trilby_test_tools::{Group, Progress, Tools};
 
 pub(super) const TRILBY: &str = env!("CARGO_BIN_EXE_trilby");
 pub(super) const DEADLINE: Duration = Duration::from_mins(2);

@@ -9,12 +9,13 @@ use dapr_durabletask_proto::OrchestrationStatus::{
     self, Completed, Failed, Pending, Running, Terminated,
 };
 use prost::Message;
-use trilby_cluster::{Progress, debian, output, until};
 use trilby_runtime::now;
 use trilby_scheduler_core::{
     record::{Begin, Job},
     restore::workflow::Reminder,
 };
+use trilby_test_process::{output, until};
+use trilby_test_tools::{Progress, debian};
 
 use self::apps::Apps;
 use super::fixture::DEADLINE;

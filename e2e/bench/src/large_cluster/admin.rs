@@ -11,7 +11,7 @@ use kube::{
     runtime::{WatchStreamExt, watcher},
 };
 use serde_json::{Value, json};
-use trilby_cluster::ApiServer;
+use trilby_test_tools::ApiServer;
 
 use crate::service::{NAMESPACE, TRUST_DOMAIN};
 

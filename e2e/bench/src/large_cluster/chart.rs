@@ -5,7 +5,8 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use trilby_cluster::{ApiServer, output};
+use trilby_test_process::output;
+use trilby_test_tools::ApiServer;
 
 use super::{HOST_ADDRESS, Paths, objects};
 use crate::{

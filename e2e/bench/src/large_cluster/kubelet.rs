@@ -11,7 +11,8 @@ use anyhow::{Context, Result};
 use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVar, Pod, PodSpec, Volume};
 use kube::{Api, ResourceExt};
 use serde_json::Value;
-use trilby_cluster::{ApiServer, free_ports};
+use trilby_test_process::free_ports;
+use trilby_test_tools::ApiServer;
 
 use super::{HOST_ADDRESS, Paths, admin::Admin, chart, supervisor::Supervised};
 use crate::{

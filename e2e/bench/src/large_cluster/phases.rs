@@ -12,7 +12,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
-use trilby_cluster::ApiServer;
+use trilby_test_tools::ApiServer;
 
 use super::{
     Paths,

@@ -12,7 +12,8 @@ use std::{
 use anyhow::Result;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde_json::Value;
-use trilby_cluster::{ApiServer, output};
+use trilby_test_process::output;
+use trilby_test_tools::ApiServer;
 
 use super::{
     Paths,

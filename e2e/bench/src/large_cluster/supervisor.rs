@@ -9,7 +9,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
-use trilby_cluster::usage;
+use trilby_test_process::usage;
 
 use crate::{
     poll,

@@ -5,10 +5,10 @@ use std::{path::Path, process::Command, time::Duration};
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use tonic::transport::Channel;
-use trilby_cluster::output;
 use trilby_proto::sentry::v1::{
     SignCertificateRequest, ca_client::CaClient, sign_certificate_request::TokenValidator,
 };
+use trilby_test_process::output;
 
 use super::callers::{Caller, drive};
 use crate::{dialer::Dialer, figures::Figure, service::Site};

@@ -19,8 +19,9 @@ use tokio::{
     task::JoinSet,
     time::{interval, sleep},
 };
-use trilby_cluster::{ApiServer, free_ports, output};
 use trilby_model::shared::key::{self, TokenDigest};
+use trilby_test_process::{free_ports, output};
+use trilby_test_tools::ApiServer;
 
 use super::{LOCAL, Process, Route, call, client, compare, measure, percentiles};
 use crate::manifests;

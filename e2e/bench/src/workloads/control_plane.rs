@@ -4,7 +4,8 @@ use std::{fs, path::Path, time::Duration};
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use trilby_cluster::{Postgres, free_ports, postgres::Options};
+use trilby_test_postgres::{Options, Postgres};
+use trilby_test_process::free_ports;
 
 use crate::{
     running::{Launch, Running},

@@ -11,8 +11,9 @@ use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tonic::transport::Channel;
-use trilby_cluster::{Postgres, free_ports};
 use trilby_net::http2::Windows;
+use trilby_test_postgres::Postgres;
+use trilby_test_process::free_ports;
 
 use super::control_plane::RunningControlPlane;
 use crate::{

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use tokio::{time::sleep, try_join};
-use trilby_cluster::Postgres;
+use trilby_test_postgres::Postgres;
 use trilby_testbed::{Databases, Node};
 
 use super::host::{fill, isolate};

@@ -5,7 +5,7 @@ use std::{fmt, fs, path::Path, process::Command, time::Duration};
 use anyhow::{Context, Result};
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
-use trilby_cluster::output;
+use trilby_test_process::output;
 use trilby_testbed::{Node, Testbed, signal};
 
 use super::{

@@ -5,7 +5,7 @@ use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
 use anyhow::Result;
 use tokio::time::{Instant, interval};
-use trilby_cluster::usage;
+use trilby_test_process::usage;
 use trilby_testbed::{Node, Testbed};
 
 use crate::{check::check, history::History};

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use trilby_cluster::usage;
+use trilby_test_process::usage;
 
 /// The benchmark stops if the host has less available memory than this, in MiB.
 const MIN_AVAILABLE: u64 = 1536;

@@ -13,7 +13,7 @@ mod steps;
 use std::{fs, path::PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use trilby_cluster::Postgres;
+use trilby_test_postgres::Postgres;
 use trilby_testbed::{Databases, JOB_PREFIX};
 
 use super::{Benchmark, Scheduler, bulk, cluster::Cluster, has_finished, remove, report};

@@ -2,13 +2,13 @@
 
 use super::Cluster;
 use crate::containers::Containers;
-use crate::parallel;
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::PathBuf;
 use trilby_packaging::files::write;
 use trilby_packaging::image::{self, Image};
 use trilby_packaging::progress::Progress;
+use trilby_test_process::parallel;
 
 impl Cluster {
     /// Imports images into every node of a running cluster. Skips images that a node already has.

@@ -4,8 +4,9 @@ use std::{collections::BTreeSet, fs, process::Command};
 
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_cluster::{output, prometheus::PROMTOOL};
 use trilby_config::yaml;
+use trilby_test_process::output;
+use trilby_test_tools::prometheus::PROMTOOL;
 
 use crate::chart::{objects, of_kind, renderings::templates, workspace};
 

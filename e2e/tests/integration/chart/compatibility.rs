@@ -4,7 +4,7 @@
 use std::{fs, process::Command};
 
 use rstest::rstest;
-use trilby_cluster::output;
+use trilby_test_process::output;
 
 use crate::chart::{render, renderings::templates, workspace};
 

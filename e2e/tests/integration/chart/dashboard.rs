@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, process::Command};
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use trilby_cluster::output;
+use trilby_test_process::output;
 
 use crate::chart::{named, of_kind, parsed, workspace};
 

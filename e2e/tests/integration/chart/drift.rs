@@ -7,7 +7,8 @@ use std::{fs, path::Path, time::Duration};
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use trilby_cluster::{ApiServer, output, until};
+use trilby_test_process::{output, until};
+use trilby_test_tools::ApiServer;
 
 use crate::chart::{ALL_WORKLOADS, of_kind, parsed, render, workspace};
 use services::Services;

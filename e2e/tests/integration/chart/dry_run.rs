@@ -2,7 +2,7 @@
 
 use std::{fs, path::PathBuf};
 
-use trilby_cluster::ApiServer;
+use trilby_test_tools::ApiServer;
 
 use crate::chart::{dashboard, render, render_file, workspace};
 

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trilby_cluster::{ApiServer, until};
+use trilby_test_process::until;
+use trilby_test_tools::ApiServer;
 
 use crate::chart::{named, objects, workloads, workspace};
 

@@ -2,7 +2,8 @@
 //! `docs/guides/scheduler-postgresql.md` describes.
 
 use serde_json::json;
-use trilby_cluster::{ApiServer, output};
+use trilby_test_process::output;
+use trilby_test_tools::ApiServer;
 
 use crate::chart::{named, objects, upgrade, workspace};
 

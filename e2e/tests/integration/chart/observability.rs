@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, path::Path};
 
 use rstest::rstest;
 use serde_json::Value;
-use trilby_cluster::DaprModule;
+use trilby_test_tools::DaprModule;
 
 use crate::chart::{ALL_WORKLOADS, named, objects, of_kind, workloads, workspace};
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use serde_json::{Map, Value};
-use trilby_cluster::DaprModule;
+use trilby_test_tools::DaprModule;
 
 use crate::chart::{
     known_values::{resolved, section},

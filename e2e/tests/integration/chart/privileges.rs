@@ -8,7 +8,8 @@ use std::{
 };
 
 use serde_json::Value;
-use trilby_cluster::{DaprModule, output};
+use trilby_test_process::output;
+use trilby_test_tools::DaprModule;
 
 use crate::chart::{ALL_WORKLOADS, named, objects, of_kind, parsed, workspace};
 

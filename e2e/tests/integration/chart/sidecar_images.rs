@@ -3,7 +3,8 @@
 use std::{fs, time::Duration};
 
 use serde_json::json;
-use trilby_cluster::{ApiServer, output, until};
+use trilby_test_process::{output, until};
+use trilby_test_tools::ApiServer;
 
 use crate::chart::{objects, workspace};
 

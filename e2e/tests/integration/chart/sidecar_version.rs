@@ -1,7 +1,8 @@
 //! Checks against a real API server that Helm lowers the sidecars' minor version only on request.
 
 use rstest::rstest;
-use trilby_cluster::{ApiServer, output};
+use trilby_test_process::output;
+use trilby_test_tools::ApiServer;
 
 use crate::chart::{upgrade, upgrade_in, workspace};
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 use anyhow::Result;
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_cluster::{ApiServer, output, until};
+use trilby_test_process::{output, until};
+use trilby_test_tools::ApiServer;
 
 use crate::chart::{objects, render, workspace};
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use trilby_cluster::{ApiServer, output, until};
+use trilby_test_process::{output, until};
+use trilby_test_tools::ApiServer;
 
 use crate::chart::{objects, of_kind, render, workspace};
 

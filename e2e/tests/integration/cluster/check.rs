@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, process::Command, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_cluster::{output, until};
 use trilby_e2e::{Apps, Install};
+use trilby_test_process::{output, until};
 
 use crate::cluster::stage::{local_cluster, with_apps, workspace};
 

@@ -8,8 +8,9 @@ use std::{fs, path::PathBuf, process::Command, time::Duration};
 use anyhow::Result;
 use serde_json::Value;
 use tempfile::TempDir;
-use trilby_cluster::{Group, Progress, Tools, output, until};
 use trilby_e2e::{Apps, CONTROL_PLANE, Install, SERVICES};
+use trilby_test_process::{output, until};
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::cluster::stage::with_exclusive_cluster;
 use repository::Repository;

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{Apps, Install, Kube, disks, steps};
+use trilby_test_process::until;
 
 use crate::cluster::{
     load::wait_for_response,

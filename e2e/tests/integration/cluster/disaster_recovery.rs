@@ -6,8 +6,8 @@ use anyhow::Result;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use trilby_cluster::{output, until};
 use trilby_e2e::{Apps, Install, Kube, disks, recovery, steps};
+use trilby_test_process::{output, until};
 
 use crate::cluster::{
     rotation::restarts,

@@ -15,8 +15,10 @@ use std::{
 };
 
 use serde_json::Value;
-use trilby_cluster::{Group, Progress, Tools, debian, images, module_source, output};
+use trilby_cluster::images;
 use trilby_e2e::{Apps, Kube};
+use trilby_test_process::output;
+use trilby_test_tools::{Group, Progress, Tools, debian, module_source};
 
 use crate::cluster::{
     load::while_calling,

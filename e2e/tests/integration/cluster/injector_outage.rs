@@ -8,8 +8,8 @@ use std::{
 };
 
 use anyhow::Result;
-use trilby_cluster::until;
 use trilby_e2e::{Apps, Kube};
+use trilby_test_process::until;
 
 use crate::cluster::stage::with_own_control_plane_only;
 

@@ -6,8 +6,8 @@ mod webhook;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{Apps, steps::pod};
+use trilby_test_process::until;
 
 use crate::cluster::{check::finding_names, late, stage::with_shutdown_delay};
 use webhook::{NATIVE, PROXY_PORT};

@@ -5,8 +5,9 @@ use std::{thread, time::Duration};
 
 use anyhow::Result;
 use serde_json::{Value, json};
-use trilby_cluster::{Progress, until};
 use trilby_e2e::Kube;
+use trilby_test_process::until;
+use trilby_test_tools::Progress;
 
 use crate::cluster::stage::{local_cluster, with_exclusive_cluster, with_exclusive_empty_cluster};
 

@@ -3,8 +3,8 @@
 use std::{thread, time::Duration};
 
 use serde_json::Value;
-use trilby_cluster::until;
 use trilby_e2e::{Apps, steps::pod};
+use trilby_test_process::until;
 
 use crate::cluster::{late, stage::with_apps};
 

@@ -8,8 +8,10 @@ mod under_calls;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use trilby_cluster::{Group, Progress, Tools, images, output};
+use trilby_cluster::images;
 use trilby_e2e::{Apps, Kube, rollout};
+use trilby_test_process::output;
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::cluster::stage::{local_cluster, with_own_control_plane, workspace};
 

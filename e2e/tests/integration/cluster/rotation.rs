@@ -4,8 +4,8 @@
 use std::{thread, time::Duration};
 
 use serde_json::Value;
-use trilby_cluster::until;
 use trilby_e2e::{Apps, Install, SERVICES, modes::TestApp};
+use trilby_test_process::until;
 
 use crate::cluster::{
     late,

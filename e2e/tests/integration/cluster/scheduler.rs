@@ -3,8 +3,8 @@
 use std::{fs, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{Apps, Install, steps};
+use trilby_test_process::until;
 
 use crate::cluster::stage::{with_apps, with_own_control_plane};
 

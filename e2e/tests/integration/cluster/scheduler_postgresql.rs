@@ -4,12 +4,9 @@ use std::{collections::BTreeSet, fs, net::Ipv4Addr, process::Command, time::Dura
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use trilby_cluster::{
-    Postgres,
-    postgres::{Options, PASSWORD, ROLE},
-    until,
-};
 use trilby_e2e::{Apps, Install, disks, load, steps};
+use trilby_test_postgres::{Options, PASSWORD, Postgres, ROLE};
+use trilby_test_process::until;
 
 use crate::cluster::{
     disaster_recovery::{assert_backups_work, assert_jobs_work, start_recurring, store},

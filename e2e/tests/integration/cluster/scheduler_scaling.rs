@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use trilby_cluster::until;
 use trilby_e2e::{Apps, Install, steps};
+use trilby_test_process::until;
 
 use crate::cluster::{load::wait_for_response, stage::with_own_control_plane};
 

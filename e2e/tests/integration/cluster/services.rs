@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, thread, time::Instant};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{Kube, load::Outcome, steps::pod};
+use trilby_test_process::until;
 
 use crate::cluster::{
     late::DISCOVERY_TIMEOUT,

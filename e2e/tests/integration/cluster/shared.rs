@@ -17,8 +17,8 @@ pub(crate) mod workflows;
 use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{Apps, modes::describe_namespace};
+use trilby_test_process::until;
 
 const BROKER: &str = include_str!("../../../manifests/broker.yaml");
 /// The `trilby.dev/mode` value for tests that would work with either a shared Deployment or a

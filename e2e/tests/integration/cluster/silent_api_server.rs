@@ -5,8 +5,8 @@ use std::{thread, time::Duration};
 
 use rstest::rstest;
 use serde_json::Value;
-use trilby_cluster::until;
 use trilby_e2e::{Apps, CONTROL_PLANE, Install, Kube, SERVICES};
+use trilby_test_process::until;
 
 use crate::cluster::{
     live_switch::traffic::during,

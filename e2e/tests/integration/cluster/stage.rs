@@ -12,8 +12,9 @@ use std::{
 };
 
 use serde_json::Value;
-use trilby_cluster::{Cluster, output, until};
+use trilby_cluster::Cluster;
 use trilby_e2e::{Apps, Images, Install, Kube, disks};
+use trilby_test_process::{output, until};
 
 /// Name prefix of test namespaces.
 const PREFIX: &str = "test-";
@@ -23,7 +24,7 @@ static NEXT: AtomicUsize = AtomicUsize::new(0);
 
 pub(crate) fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("..")
+        .join("../..")
         .canonicalize()
         .unwrap()
 }

@@ -4,8 +4,9 @@
 use std::{fs, path::Path};
 
 use serde_json::{Value, json};
-use trilby_cluster::{Postgres, until};
 use trilby_e2e::recovery::{ACCEPT, time_to_accept};
+use trilby_test_postgres::Postgres;
+use trilby_test_process::until;
 
 use super::{
     APP_STARTED, SLIM, due,
@@ -64,7 +65,8 @@ fn a_single_host_moves_its_jobs_to_postgresql() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
     };
-    let mut postgres = Postgres::start(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+    let mut postgres =
+        Postgres::start(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")).unwrap();
     fs::write(host.home().join("url"), postgres.url()).unwrap();
     let ca_file = postgres.ca_file();
     let database = format!(

@@ -15,10 +15,11 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
-use trilby_cluster::{Group, output, until};
 use trilby_e2e::Tutorial;
 use trilby_e2e::console::Console;
 use trilby_packaging::{base::Base, bundle};
+use trilby_test_process::{output, until};
+use trilby_test_tools::Group;
 
 use crate::programs::{program, tool, tools};
 
@@ -28,7 +29,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_mins(2);
 /// server is down.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Folder of the `podman` stub, which implements only what `dapr init` needs.
-const ENGINE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/integration/dev");
+const ENGINE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/integration/dev");
 /// Environment variable that is set when the test runs inside its isolated host.
 const INSIDE: &str = "TRILBY_INSIDE";
 
@@ -85,7 +86,7 @@ fn copy_bundle(folder: &Path) {
     if run.is_none() || run != fs::read_to_string(&stamp).ok() {
         let trilby = program("trilby");
         let tools = tools(&[Group::Daprd, Group::Etcd]);
-        let base = Base::build(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
+        let base = Base::build(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")).unwrap();
         bundle::write(&shared, &base, &tools.binaries(trilby.parent().unwrap())).unwrap();
         fs::write(stamp, run.unwrap_or_default()).unwrap();
     }

@@ -2,8 +2,9 @@
 
 use std::{os::unix::fs::symlink, path::Path, process::Command};
 
-use trilby_cluster::{Group, output};
 use trilby_packaging::packages;
+use trilby_test_process::output;
+use trilby_test_tools::Group;
 
 use crate::programs::{program, tools};
 
@@ -55,7 +56,7 @@ test ! -e /etc/trilby -a ! -e /var/lib/trilby
 fn packages_keep_user_changes_until_purged() {
     let folder = tempfile::tempdir().unwrap();
     let trilby = program("trilby");
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let tools = tools(&[Group::Daprd, Group::Etcd]);
     symlink(tools.path("daprd"), folder.path().join("daprd")).unwrap();
     let etcd = tools.path("scheduler/etcd");

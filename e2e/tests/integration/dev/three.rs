@@ -9,7 +9,8 @@ use std::{
 };
 
 use serde_json::Value;
-use trilby_cluster::{Group, output, until};
+use trilby_test_process::{output, until};
+use trilby_test_tools::Group;
 
 use crate::dev::machine::{DEADLINE, Host, call_at};
 use crate::programs::tool;

@@ -1,4 +1,4 @@
-//! Compares the proxy's table of daprd's API with the source of the Dapr release in `e2e/tools`.
+//! Compares the proxy's table of daprd's API with the source of the pinned Dapr release.
 
 mod page;
 
@@ -8,14 +8,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use trilby_cluster::module_source;
 use trilby_proxy_core::api::table::{Entry, Rule, TABLE};
+use trilby_test_tools::module_source;
 
 const DAPR: &str = "github.com/dapr/dapr";
 const DURABLE_TASK: &str = "github.com/dapr/durabletask-go";
 
 fn workspace() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Returns the concatenated Go files in a directory of a module, without their tests.

@@ -12,7 +12,8 @@ use std::{
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
-use trilby_cluster::{Group, free_ports};
+use trilby_test_process::free_ports;
+use trilby_test_tools::Group;
 
 use crate::programs::{program, tool};
 use crate::replicas::{

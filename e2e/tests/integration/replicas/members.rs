@@ -19,7 +19,8 @@ use tokio::{
     net::TcpStream,
     time::{sleep, timeout},
 };
-use trilby_cluster::{Group, free_ports};
+use trilby_test_process::free_ports;
+use trilby_test_tools::Group;
 
 use crate::programs::{program, tool};
 use crate::replicas::{FAILOVER_TIMEOUT, http};

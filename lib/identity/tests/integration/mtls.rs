@@ -10,7 +10,7 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::Status;
 use tonic::{body::Body, transport::server::Connected};
 use tower::{ServiceExt, service_fn};
-use trilby_faults::Authority;
+use trilby_fake_kube::Authority;
 use trilby_identity::{
     Identity, Listener, TrustAnchors,
     tls::{self, Clients},

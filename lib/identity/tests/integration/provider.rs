@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use kube::client::Body;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
-use trilby_faults::{Authority, Sentry};
+use trilby_fake_kube::{Authority, Sentry};
 use trilby_identity::{KeyKind, Provider, Request, TrustAnchors};
 use trilby_identity_core::{TrustBundle, TrustDomain};
 use trilby_runtime::now;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
 use serde_json::json;
 use tokio::time::sleep;
-use trilby_faults::{ApiServer, Reaction};
+use trilby_fake_kube::{ApiServer, Reaction};
 use trilby_identity::TrustAnchors;
 use trilby_identity_core::TrustBundle;
 use trilby_k8s::{keep_ca_bundle, webhook_patch};

@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use trilby_faults::{ApiServer, Condition, Reaction, Request};
+use trilby_fake_kube::{ApiServer, Condition, Reaction, Request};
 use trilby_k8s::lease::{Candidate, Election, LeaseError, campaign};
 use trilby_runtime::{Health, LoopMonitor};
 

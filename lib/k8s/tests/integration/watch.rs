@@ -13,7 +13,7 @@ use kube::{Api, ResourceExt, api::ListParams};
 use rstest::rstest;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
-use trilby_faults::{ApiServer, Condition, Reaction, Request};
+use trilby_fake_kube::{ApiServer, Condition, Reaction, Request};
 use trilby_k8s::{Event, is_forbidden, list, watch, watch_optional, watch_reduced};
 
 const PODS: &str = "/api/v1/namespaces/shop/pods";

@@ -9,7 +9,6 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming, transport::Channel};
-use trilby_cluster::{Group, Progress, Tools, free_ports};
 use trilby_identity::Listener;
 use trilby_proto::etcd::{
     CompactionRequest, Event, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
@@ -18,6 +17,8 @@ use trilby_proto::etcd::{
     watch_client::WatchClient, watch_request::RequestUnion,
 };
 use trilby_scheduler_file_store::{Store, serve};
+use trilby_test_process::free_ports;
+use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::requests::TestRequest;
 

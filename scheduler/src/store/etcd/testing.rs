@@ -3,7 +3,8 @@
 use std::{path::Path, process::Stdio, sync::Arc};
 
 use tokio::process::Command;
-use trilby_cluster::{Group, Progress, Tools, free_ports};
+use trilby_test_process::free_ports;
+use trilby_test_tools::{Group, Progress, Tools};
 
 use super::{
     client::{Client, Credentials},

@@ -121,7 +121,7 @@ fn number(row: &Row, column: &str) -> Result<usize, Fault> {
 mod tests {
     use std::path::Path;
 
-    use trilby_cluster::Postgres;
+    use trilby_test_postgres::Postgres;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, sync::Arc};
 
-use trilby_cluster::Postgres;
+use trilby_test_postgres::Postgres;
 
 use super::{PostgresStore, connection::Connector, database::Settings, storage::WatermarkStorage};
 use crate::{

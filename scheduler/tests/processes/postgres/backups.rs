@@ -2,11 +2,11 @@
 
 use futures::TryStreamExt;
 use tonic::{Code, transport::Channel};
-use trilby_cluster::free_ports;
 use trilby_proto::backup::v1::{
     BeginRequest, ExportRequest, ImportRequest, Job, exports_client::ExportsClient,
     restores_client::RestoresClient,
 };
+use trilby_test_process::free_ports;
 
 use super::installation::Installation;
 use crate::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
-use trilby_cluster::postgres::{self, Options, PASSWORD, PgBouncer, ROLE};
+use trilby_test_postgres::{self as postgres, Options, PASSWORD, PgBouncer, ROLE};
 
 use super::installation::{Installation, Scheduler, start_server};
 use crate::{

@@ -6,15 +6,13 @@ use rstest::rstest;
 use serde_json::json;
 use tempfile::NamedTempFile;
 use tonic::Code;
-use trilby_cluster::{
-    output,
-    postgres::{self, DATABASE, Options, ROLE},
-};
-use trilby_faults::ApiServer;
+use trilby_fake_kube::ApiServer;
 use trilby_proto::{
     replicas::v1::{ProbeRequest, election_client::ElectionClient},
     scheduler::v1::{DeleteByNamePrefixRequest, scheduler_client::SchedulerClient},
 };
+use trilby_test_postgres::{self as postgres, DATABASE, Options, ROLE};
+use trilby_test_process::output;
 
 use super::installation::{Installation, Scheduler};
 use crate::{

@@ -5,10 +5,10 @@ use std::time::Duration;
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Streaming};
-use trilby_cluster::postgres::ROLE;
-use trilby_faults::{Condition, Relay};
+use trilby_fake_kube::{Condition, Relay};
 use trilby_proto::scheduler::v1::{WatchHostsRequest, WatchHostsResponse};
 use trilby_scheduler_core::election::{EXPIRY, TERM};
+use trilby_test_postgres::ROLE;
 
 use super::installation::{Installation, Scheduler};
 use crate::{

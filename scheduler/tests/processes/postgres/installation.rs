@@ -11,12 +11,9 @@ use std::{
 
 use tempfile::{NamedTempFile, TempDir};
 use tonic::{Code, Status};
-use trilby_cluster::{
-    Postgres, free_ports,
-    postgres::{DATABASE, Options, PASSWORD, ROLE},
-    until,
-};
 use trilby_proto::scheduler::v1::{ListJobsRequest, ScheduleJobRequest};
+use trilby_test_postgres::{DATABASE, Options, PASSWORD, Postgres, ROLE};
+use trilby_test_process::{free_ports, until};
 
 use crate::{
     deployment::eventually,

@@ -6,8 +6,8 @@ use rstest::rstest;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{join, time::sleep};
 use tonic::Code;
-use trilby_cluster::postgres::ROLE;
 use trilby_proto::scheduler::v1::{DeleteJobRequest, GetJobRequest};
+use trilby_test_postgres::ROLE;
 
 use super::installation::Installation;
 use crate::{

@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, fs};
 use rstest::rstest;
 use tokio::join;
 use tonic::{Code, Status};
-use trilby_cluster::postgres::{DATABASE, PASSWORD, ROLE, SmallVolume};
-use trilby_faults::{ApiServer, Authority};
+use trilby_fake_kube::{ApiServer, Authority};
 use trilby_proto::scheduler::v1::DeleteJobRequest;
+use trilby_test_postgres::{DATABASE, PASSWORD, ROLE, SmallVolume};
 
 use super::installation::{Installation, Scheduler};
 use crate::{

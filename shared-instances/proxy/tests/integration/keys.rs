@@ -16,7 +16,7 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 use trilby_crds::api_key::{Limits, Permission};
-use trilby_faults::RawClient;
+use trilby_fake_kube::RawClient;
 use trilby_proxy_core::keys::Grant;
 
 use crate::{

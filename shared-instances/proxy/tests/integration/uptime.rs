@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use rcgen::KeyPair;
 use serde_json::json;
-use trilby_faults::{
+use trilby_fake_kube::{
     ApiServer, Authority,
     uptime::{assert_certified, command_line, free_port, sixty_days},
 };

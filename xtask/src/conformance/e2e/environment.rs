@@ -7,10 +7,12 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use trilby_cluster::{DaprModule, Progress, debian, images, output};
+use trilby_cluster::images;
 use trilby_e2e::{Apps, Install, Kube};
 use trilby_packaging::image::Image;
 use trilby_packaging::image::PROGRAMS;
+use trilby_test_process::output;
+use trilby_test_tools::{DaprModule, Progress, debian};
 
 use super::registry;
 use crate::{build::Profile, local};

@@ -13,7 +13,8 @@ use dapr_durabletask_proto::{
 use serde_json::json;
 use tokio::{runtime::Runtime, sync::watch};
 use tonic::Status;
-use trilby_cluster::{Group, free_ports, until};
+use trilby_test_process::{free_ports, until};
+use trilby_test_tools::Group;
 
 use super::worker::{self, Client, Stalled};
 use crate::scheduler::fixture::{DEADLINE, IN_PROCESS, Process, Scheduler, TRILBY, tool};

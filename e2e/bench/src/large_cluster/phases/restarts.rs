@@ -9,7 +9,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
 };
-use trilby_cluster::usage;
+use trilby_test_process::usage;
 
 use super::{
     AS_FAST_AS_DAPR, Cluster, Installation, PROMPT, components, has_status, seconds_until,

@@ -7,11 +7,10 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, interval, sleep_until};
 use tonic::transport::Channel;
-use trilby_cluster::{
-    Postgres, Progress,
-    trend::{Tolerance, Trend},
-};
 use trilby_proto::scheduler::v1::{DeleteJobRequest, Job, scheduler_client::SchedulerClient};
+use trilby_test_postgres::Postgres;
+use trilby_test_process::trend::{Tolerance, Trend};
+use trilby_test_tools::Progress;
 
 use crate::{
     figures::format_value,

@@ -11,7 +11,8 @@ use dapr_durabletask_proto::{HistoryEvent, OrchestrationStatus, history_event::E
 use prost::Message;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
-use trilby_cluster::{Postgres, Progress};
+use trilby_test_postgres::Postgres;
+use trilby_test_tools::Progress;
 
 use crate::{
     poll,

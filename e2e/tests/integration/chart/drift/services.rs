@@ -4,7 +4,8 @@
 use std::{fs, path::Path, process::Command};
 
 use serde_json::{Value, json};
-use trilby_cluster::{ApiServer, free_ports};
+use trilby_test_process::free_ports;
+use trilby_test_tools::ApiServer;
 
 use super::{NAMESPACE, kubectl};
 use crate::process::service::{Service, program};

@@ -11,8 +11,9 @@ use std::{
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
-use trilby_cluster::{DaprModule, output};
 use trilby_e2e::Install;
+use trilby_test_process::output;
+use trilby_test_tools::DaprModule;
 
 /// Version of Dapr's chart.
 pub(super) const DAPR_VERSION: &str = "1.18.2";

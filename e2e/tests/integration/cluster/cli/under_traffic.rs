@@ -2,11 +2,11 @@
 
 use std::process::Command;
 
-use trilby_cluster::{output, until};
 use trilby_e2e::{
     Apps, CONTROL_PLANE, Install,
     steps::{pod, roots},
 };
+use trilby_test_process::{output, until};
 
 use super::{
     Dapr, TIMEOUT,

@@ -3,8 +3,9 @@
 use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
-use trilby_cluster::{Group, output};
 use trilby_e2e::{Apps, Kube};
+use trilby_test_process::output;
+use trilby_test_tools::Group;
 
 use super::{apply_anywhere, read_manifests, source, tools, wait_until, while_calling};
 use crate::cluster::{

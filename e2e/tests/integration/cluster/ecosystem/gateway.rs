@@ -9,8 +9,8 @@ mod tenants;
 
 use std::time::Duration;
 
-use trilby_cluster::until;
 use trilby_e2e::Apps;
+use trilby_test_process::until;
 
 use crate::cluster::{shared::broker_with_timeout, stage::with_exclusive_empty_cluster};
 use laptop::Laptop;

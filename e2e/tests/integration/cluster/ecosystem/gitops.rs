@@ -7,8 +7,9 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use trilby_cluster::{Group, until};
 use trilby_e2e::{Kube, rollout};
+use trilby_test_process::until;
+use trilby_test_tools::Group;
 
 use super::{TIMEOUT, tools};
 use crate::cluster::{

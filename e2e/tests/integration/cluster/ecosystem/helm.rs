@@ -3,8 +3,8 @@
 use std::{fs, path::Path};
 
 use serde_json::json;
-use trilby_cluster::output;
 use trilby_e2e::{Install, Kube, disks};
+use trilby_test_process::output;
 
 use super::{tools, while_calling};
 use crate::cluster::{late, load::DAPR, stage::with_exclusive_empty_cluster};

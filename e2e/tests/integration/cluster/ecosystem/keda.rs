@@ -6,11 +6,12 @@ mod instance;
 use std::thread;
 
 use serde_json::json;
-use trilby_cluster::{Group, output};
 use trilby_e2e::{
     Kube,
     modes::{TestApp, rolled_out},
 };
+use trilby_test_process::output;
+use trilby_test_tools::Group;
 
 use super::{
     apply_anywhere, load_image, replicas, source, tools, wait_for_deployments, wait_until,

@@ -5,7 +5,6 @@ pub(super) mod server;
 use std::{fs, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_cluster::{output, until};
 use trilby_config::yaml;
 use trilby_e2e::{
     Apps, Install,
@@ -13,6 +12,7 @@ use trilby_e2e::{
     modes::{TestApp, rolled_out},
     steps::{pod, post},
 };
+use trilby_test_process::{output, until};
 
 use self::server::{Prometheus, items};
 use crate::cluster::{

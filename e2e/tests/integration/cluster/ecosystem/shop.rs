@@ -6,9 +6,10 @@ mod rates;
 use std::{collections::BTreeSet, process::Command, time::Instant};
 
 use serde_json::Value;
-use trilby_cluster::{Progress, debian, output};
 use trilby_config::yaml;
 use trilby_e2e::{Apps, Install, console::Console, rollout};
+use trilby_test_process::output;
+use trilby_test_tools::{Progress, debian};
 
 use self::customers::Customers;
 use super::{

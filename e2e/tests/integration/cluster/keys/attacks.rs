@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use trilby_cluster::{free_ports, until};
 use trilby_e2e::{Apps, hosted::Background, modes::TestApp};
+use trilby_test_process::{free_ports, until};
 
 use super::{
     PROGRAMS, cli,

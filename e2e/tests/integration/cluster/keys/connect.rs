@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::json;
-use trilby_cluster::until;
 use trilby_e2e::{Apps, hosted::Background, modes::TestApp};
+use trilby_test_process::until;
 
 use super::cli;
 use crate::cluster::{

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde_json::json;
-use trilby_cluster::until;
 use trilby_e2e::Apps;
+use trilby_test_process::until;
 
 use super::request::{Client, Request, url};
 use crate::cluster::{shared::patch_spec, stage::without_apps};

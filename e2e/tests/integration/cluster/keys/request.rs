@@ -2,8 +2,8 @@
 
 use std::{fs, process::Command, time::Duration};
 
-use trilby_cluster::until;
 use trilby_e2e::Apps;
+use trilby_test_process::until;
 
 use super::create_key;
 

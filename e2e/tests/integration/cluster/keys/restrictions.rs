@@ -4,7 +4,7 @@
 use std::{thread, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use trilby_cluster::{output, until};
+use trilby_test_process::{output, until};
 
 use super::{
     cli,

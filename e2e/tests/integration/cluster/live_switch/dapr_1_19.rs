@@ -10,8 +10,10 @@ use std::{
 };
 
 use anyhow::Result;
-use trilby_cluster::{DaprModule, Group, Progress, Tools, images, output};
+use trilby_cluster::images;
 use trilby_e2e::{Apps, Install, disks, steps::pod};
+use trilby_test_process::output;
+use trilby_test_tools::{DaprModule, Group, Progress, Tools};
 
 use super::{Sidecars, join, releases::Releases, traffic::during};
 use crate::cluster::{

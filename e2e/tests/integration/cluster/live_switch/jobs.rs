@@ -7,11 +7,11 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{
     Apps, load,
     steps::{pod, post, wait_for_event},
 };
+use trilby_test_process::until;
 
 use super::releases::{Implementation, Releases};
 use crate::cluster::stage::with_exclusive_cluster;

@@ -2,8 +2,10 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use trilby_cluster::{DaprModule, Group, Progress, Tools, images, output, until};
+use trilby_cluster::images;
 use trilby_e2e::{Apps, CONTROL_PLANE, Install, disks, steps::roots};
+use trilby_test_process::{output, until};
+use trilby_test_tools::{DaprModule, Group, Progress, Tools};
 
 use crate::cluster::stage::local_cluster;
 

@@ -13,8 +13,8 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use rustls::{ServerConfig, ServerConnection, StreamOwned, pki_types::PrivatePkcs8KeyDer};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::Apps;
+use trilby_test_process::until;
 
 use super::TIMEOUT;
 

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use trilby_cluster::until;
+use trilby_test_process::until;
 
 /// A duration is worse only if it exceeds this multiple of Dapr's duration, plus [`SLACK`].
 const FACTOR: u32 = 2;

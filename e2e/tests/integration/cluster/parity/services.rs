@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::Apps;
+use trilby_test_process::until;
 
 use super::{Measure, WRONG_IMAGE, in_app_container, start, update};
 

@@ -3,9 +3,10 @@
 use std::{fs, time::Instant};
 
 use serde_json::json;
-use trilby_cluster::{Progress, images};
+use trilby_cluster::images;
 use trilby_e2e::{Apps, modes::TestApp, rollout};
 use trilby_packaging::image::{Image, Tree};
+use trilby_test_tools::Progress;
 
 use super::{cli, opt_out_front, tools, wait_for_phase};
 use crate::cluster::{

@@ -8,7 +8,8 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use trilby_cluster::{ApiServer, free_ports, output, until, usage};
+use trilby_test_process::{free_ports, output, until, usage};
+use trilby_test_tools::ApiServer;
 
 use crate::cluster::stage::workspace;
 

@@ -3,8 +3,8 @@
 use std::{thread, time::Instant};
 
 use serde_json::json;
-use trilby_cluster::until;
 use trilby_e2e::{Apps, load::Outcome, modes::TestApp, rollout};
+use trilby_test_process::until;
 
 use super::{cli, next_image, opt_out_front, wait_for_phase};
 use crate::cluster::{

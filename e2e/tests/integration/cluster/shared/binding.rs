@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use rstest::rstest;
 use serde_json::json;
-use trilby_cluster::until;
 use trilby_e2e::{
     Apps,
     modes::{TestApp, describe_namespace},
     steps::pod,
 };
+use trilby_test_process::until;
 
 use super::{broker, instances};
 use crate::cluster::stage::with_apps;

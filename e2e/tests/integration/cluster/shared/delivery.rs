@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, thread, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{
     Apps,
     modes::{TestApp, rolled_out},
     steps::pod,
 };
+use trilby_test_process::until;
 
 use super::{SHARED, broker, broker_with_timeout, instances, ledger, live};
 use crate::cluster::{

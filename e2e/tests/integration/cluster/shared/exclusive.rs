@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, thread, time::Duration};
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{Apps, modes::TestApp};
+use trilby_test_process::until;
 
 use super::{SHARED, broker, instance, instances};
 use crate::cluster::stage::with_apps;

@@ -9,11 +9,11 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{
     Apps, CONTROL_PLANE,
     modes::{TestApp, rolled_out},
 };
+use trilby_test_process::until;
 
 use super::{SHARED, instances};
 use crate::cluster::stage::{with_apps, without_apps};

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use trilby_cluster::until;
 use trilby_e2e::{Apps, modes::rolled_out};
+use trilby_test_process::until;
 
 use super::instances;
 use crate::cluster::stage::with_apps;

@@ -3,8 +3,8 @@
 use std::{thread, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{Apps, modes::TestApp};
+use trilby_test_process::until;
 
 use super::{instances, live};
 use crate::cluster::{

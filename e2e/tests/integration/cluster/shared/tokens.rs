@@ -3,11 +3,11 @@
 use std::{thread, time::Duration};
 
 use serde_json::Value;
-use trilby_cluster::until;
 use trilby_e2e::{
     Apps,
     modes::{TestApp, rolled_out},
 };
+use trilby_test_process::until;
 
 use super::SHARED;
 use crate::cluster::{

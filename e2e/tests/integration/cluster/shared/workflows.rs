@@ -3,11 +3,11 @@
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_cluster::until;
 use trilby_e2e::{
     Apps,
     modes::{TestApp, describe_namespace},
 };
+use trilby_test_process::until;
 
 use super::{SHARED, broker, instance, instances};
 use crate::cluster::{

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::Result;
 use serde_json::Value;
-use trilby_cluster::until;
+use trilby_test_process::until;
 
 use crate::dev::{
     SLIM,

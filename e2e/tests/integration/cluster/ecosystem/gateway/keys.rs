@@ -7,8 +7,8 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use trilby_cluster::output;
 use trilby_e2e::{Apps, hosted::Background, modes::rolled_out};
+use trilby_test_process::output;
 
 use super::{Laptop, install::certificate, wait_for_reason, with_gateway};
 use crate::cluster::{

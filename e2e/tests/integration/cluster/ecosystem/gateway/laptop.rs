@@ -9,7 +9,7 @@
 use std::{collections::BTreeMap, ffi::OsStr, fs, path::PathBuf, process::Command};
 
 use tempfile::TempDir;
-use trilby_cluster::output;
+use trilby_test_process::output;
 
 use super::install::Gateway;
 

@@ -7,8 +7,8 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use trilby_cluster::output;
 use trilby_e2e::{Apps, hosted::Background, steps::post};
+use trilby_test_process::output;
 
 use super::{Laptop, install::NAMESPACE, with_gateway};
 use crate::cluster::{

@@ -11,8 +11,8 @@ use std::{
 };
 
 use serde_json::json;
-use trilby_cluster::output;
 use trilby_e2e::{Apps, hosted::Background, modes::rolled_out};
+use trilby_test_process::output;
 
 use super::{Laptop, install::NAMESPACE, with_gateway};
 use crate::cluster::{

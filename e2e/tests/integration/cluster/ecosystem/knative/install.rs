@@ -1,8 +1,8 @@
 //! Installs Knative Serving from the manifests in its Go modules, with Traefik as the ingress.
 
 use serde_json::json;
-use trilby_cluster::Group;
 use trilby_e2e::Kube;
+use trilby_test_tools::Group;
 
 use crate::cluster::ecosystem::{
     apply_anywhere, load_image, read_manifests, source, tools, wait_for_deployments,

@@ -3,8 +3,8 @@
 use std::process::Command;
 
 use serde_json::json;
-use trilby_cluster::output;
 use trilby_e2e::{Apps, modes::rolled_out};
+use trilby_test_process::output;
 
 use super::{Service, with_knative};
 use crate::cluster::{

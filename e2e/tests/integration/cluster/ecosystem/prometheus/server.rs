@@ -12,8 +12,9 @@ use std::{
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use trilby_cluster::{free_ports, output, prometheus::SERVER, until};
 use trilby_e2e::Kube;
+use trilby_test_process::{free_ports, output, until};
+use trilby_test_tools::prometheus::SERVER;
 
 /// A Prometheus process, which is killed when this value is dropped.
 pub(crate) struct Prometheus {

@@ -1,0 +1,152 @@
+//! Installs the control plane with Helm.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use trilby_test_process::output;
+
+use crate::{Kube, disks};
+
+/// The control plane's workloads, each with the `app` label of its pods.
+pub const SERVICES: [(&str, &str); 5] = [
+    ("deployment/dapr-operator", "dapr-operator"),
+    ("deployment/dapr-sentry", "dapr-sentry"),
+    ("deployment/dapr-sidecar-injector", "dapr-sidecar-injector"),
+    ("statefulset/dapr-placement-server", "dapr-placement-server"),
+    ("statefulset/dapr-scheduler-server", "dapr-scheduler-server"),
+];
+
+/// Label on the Helm releases that [`Install::up`] creates.
+const DEMO_LABEL: &str = "trilby.dev/demo=true";
+
+/// The container images to install.
+#[derive(Clone, Debug)]
+pub struct Images {
+    /// Registry of the control plane and test app images.
+    pub registry: String,
+    /// Tag of the control plane and test app images.
+    pub tag: String,
+    /// Full name of the sidecar image, including registry and tag.
+    pub daprd: String,
+}
+
+/// A Helm release of the control plane chart.
+#[derive(Clone, Copy, Debug)]
+pub struct Install<'a> {
+    /// The cluster to install into.
+    pub kube: &'a Kube,
+    /// Root of the source checkout, which contains the chart.
+    pub workspace: &'a Path,
+    /// The images to install.
+    pub images: &'a Images,
+}
+
+// === impl Install ===
+
+impl Install<'_> {
+    /// Checks that the control plane is absent or was installed by the demo. Without this check,
+    /// [`Install::up`] could replace a user's Helm values, and [`Install::down`] could delete a
+    /// user's root certificate and jobs.
+    ///
+    /// # Errors
+    /// Fails if the control plane's namespace exists, but the demo did not install a release in it.
+    /// Also fails if the demo's release has been upgraded.
+    pub fn ensure_owned_by_demo(&self) -> Result<()> {
+        let kube = self.kube.control_plane();
+        let namespace = kube.namespace();
+        let active = format!("--field-selector=metadata.name={namespace},status.phase=Active");
+        let found = kube.run(&["get", "namespaces", &active])?;
+        // An upgrade keeps the label, so the selector also requires the first Helm revision.
+        let untouched = format!("--selector={DEMO_LABEL},version=1");
+        let demo_releases = output(&mut kube.helm(&["list", "--short", &untouched]))?;
+        ensure!(
+            found.is_empty() || !demo_releases.is_empty(),
+            "namespace {namespace} already exists and has no release of the demo, or that release \
+             has been upgraded; nothing was changed. The demo installs its own control plane and \
+             deletes some of its pods, so run it on a cluster without Dapr and without that \
+             namespace. To inspect an existing installation, run `trilby check`"
+        );
+        Ok(())
+    }
+
+    /// Deletes the pending Helm release that remains if [`Install::up`] is interrupted. A pending
+    /// release blocks further Helm operations. Do not call this method while an install is in
+    /// progress.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects the deletion.
+    pub fn remove_pending(&self) -> Result<()> {
+        let pending = format!(
+            "--selector=owner=helm,{DEMO_LABEL},status in (pending-install,pending-upgrade)"
+        );
+        let args = ["delete", "secrets", &pending];
+        self.kube.control_plane().run(&args).map(drop)
+    }
+
+    /// Installs or upgrades the release, and waits until every pod of the control plane is ready.
+    ///
+    /// # Errors
+    /// Fails if Helm fails or a pod is not ready within four minutes.
+    pub fn up(&self) -> Result<()> {
+        self.up_with(&[])
+    }
+
+    /// Like [`Install::up`], with additional chart values in `--set` syntax.
+    ///
+    /// # Errors
+    /// Fails if Helm fails or a pod is not ready within four minutes.
+    pub fn up_with(&self, extra_values: &[&str]) -> Result<()> {
+        let kube = self.kube.control_plane();
+        if kube.is_local() {
+            disks::provision(&kube, self.workspace)?;
+        }
+        let chart = self.workspace.join("charts/dapr");
+        let values = [
+            format!("global.registry={}", self.images.registry),
+            format!("global.tag={}", self.images.tag),
+            format!("dapr_sidecar_injector.image.name={}", self.images.daprd),
+        ];
+        let mut helm = kube.helm(&["upgrade", "--install", "dapr", "--create-namespace"]);
+        helm.args(["--labels", DEMO_LABEL]);
+        helm.arg(chart).args(["--wait", "--timeout=4m", "--set"]);
+        helm.arg(kube.revision().map_or_else(
+            || "global.sharedInstances.enabled=true".to_owned(),
+            |name| format!("global.revision={name},dapr_scheduler.cluster.storageClassName={name}"),
+        ));
+        helm.args(values.iter().flat_map(|value| ["--set-string", value]));
+        helm.args(extra_values.iter().flat_map(|value| ["--set", value]));
+        output(&mut helm)
+            .with_context(|| format!("failed to install the chart:\n{}", kube.pod_table()))?;
+        self.ready()
+    }
+
+    /// Waits until every workload of the control plane is rolled out.
+    ///
+    /// # Errors
+    /// Fails if a workload is not rolled out within two minutes.
+    pub fn ready(&self) -> Result<()> {
+        let args = [
+            "rollout",
+            "status",
+            "deployments,statefulsets",
+            "--timeout=2m",
+        ];
+        self.kube.control_plane().run(&args).map(drop)
+    }
+
+    /// Uninstalls the release and deletes its namespace. Helm does not delete the CRDs.
+    ///
+    /// # Errors
+    /// Fails if Helm fails or the API server rejects the deletion.
+    pub fn down(&self) -> Result<()> {
+        let kube = self.kube.control_plane();
+        output(&mut kube.helm(&["uninstall", "dapr", "--ignore-not-found", "--wait"]))?;
+        let args = [
+            "delete",
+            "namespace",
+            kube.namespace(),
+            "--ignore-not-found",
+        ];
+        kube.run(&args).map(drop)
+    }
+}

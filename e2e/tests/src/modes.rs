@@ -1,0 +1,203 @@
+//! A test app that can use either a sidecar or a shared instance (one daprd for several pods). The
+//! `trilby.dev/mode` annotation selects the mode.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+use trilby_test_process::until;
+
+use crate::{Apps, Kube, steps::pod};
+
+const MANIFEST: &str = include_str!("../../manifests/moded-app.yaml");
+const TIMEOUT: Duration = Duration::from_mins(2);
+
+/// A Deployment of the test app.
+#[derive(Clone, Copy, Debug)]
+pub struct TestApp<'a> {
+    /// Name of the Deployment. It is also the app ID, the topic and the actor type.
+    pub name: &'a str,
+    /// Value of `trilby.dev/mode`. With `None`, the app runs without daprd.
+    pub mode: Option<&'a str>,
+    /// Number of pods.
+    pub replicas: u8,
+    /// If true, daprd calls the app over gRPC instead of HTTP.
+    pub grpc: bool,
+    /// If true, the app hosts actors.
+    pub actors: bool,
+    /// If true, the app runs workflows.
+    pub workflows: bool,
+    /// Time that the app takes to handle an event, in milliseconds.
+    pub event_delay_ms: u64,
+    /// Termination grace period, in seconds. A pod gets a shutdown delay only if the delay is
+    /// shorter.
+    pub grace_period: u8,
+}
+
+// === impl TestApp ===
+
+impl<'a> TestApp<'a> {
+    /// Returns an HTTP app with one replica and no actors.
+    pub const fn new(name: &'a str, mode: Option<&'a str>) -> Self {
+        Self {
+            name,
+            mode,
+            replicas: 1,
+            grpc: false,
+            actors: false,
+            workflows: false,
+            event_delay_ms: 0,
+            grace_period: 20,
+        }
+    }
+
+    /// Deploys the app, and waits until the app and its shared instance (if any) are ready.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects the manifest or the rollout times out.
+    pub fn up(&self, apps: &Apps<'_>) -> Result<()> {
+        self.apply(apps)?;
+        self.ready(apps)
+    }
+
+    /// Deploys the app without waiting.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects the manifest.
+    pub fn apply(&self, apps: &Apps<'_>) -> Result<()> {
+        let (protocol, port) = if self.grpc {
+            ("grpc", "3001")
+        } else {
+            ("http", "3000")
+        };
+        let manifest = MANIFEST
+            .replace("${NAME}", self.name)
+            .replace("${ENABLED}", &self.mode.is_some().to_string())
+            .replace("${MODE}", self.mode.unwrap_or("sidecar"))
+            .replace("${REPLICAS}", &self.replicas.to_string())
+            .replace("${PROTOCOL}", protocol)
+            .replace("${APP_PORT}", port)
+            .replace("${ACTORS}", &self.actors.to_string())
+            .replace("${WORKFLOWS}", &self.workflows.to_string())
+            .replace("${EVENT_DELAY_MS}", &self.event_delay_ms.to_string())
+            .replace("${GRACE_PERIOD}", &self.grace_period.to_string())
+            .replace("${IMAGE}", &apps.image);
+        apps.kube.apply(&manifest).map(drop)
+    }
+
+    pub(crate) fn ready(&self, apps: &Apps<'_>) -> Result<()> {
+        rolled_out(apps, &format!("deployment/{}", self.name))?;
+        match self.mode.and_then(|mode| mode.strip_prefix("shared-")) {
+            Some(kind) => rolled_out(apps, &format!("{kind}/{}-shared", self.name)),
+            None => Ok(()),
+        }
+    }
+
+    /// Deletes the app and its shared instance without waiting.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects the deletion.
+    pub fn down(&self, apps: &Apps<'_>) -> Result<()> {
+        let args = ["delete", "deployment,sharedinstance", self.name];
+        apps.kube
+            .run(&[&args[..], &["--wait=false", "--ignore-not-found"]].concat())?;
+        Ok(())
+    }
+
+    /// Sets the app's replica count.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects the change.
+    pub fn scale(&self, apps: &Apps<'_>, replicas: u8) -> Result<()> {
+        let replicas = format!("--replicas={replicas}");
+        let args = ["scale", "deployment", self.name, &replicas];
+        apps.kube.run(&args)?;
+        Ok(())
+    }
+
+    /// Scales the app up from zero, and measures how long the new pod takes to serve a request. If
+    /// the app uses Dapr, the request goes through daprd. Before scaling up, this method waits for
+    /// any old pods to terminate.
+    pub(crate) fn cold_start(&self, apps: &Apps<'_>) -> Result<Duration> {
+        let selector = format!("app={}", self.name);
+        let none = || Ok(pods(apps.kube, &selector)?.is_empty().then_some(()));
+        until("all pods are gone", TIMEOUT, none)?;
+        let path = self.mode.map_or("hello", |_| "state/nothing");
+        let started = Instant::now();
+        self.scale(apps, 1)?;
+        let responds = || {
+            let name = first(apps.kube, &selector)?;
+            Ok(name.and_then(|name| apps.kube.call(&name, path, None).ok()))
+        };
+        until("the new pod responds", TIMEOUT, responds)?;
+        Ok(started.elapsed())
+    }
+
+    /// Returns two resident memory totals, in bytes: one for the app's pods and one for the pods of
+    /// its shared instance.
+    ///
+    /// # Errors
+    /// Fails if the app has no ready pod or the kubelet's statistics cannot be read.
+    pub fn memory(&self, apps: &Apps<'_>) -> Result<(u64, u64)> {
+        let ready = || Ok(pod(apps.kube, self.name).ok());
+        let ready = until("the pod is ready", TIMEOUT, ready)?;
+        let node = apps.kube.json(&["get", "pod", &ready])?;
+        let node = node["spec"]["nodeName"]
+            .as_str()
+            .context("the pod is not assigned to a node")?
+            .to_owned();
+        let uri = format!("/api/v1/nodes/{node}/proxy/stats/summary");
+        let stats: Value = serde_json::from_str(&apps.kube.request(&uri, None)?)?;
+        let total = |selector: String| -> Result<u64> {
+            let pods = pods(apps.kube, &selector)?;
+            Ok(pods.iter().map(|name| resident(&stats, name)).sum())
+        };
+        Ok((
+            total(format!("app={}", self.name))?,
+            total(format!("trilby.dev/instance={}", self.name))?,
+        ))
+    }
+}
+
+/// Waits until a workload exists and is rolled out.
+///
+/// # Errors
+/// Fails if the workload does not appear within two minutes, or if its rollout takes more than two
+/// minutes. The error lists the namespace's pods, shared instances and Events.
+pub fn rolled_out(apps: &Apps<'_>, workload: &str) -> Result<()> {
+    let args = ["get", workload];
+    let exists = || Ok(apps.kube.run(&args).ok());
+    let waited = until(&format!("{workload} exists"), TIMEOUT, exists);
+    waited.with_context(|| describe_namespace(apps))?;
+    let args = ["rollout", "status", workload, "--timeout=2m"];
+    let status = apps.kube.run(&args);
+    status.with_context(|| describe_namespace(apps))?;
+    Ok(())
+}
+
+/// Returns the namespace's pods, shared instances and Events as text, for error messages.
+pub fn describe_namespace(apps: &Apps<'_>) -> String {
+    let args = ["get", "pods,sharedinstances,events"];
+    apps.kube
+        .run(&args)
+        .unwrap_or_else(|error| format!("{error:#}"))
+}
+
+fn pods(kube: &Kube, selector: &str) -> Result<Vec<String>> {
+    let pods = kube.pods(selector)?;
+    let name = |pod: &Value| pod["metadata"]["name"].as_str().map(str::to_owned);
+    Ok(pods.iter().filter_map(name).collect())
+}
+
+fn first(kube: &Kube, selector: &str) -> Result<Option<String>> {
+    Ok(pods(kube, selector)?.pop())
+}
+
+/// Returns the resident memory of all containers of a pod, in bytes.
+fn resident(stats: &Value, pod: &str) -> u64 {
+    let pods = stats["pods"].as_array().into_iter().flatten();
+    let pods = pods.filter(|entry| entry["podRef"]["name"] == pod);
+    let containers = pods.filter_map(|pod| pod["containers"].as_array());
+    let resident = |container: &Value| container["memory"]["rssBytes"].as_u64();
+    containers.flatten().filter_map(resident).sum()
+}

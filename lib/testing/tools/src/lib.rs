@@ -1,0 +1,22 @@
+//! Installs the external programs that tests need, and runs a real API server without a cluster.
+//!
+//! The programs come from official releases, conda-forge, Debian packages or the Go modules in this
+//! crate's `pins` directory. They are installed in the checkout's `.cache` directory.
+
+mod api_server;
+pub mod browser;
+mod certificates;
+mod checkout;
+mod module;
+pub mod prometheus;
+pub mod python;
+pub mod services;
+mod tools;
+
+pub use api_server::ApiServer;
+pub use certificates::Certificates;
+pub use checkout::Checkout;
+pub use module::{DaprModule, module_source};
+pub use tools::{Group, Tools, from_conda_forge, with_dependencies_from_conda_forge};
+pub use trilby_packaging::debian;
+pub use trilby_packaging::progress::{Count, Progress};

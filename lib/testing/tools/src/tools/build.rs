@@ -1,0 +1,285 @@
+//! Defines which binaries are built from which Go module, and tracks whether they are up to date.
+
+use crate::checkout::Checkout;
+use anyhow::{Context, Result};
+use sha2::{Digest, Sha256};
+use std::fs;
+use std::path::{Path, PathBuf};
+use trilby_packaging::files;
+
+/// Binaries that are built by one `go` command because they share most of their packages.
+#[derive(Debug)]
+pub(super) struct Build {
+    /// Directory under `lib/testing/tools/pins` that pins the module and its dependencies.
+    pub(super) module: &'static str,
+    pub(super) flags: &'static [&'static str],
+    /// The binaries to build, as pairs of file name (under `.cache/bin`) and Go package. If there
+    /// are several binaries, each file must be named after its package.
+    pub(super) programs: &'static [(&'static str, &'static str)],
+    /// daprd components to compile. If empty, all components that the flags allow are compiled.
+    pub(super) components: &'static [&'static str],
+}
+
+pub(super) const MODULE: Build = Build {
+    module: "",
+    flags: &["-ldflags=-s -w"],
+    programs: &[],
+    components: &[],
+};
+
+/// Go flags that disable inlining and debug information, which cuts compile time by a third. They
+/// are used for binaries that are neither benchmarked nor debugged.
+pub(super) const QUICK: &str = "-gcflags=all=-l -dwarf=false";
+
+/// Lists binaries that are named after their Go packages. The first two arguments are the folder of
+/// the binaries and the parent of the packages.
+macro_rules! programs {
+    ($folder:literal, $parent:literal, [$($name:literal),* $(,)?]) => {
+        &[$((concat!($folder, "/", $name), concat!($parent, "/", $name))),*]
+    };
+}
+pub(super) use programs;
+
+/// Binaries of the local cluster. The cluster and the scheduler use the same etcd version, so etcd
+/// is compiled at most once.
+pub(super) const KUBERNETES: [Build; 2] = [
+    CLUSTER,
+    Build {
+        programs: &[("etcd", "go.etcd.io/etcd/server/v3")],
+        ..ETCD[0]
+    },
+];
+
+/// The build of Kubernetes, `CoreDNS` and Helm. The Kubernetes version is set at link time.
+/// Otherwise, the API server reports a version that kubectl cannot parse.
+pub(super) const CLUSTER: Build = Build {
+    module: "kubernetes",
+    flags: &[
+        QUICK,
+        "-ldflags=-s -w -X k8s.io/component-base/version.gitVersion=v1.36.3",
+    ],
+    programs: &[
+        ("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
+        (
+            "kube-controller-manager",
+            "k8s.io/kubernetes/cmd/kube-controller-manager",
+        ),
+        ("kube-scheduler", "k8s.io/kubernetes/cmd/kube-scheduler"),
+        ("kubelet", "k8s.io/kubernetes/cmd/kubelet"),
+        ("kube-proxy", "k8s.io/kubernetes/cmd/kube-proxy"),
+        ("kubectl", "k8s.io/kubernetes/cmd/kubectl"),
+        ("coredns", "./coredns"),
+        ("helm", "helm.sh/helm/v4/cmd/helm"),
+    ],
+    ..MODULE
+};
+
+pub(super) const HELM: [Build; 1] = [Build {
+    programs: &[("helm", "helm.sh/helm/v4/cmd/helm")],
+    ..CLUSTER
+}];
+
+/// Linker flags that embed Dapr's version, as in released binaries. Sidecars report this version.
+const DAPR: &str = "-ldflags=-s -w \
+    -X github.com/dapr/dapr/pkg/buildinfo.version=1.18.2 \
+    -X github.com/dapr/kit/logger.DaprVersion=1.18.2";
+
+/// The build of daprd, limited to the components that the demo and the tests use. Each of the
+/// hundred other components needs its own client library. Together, these libraries would add five
+/// minutes of compile time.
+pub(super) const DAPRD: [Build; 1] = [Build {
+    module: "dapr",
+    flags: &[QUICK, "-tags=allcomponents", DAPR],
+    programs: &[("daprd", "github.com/dapr/dapr/cmd/daprd")],
+    components: &[
+        "bindings_cron",
+        "bindings_http",
+        "configuration_redis",
+        "middleware_http_uppercase",
+        "nameresolution_hashicorp_consul",
+        "nameresolution_kubernetes",
+        "nameresolution_mdns",
+        "nameresolution_sqlite",
+        "pubsub_in-memory",
+        "pubsub_redis",
+        "secretstores_kubernetes",
+        "secretstores_local_file",
+        "state_in-memory",
+        "state_postgres",
+        "state_redis",
+        "state_sqlite",
+    ],
+}];
+
+pub(super) const ORIGINALS: [Build; 1] = [Build {
+    module: "dapr",
+    flags: &[DAPR],
+    programs: &[
+        ("original/operator", "github.com/dapr/dapr/cmd/operator"),
+        ("original/sentry", "github.com/dapr/dapr/cmd/sentry"),
+        ("original/placement", "github.com/dapr/dapr/cmd/placement"),
+        ("original/injector", "github.com/dapr/dapr/cmd/injector"),
+        ("original/scheduler", "github.com/dapr/dapr/cmd/scheduler"),
+    ],
+    ..MODULE
+}];
+
+/// Dapr's services for tests. They are built with the same flags as the sidecar, so that shared packages are
+/// compiled only once.
+pub(super) const DAPR_SERVICES: [Build; 1] = [Build {
+    module: "dapr",
+    flags: &[QUICK, DAPR],
+    programs: programs!(
+        "unoptimized",
+        "github.com/dapr/dapr/cmd",
+        ["placement", "scheduler", "sentry"]
+    ),
+    ..MODULE
+}];
+
+/// Dapr's integration suite, and a sidecar that includes the extra components that only the suite
+/// needs.
+pub(super) const SUITE: [Build; 2] = [
+    Build {
+        module: "dapr",
+        flags: &["-c", QUICK, "-tags=integration"],
+        programs: &[("dapr-integration", "github.com/dapr/dapr/tests/integration")],
+        ..MODULE
+    },
+    Build {
+        module: "dapr",
+        flags: &[QUICK, "-tags=allcomponents", DAPR],
+        programs: &[("original/daprd", "github.com/dapr/dapr/cmd/daprd")],
+        components: &[
+            "bindings_cron",
+            "bindings_http",
+            "bindings_localstorage",
+            "conversation_echo",
+            "crypto_localstorage",
+            "middleware_http_routeralias",
+            "middleware_http_uppercase",
+            "nameresolution_kubernetes",
+            "nameresolution_mdns",
+            "nameresolution_sqlite",
+            "pubsub_in-memory",
+            "secretstores_kubernetes",
+            "secretstores_local_env",
+            "secretstores_local_file",
+            "state_in-memory",
+            "state_redis",
+            "state_sqlite",
+        ],
+    },
+];
+
+pub(super) const CLI: [Build; 1] = [Build {
+    module: "cli",
+    flags: &[QUICK, "-ldflags=-s -w -X main.version=1.16.5"],
+    programs: &[("dapr", "github.com/dapr/cli")],
+    ..MODULE
+}];
+
+/// The build of etcd for Trilby's scheduler. Dapr's scheduler embeds the same minor version of
+/// etcd, so the two schedulers can read each other's data.
+///
+/// This etcd ships with Trilby and is always compiled from source. The official binary is not used,
+/// because its Go version and libraries date from the time of its release.
+pub(super) const ETCD: [Build; 1] = [Build {
+    module: "etcd",
+    programs: &[("scheduler/etcd", "go.etcd.io/etcd/server/v3")],
+    ..MODULE
+}];
+
+/// One binary of a [`Build`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Program {
+    build: &'static Build,
+    pub(super) name: &'static str,
+    pub(super) package: &'static str,
+}
+
+// === impl Build ===
+
+impl Build {
+    pub(super) fn programs(&'static self) -> impl Iterator<Item = Program> {
+        let program = move |&(name, package)| Program {
+            build: self,
+            name,
+            package,
+        };
+        self.programs.iter().map(program)
+    }
+
+    /// Returns the binaries that are missing or outdated.
+    pub(super) fn outdated(&'static self, checkout: &Checkout) -> Vec<Program> {
+        self.programs()
+            .filter(|program| !program.is_current(checkout))
+            .collect()
+    }
+
+    pub(super) fn folder(&self, checkout: &Checkout) -> PathBuf {
+        checkout.source("lib/testing/tools/pins").join(self.module)
+    }
+}
+
+// === impl Program ===
+
+impl Program {
+    fn is_current(&self, checkout: &Checkout) -> bool {
+        let found = fs::read_to_string(self.stamp_file(checkout));
+        let expected = self.stamp(checkout);
+        self.file(checkout).exists()
+            && found.is_ok_and(|found| expected.is_ok_and(|stamp| stamp == found))
+    }
+
+    /// Records that the binary is installed and up to date.
+    pub(super) fn record(&self, checkout: &Checkout) -> Result<()> {
+        files::write(&self.stamp_file(checkout), self.stamp(checkout)?)
+    }
+
+    /// Returns a hash of the build inputs: the module graph with its checksums, the package, the
+    /// flags and the components.
+    pub(super) fn stamp(&self, checkout: &Checkout) -> Result<String> {
+        let folder = self.build.folder(checkout);
+        let mut hash = Sha256::new();
+        let main = Path::new(self.package).join("main.go");
+        let local_source = self.package.starts_with('.').then_some(main.as_path());
+        for name in [Path::new("go.mod"), Path::new("go.sum")]
+            .into_iter()
+            .chain(local_source)
+        {
+            let file = folder.join(name);
+            hash.update(
+                fs::read(&file).with_context(|| format!("failed to read {}", file.display()))?,
+            );
+        }
+        hash.update(self.package);
+        hash.update(self.build.flags.join(" "));
+        hash.update(self.build.components.join(" "));
+        Ok(format!("{:x}", hash.finalize()))
+    }
+
+    pub(super) fn file(&self, checkout: &Checkout) -> PathBuf {
+        checkout.bin().join(self.name)
+    }
+
+    fn stamp_file(&self, checkout: &Checkout) -> PathBuf {
+        checkout.bin().join(".stamps").join(self.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks that each binary is named after its Go package if several binaries are built
+    /// together. In that case, `go build` chooses the file names from the package names.
+    #[test]
+    fn programs_built_together_are_named_after_their_packages() {
+        let together = [&CLUSTER, &ORIGINALS[0]];
+        for program in together.into_iter().flat_map(Build::programs) {
+            let last = |path: &'static str| path.rsplit('/').next();
+            assert_eq!(last(program.name), last(program.package));
+        }
+    }
+}
