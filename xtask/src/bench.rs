@@ -3,16 +3,18 @@
 use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use clap::Args;
+use clap::{Args, Subcommand};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 
 /// Arguments of `cargo xtask bench`.
 #[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Bench {
-    /// Benchmark only this service (repeatable). `proxy`, `console` and `standalone` cannot be
-    /// combined with any other service
+    #[command(subcommand)]
+    mode: Option<Mode>,
+    /// Benchmark only this service (repeatable)
     #[arg(long = "service")]
     services: Vec<String>,
     /// Benchmark only end-to-end workloads through daprd, plus any service selected with --service
@@ -21,25 +23,23 @@ pub(crate) struct Bench {
     /// Run a short benchmark, and fail unless it meets the limits in e2e/bench/limits.yaml
     #[arg(long, conflicts_with_all = ["services", "workloads"])]
     check: bool,
-    /// Measure the latency of clients during a flood of idle connections
-    #[arg(long, conflicts_with_all = ["services", "workloads", "check"])]
-    flood: bool,
-    /// Run this measurement of the scheduler with PostgreSQL
-    #[arg(long, value_name = "TEST", value_parser = ["workflows", "churn", "recovery"],
-          conflicts_with_all = ["services", "workloads", "check", "flood"])]
-    postgres: Option<String>,
+}
+
+/// Measurements that run instead of the default benchmarks.
+#[derive(Debug, Subcommand)]
+enum Mode {
+    /// Restore a PostgreSQL database to ten points in time, and fail if a workflow stalls
+    Recovery,
 }
 
 /// Builds the binaries and runs the benchmark.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
-    let is_separate = |service: &str| ["proxy", "console", "standalone"].contains(&service);
-    let arguments = match &*bench.services {
-        _ if let Some(test) = &bench.postgres => vec!["postgres".into(), test.clone()],
-        _ if bench.flood => vec!["flood".into()],
-        _ if bench.check => vec!["--quick".into(), "--check".into()],
-        [service] if is_separate(service) => vec![service.clone()],
-        services => {
-            let services = services
+    let arguments = match &bench.mode {
+        Some(Mode::Recovery) => vec!["recovery".into()],
+        None if bench.check => vec!["--quick".into(), "--check".into()],
+        None => {
+            let services = bench
+                .services
                 .iter()
                 .map(|service| format!("--service={service}"));
             services

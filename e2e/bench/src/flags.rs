@@ -2,8 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use clap::{Parser, Subcommand, ValueEnum};
-use http::Uri;
+use clap::{Parser, Subcommand};
 
 use crate::{
     large_cluster::Size,
@@ -49,19 +48,9 @@ pub(crate) struct Flags {
 pub(crate) enum Mode {
     /// Compare the responses of Trilby's and Dapr's injectors to the same pods
     Compare,
-    /// Measure the latency that the shared-instance proxy adds to a call
-    Proxy,
-    /// Compare `trilby dev` with Dapr's sentry, placement and scheduler processes
-    Standalone,
-    /// Measure the console's latency and resource usage on a large cluster
-    Console,
-    /// Measure how a flood of idle connections delays legitimate clients
-    Flood(FloodFlags),
-    /// Measure the scheduler with PostgreSQL as its job store
-    Postgres {
-        /// The measurement to run
-        test: PostgresTest,
-    },
+    /// Restore a PostgreSQL database with workflow state and jobs to ten points in time, and fail
+    /// if a workflow stalls
+    Recovery,
     /// Compare both control planes in a large cluster, and fail if Trilby misses a goal
     LargeCluster(LargeClusterFlags),
 }
@@ -78,34 +67,6 @@ pub(crate) struct LargeClusterFlags {
     /// Run Trilby's binaries from this directory [default: target/release]
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) trilby: Option<PathBuf>,
-}
-
-/// The measurements of the scheduler with PostgreSQL.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum PostgresTest {
-    /// Compare workflows and reminders with Dapr's scheduler and its etcd
-    Workflows,
-    /// Write jobs for an hour, and fail unless the size of the table levels off
-    Churn,
-    /// Restore workflow state and jobs to ten points in time, and fail if a workflow stalls
-    Recovery,
-}
-
-/// The targets and the size of a connection flood.
-#[derive(Clone, Debug, clap::Args)]
-pub(crate) struct FloodFlags {
-    /// URLs to flood, such as <https://dapr-sentry.dapr-system:443> [default: start each service
-    /// and flood all of its ports]
-    pub(crate) targets: Vec<Uri>,
-    /// Open this many idle connections at a steady rate while the legitimate clients connect
-    #[arg(long, default_value_t = 20_000)]
-    pub(crate) connections: u32,
-    /// Spread the idle connections over this many seconds
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) seconds: u64,
-    /// Send the flood from this many source addresses (loopback targets only)
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..250))]
-    pub(crate) sources: u8,
 }
 
 // === impl Flags ===

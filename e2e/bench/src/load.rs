@@ -2,7 +2,7 @@
 
 pub(crate) mod callers;
 mod disseminate;
-pub(crate) mod jobs;
+mod jobs;
 mod new_pods;
 mod resources;
 mod review;
@@ -12,7 +12,6 @@ mod token_review;
 
 use anyhow::Result;
 
-pub(crate) use self::review::send_forged_reviews;
 use crate::{
     figures::Figure,
     flags::Flags,

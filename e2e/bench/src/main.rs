@@ -7,8 +7,7 @@
 //! Report: a table, a chart and JSON; with --check, a comparison with limits.yaml
 //!
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
-//! postgres: the scheduler on PostgreSQL: workflows next to Dapr, churn, point-in-time recovery
-//! flood: Trilby only, the latency of each port during a flood of idle connections
+//! recovery: Trilby on PostgreSQL, restored to points in time -> the workflows that stall
 //! large-cluster: both charts in a large cluster with simulated sidecars, for `cargo xtask parity`
 //! ```
 //!
@@ -17,23 +16,19 @@
 
 mod chart;
 mod compare;
-mod console;
 mod dialer;
 mod figures;
 mod flags;
-mod flood;
 mod large_cluster;
 mod limits;
 mod load;
 mod manifests;
 mod measure;
 mod poll;
-mod proxy;
 mod report;
 mod running;
 mod service;
 mod stage;
-mod standalone;
 mod webhook;
 mod workloads;
 
@@ -60,11 +55,7 @@ async fn main() -> Result<()> {
 async fn run(flags: &flags::Flags) -> Result<()> {
     match &flags.mode {
         Some(flags::Mode::Compare) => compare::run(&flags.workspace).await,
-        Some(flags::Mode::Proxy) => proxy::run(&flags.workspace, flags.load().as_secs()).await,
-        Some(flags::Mode::Standalone) => standalone::run(&flags.workspace, flags.idle_time()).await,
-        Some(flags::Mode::Console) => console::run(&flags.workspace, flags.idle_time()).await,
-        Some(flags::Mode::Flood(args)) => flood::run(&flags.workspace, args).await,
-        Some(flags::Mode::Postgres { test }) => workloads::postgres::run(flags, *test).await,
+        Some(flags::Mode::Recovery) => workloads::recovery::run(flags).await,
         Some(flags::Mode::LargeCluster(args)) => large_cluster::run(&flags.workspace, args).await,
         None => report::run(flags).await,
     }

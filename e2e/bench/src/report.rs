@@ -61,14 +61,14 @@ fn write(directory: &Path, name: &str, content: &str) -> Result<()> {
 }
 
 /// Returns the host's one-minute load average. A busy host inflates all measured times.
-pub(crate) fn load_average() -> Result<f64> {
+fn load_average() -> Result<f64> {
     let text = fs::read_to_string("/proc/loadavg")?;
     let first = text.split(' ').next().unwrap_or_default();
     first.parse().context("failed to parse /proc/loadavg")
 }
 
 /// Prints the rows as a table, followed by the host's load averages during the measurements.
-pub(crate) fn print(rows: &[Row], load_averages: &[f64]) {
+fn print(rows: &[Row], load_averages: &[f64]) {
     print!("{}", table(rows));
     println!("The ratio is Trilby's result divided by Dapr's. For a rate, higher is better.");
     println!("Load average at the start and after each part: {load_averages:?}");

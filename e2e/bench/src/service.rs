@@ -86,21 +86,6 @@ impl Site {
         self.folder.join("ca.crt")
     }
 
-    /// Returns the name and URL of each port that is exposed to the network.
-    pub(crate) fn ports(&self, service: Service) -> Vec<(&'static str, String)> {
-        let mut ports = vec![
-            ("main", format!("https://127.0.0.1:{}", self.port)),
-            ("health", format!("http://127.0.0.1:{}", self.healthz)),
-            ("metrics", format!("http://127.0.0.1:{}", self.metrics)),
-        ];
-        // Placement's peer port is omitted, because it rejects all connections if there are no
-        // other replicas.
-        if service == Service::Operator {
-            ports.push(("webhook", format!("https://127.0.0.1:{}", self.secondary)));
-        }
-        ports
-    }
-
     fn flags(&self) -> Vec<String> {
         let local = "127.0.0.1";
         vec![

@@ -10,7 +10,7 @@
 mod actors;
 mod control_plane;
 mod deployment;
-pub(crate) mod postgres;
+pub(crate) mod recovery;
 mod reminders;
 mod sidecar;
 mod workflows;
@@ -59,20 +59,6 @@ async fn compare<const N: usize>(
     control_planes: [ControlPlane; N],
     rounds: usize,
 ) -> Result<[Vec<Figure>; N]> {
-    let mut results = compare_schedulers(workspace, control_planes, rounds).await?;
-    for (control_plane, figures) in control_planes.into_iter().zip(&mut results) {
-        let deployment = deploy(workspace, control_plane).await?;
-        figures.extend(actors::run(&deployment).await?);
-    }
-    Ok(results)
-}
-
-/// Like [`compare`], but runs only the workloads that use the scheduler.
-async fn compare_schedulers<const N: usize>(
-    workspace: &Path,
-    control_planes: [ControlPlane; N],
-    rounds: usize,
-) -> Result<[Vec<Figure>; N]> {
     let mut results = control_planes.map(|_| Vec::new());
     for _ in 0..rounds {
         for (control_plane, results) in control_planes.into_iter().zip(&mut results) {
@@ -87,7 +73,12 @@ async fn compare_schedulers<const N: usize>(
             results.push(figures);
         }
     }
-    Ok(results.map(|rounds| Figure::medians(&rounds)))
+    let mut results = results.map(|rounds| Figure::medians(&rounds));
+    for (control_plane, figures) in control_planes.into_iter().zip(&mut results) {
+        let deployment = deploy(workspace, control_plane).await?;
+        figures.extend(actors::run(&deployment).await?);
+    }
+    Ok(results)
 }
 
 /// Starts a control plane, an app and the app's sidecar. Then waits until the app has completed

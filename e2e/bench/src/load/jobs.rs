@@ -2,7 +2,7 @@
 //! usage includes its etcd.
 
 mod replicas;
-pub(crate) mod sidecar;
+mod sidecar;
 
 use std::time::Duration;
 

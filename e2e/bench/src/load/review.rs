@@ -48,18 +48,6 @@ pub(super) async fn run(
     Ok(figures)
 }
 
-/// Sends `count` forged admission reviews, each with a different app ID. Any client on the pod
-/// network could send such reviews.
-pub(crate) async fn send_forged_reviews(stage: &Stage, site: &Site, count: u32) -> Result<()> {
-    let dialer = Dialer::new(&stage.anchors(), "dapr-injector", site.port)?;
-    let mut reviewer = Reviewer::connect(&dialer, PodKind::Annotated).await?;
-    for number in 0..count {
-        reviewer.review = PodKind::Annotated.review(&format!("app-{number:050}"));
-        reviewer.call().await?;
-    }
-    Ok(())
-}
-
 /// A client that sends admission reviews over one connection.
 struct Reviewer {
     webhook: Webhook,

@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use trilby_test_postgres::{Options, Postgres};
+use trilby_test_postgres::Postgres;
 use trilby_test_process::free_ports;
 
 use crate::{
@@ -21,20 +21,12 @@ pub(super) enum ControlPlane {
     Trilby(usize),
     /// A single `trilby dev` process with the embedded store.
     TrilbyDev,
-    /// Trilby's services with one scheduler replica, and a PostgreSQL server.
-    TrilbyOnPostgres,
-    /// Trilby's services with two scheduler replicas, and a PostgreSQL server with a synchronous
-    /// standby.
-    TrilbyOnReplicatedPostgres,
 }
 
 /// A running control plane. It is killed when this value is dropped.
 #[derive(Debug)]
 pub(super) struct RunningControlPlane {
-    /// The processes. The first one is a scheduler.
     processes: Vec<Running>,
-    /// The database servers that were started for this control plane.
-    databases: Vec<Postgres>,
     pub(super) ports: Ports,
 }
 
@@ -52,14 +44,6 @@ type Command = (&'static str, String);
 const DAPR_PROGRAMS: &str = ".cache/bin/original";
 const TRILBY_PROGRAMS: &str = "target/release";
 
-/// Returns the options of a database server that has PostgreSQL's default settings.
-pub(super) fn database_options() -> Options {
-    Options {
-        settings: vec!["shared_buffers = 128MB".into()],
-        ..Options::default()
-    }
-}
-
 // === impl ControlPlane ===
 
 impl ControlPlane {
@@ -75,10 +59,6 @@ impl ControlPlane {
             Self::Dapr(replicas) => (DAPR_PROGRAMS, services(directory, ports, replicas, "")?),
             Self::Trilby(replicas) => (TRILBY_PROGRAMS, services(directory, ports, replicas, "")?),
             Self::TrilbyDev => (TRILBY_PROGRAMS, vec![dev(directory, ports)?]),
-            Self::TrilbyOnPostgres => return with_databases(workspace, directory, false).await,
-            Self::TrilbyOnReplicatedPostgres => {
-                return with_databases(workspace, directory, true).await;
-            }
         };
         // Trilby's scheduler looks for etcd in its own directory.
         fs::copy(
@@ -87,23 +67,6 @@ impl ControlPlane {
         )?;
         RunningControlPlane::start(&workspace.join(programs), directory, commands, ports).await
     }
-}
-
-async fn with_databases(
-    workspace: &Path,
-    directory: &Path,
-    has_standby: bool,
-) -> Result<RunningControlPlane> {
-    let mut databases = vec![Postgres::start_with(workspace, database_options())?];
-    if has_standby {
-        databases.push(databases[0].start_standby(database_options())?);
-    }
-    let replicas = databases.len();
-    let running = RunningControlPlane::on(&databases[0], workspace, directory, replicas).await?;
-    Ok(RunningControlPlane {
-        databases,
-        ..running
-    })
 }
 
 async fn start(directory: &Path, (name, arguments): Command) -> Result<Running> {
@@ -176,13 +139,11 @@ impl Ports {
 // === impl RunningControlPlane ===
 
 impl RunningControlPlane {
-    /// Starts Trilby's services with this number of scheduler replicas, which store their jobs in
-    /// `database`.
+    /// Starts Trilby's services with one scheduler replica, which stores its jobs in `database`.
     pub(super) async fn on(
         database: &Postgres,
         workspace: &Path,
         directory: &Path,
-        replicas: usize,
     ) -> Result<Self> {
         let url_file = directory.join("postgres-url");
         fs::write(&url_file, database.url())?;
@@ -192,7 +153,7 @@ impl RunningControlPlane {
             database.ca_file().display()
         );
         let ports = Ports::free()?;
-        let commands = services(directory, ports, replicas, &flags)?;
+        let commands = services(directory, ports, 1, &flags)?;
         Self::start(&workspace.join(TRILBY_PROGRAMS), directory, commands, ports).await
     }
 
@@ -211,21 +172,14 @@ impl RunningControlPlane {
             .map(|command| start(directory, command));
         Ok(Self {
             processes: try_join_all(processes).await?,
-            databases: Vec::new(),
             ports,
         })
     }
 
-    /// Returns the process ID of the first scheduler replica.
-    pub(super) fn scheduler_pid(&self) -> u32 {
-        self.processes[0].pid()
-    }
-
     /// Returns the total CPU time that the control plane's processes have used so far, including
-    /// etcd or PostgreSQL.
+    /// etcd.
     pub(super) fn cpu(&self) -> Result<Duration> {
-        let services = self.processes.iter().map(|process| Ok(process.pid()));
-        let pids = services.chain(self.databases.iter().map(Postgres::pid));
-        pids.map(|pid| usage::cpu(pid?)).sum()
+        let processes = self.processes.iter();
+        processes.map(|process| usage::cpu(process.pid())).sum()
     }
 }

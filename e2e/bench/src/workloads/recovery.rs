@@ -3,7 +3,7 @@
 //!
 //! The test observes workflows only through SQL, because a call to daprd could wake them up.
 
-use std::{collections::BTreeSet, path::Path, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -11,13 +11,14 @@ use dapr_durabletask_proto::{HistoryEvent, OrchestrationStatus, history_event::E
 use prost::Message;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
-use trilby_test_postgres::Postgres;
+use trilby_test_postgres::{Options, Postgres};
 use trilby_test_tools::Progress;
 
 use crate::{
+    flags::Flags,
     poll,
     workloads::{
-        control_plane::{RunningControlPlane, database_options},
+        control_plane::RunningControlPlane,
         sidecar::{Sidecar, StateStore},
         workflows,
     },
@@ -41,8 +42,11 @@ struct Installation {
     _directory: TempDir,
 }
 
-/// Prints a Markdown table with a row for each of `count` restores. Fails if a workflow stalls.
-pub(super) async fn run(workspace: &Path, count: usize) -> Result<()> {
+/// Prints a Markdown table with a row for each restore. Fails if a workflow stalls.
+pub(crate) async fn run(flags: &Flags) -> Result<()> {
+    let workspace = fs::canonicalize(&flags.workspace);
+    let workspace = &workspace.context("failed to open the workspace directory")?;
+    let count = if flags.quick { 1 } else { 10 };
     let source = Postgres::start_archived(workspace, database_options())?;
     let points = run_load(workspace, &source, count).await?;
     println!("| Restored to | Jobs | Unfinished workflows | Completed | Time |");
@@ -123,13 +127,21 @@ fn describe(database: &Postgres, id: &str) -> Result<String> {
     Ok(format!("state [{keys}] and jobs [{jobs}]"))
 }
 
+/// Returns the options of a database server that has PostgreSQL's default settings.
+fn database_options() -> Options {
+    Options {
+        settings: vec!["shared_buffers = 128MB".into()],
+        ..Options::default()
+    }
+}
+
 // === impl Installation ===
 
 impl Installation {
     async fn start(workspace: &Path, database: &Postgres) -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let path = directory.path();
-        let control_plane = RunningControlPlane::on(database, workspace, path, 1).await?;
+        let control_plane = RunningControlPlane::on(database, workspace, path).await?;
         let state_store = StateStore::Postgres(database);
         Ok(Self {
             sidecar: Sidecar::start(workspace, path, &control_plane, state_store, true).await?,
