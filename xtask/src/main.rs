@@ -90,7 +90,9 @@ impl Command {
         let on_cluster = || [&BUILD[..], &[Prerequisite::Cluster]].concat();
         match self {
             Self::Demo(args) if args.needs_cluster() => on_cluster(),
-            Self::Test(args) if args.needs_cluster() => on_cluster(),
+            Self::Test(args) if args.needs_cluster() => {
+                [&BUILD[..], &[Prerequisite::OptionalCluster]].concat()
+            }
             Self::Conformance(args) if args.needs_cluster() => on_cluster(),
             Self::Parity(args) if args.needs_cluster() => on_cluster(),
             Self::Cluster(command) if command.is_start() => on_cluster(),

@@ -2,9 +2,9 @@
 
 use std::{path::Path, process::Command};
 
-use anyhow::{Context, Result, ensure};
 use trilby_cluster::Cluster;
 use trilby_test_process::output;
+use anyhow::{Context, Result, anyhow, ensure};
 
 use crate::helpers::on_path;
 
@@ -22,6 +22,8 @@ pub(crate) enum Prerequisite {
     Micromamba,
     /// Root privileges, and the kernel features of the local cluster.
     Cluster,
+    /// The same as `Cluster`, for a command that has the flag `--no-cluster`.
+    OptionalCluster,
 }
 
 pub(crate) const GIT: Prerequisite = Prerequisite::Program("git", "git");
@@ -58,6 +60,9 @@ impl Prerequisite {
             Self::Go => go(workspace),
             Self::Micromamba => find("micromamba", "install it from https://mamba.readthedocs.io"),
             Self::Cluster => Cluster::new(workspace)?.check(),
+            Self::OptionalCluster => Self::Cluster.check(workspace).map_err(|error| {
+                anyhow!("{error:#}, or use `--no-cluster` to skip the checks that need the cluster")
+            }),
         }
     }
 }
