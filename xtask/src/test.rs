@@ -60,18 +60,19 @@ const BUILD: Stage = Stage {
         checks::LICENSES,
     ],
 };
-/// These tests never run next to the cluster tests, whose pods would leave them too little CPU.
 const WITHOUT_CLUSTER: Stage = Stage {
     foreground: &[checks::UNIT, checks::API_SERVER],
-    background: &[],
+    background: &[checks::LINTS],
 };
-const LINTS: Stage = Stage {
-    foreground: &[checks::LINTS],
-    background: &[],
-};
-/// The first minutes of these tests leave about one core idle.
+/// No other tests run next to the cluster tests, whose pods would leave them too little CPU. The
+/// process tests, the parity scenarios and the first cluster tests leave time for the background.
 const WITH_CLUSTER: Stage = Stage {
-    foreground: &[checks::PARITY, checks::CLUSTER],
+    foreground: &[
+        checks::UNIT,
+        checks::API_SERVER,
+        checks::PARITY,
+        checks::CLUSTER,
+    ],
     background: &[checks::LINTS, checks::BUILD_DAPR_SUITES],
 };
 const DAPR_SUITES: Stage = Stage {
@@ -94,9 +95,9 @@ impl Test {
             Self { quick: true, .. } => &[QUICK],
             Self {
                 no_cluster: true, ..
-            } => &[BUILD, LINTS, WITHOUT_CLUSTER],
-            Self { long: true, .. } => &[BUILD, WITHOUT_CLUSTER, WITH_CLUSTER, DAPR_SUITES, LONG],
-            _ => &[BUILD, WITHOUT_CLUSTER, WITH_CLUSTER, DAPR_SUITES],
+            } => &[BUILD, WITHOUT_CLUSTER],
+            Self { long: true, .. } => &[BUILD, WITH_CLUSTER, DAPR_SUITES, LONG],
+            _ => &[BUILD, WITH_CLUSTER, DAPR_SUITES],
         }
     }
 
