@@ -82,7 +82,7 @@ impl Cluster {
             progress.note("the local cluster is already running");
             return Ok(());
         }
-        stop(progress)?;
+        stop(&self.folder(), progress)?;
         needs::check_network()?;
         let mut started = Started {
             folder: self.folder(),
@@ -106,7 +106,7 @@ impl Cluster {
         let _lock = Lock::start_or_stop()?;
         let started = self.started()?;
         let tools = Tools::ensure(self.paths.checkout.root(), &[Group::Kubernetes], progress)?;
-        stop(progress)?;
+        stop(&self.folder(), progress)?;
         started.write()?;
         let pki = Pki::of(&self.paths);
         self.start(started.nodes, &pki, &tools, progress)
@@ -119,7 +119,7 @@ impl Cluster {
     /// Fails if a process does not exit.
     pub fn down(&self, progress: Progress) -> Result<()> {
         let _lock = Lock::start_or_stop()?;
-        stop(progress)
+        stop(&self.folder(), progress)
     }
 
     /// Returns the status of the cluster's processes and nodes.
@@ -265,14 +265,16 @@ fn await_ready(kubectl: &Kubectl, object: &[&str], condition: &str) -> Result<()
 }
 
 /// Stops the cluster, shutting down each component before the components that it depends on.
-fn stop(progress: Progress) -> Result<()> {
+/// Also unmounts everything in the state directory `folder`, even if no cluster is on record.
+fn stop(folder: &Path, progress: Progress) -> Result<()> {
     let started = Started::read();
-    if started.is_none() && daemons::records().is_empty() {
-        return Ok(());
+    if started.is_some() || !daemons::records().is_empty() {
+        progress.step("stop the running cluster", || {
+            stop_components(started.as_ref())
+        })?;
     }
-    progress.step("stop the running cluster", || {
-        stop_components(started.as_ref())
-    })
+    sweep::unmount_below(&[folder]);
+    Ok(())
 }
 
 fn stop_components(started: Option<&Started>) -> Result<()> {

@@ -14,11 +14,14 @@ pub(crate) fn unmount_below(folders: &[&Path]) {
 }
 
 /// Returns the mount points under `folders`, from field 5 of each mountinfo line (proc(5)).
+/// That field has no symbolic links, and it has an octal escape for each space.
 fn mount_points(table: &str, folders: &[&Path]) -> Vec<PathBuf> {
+    let resolve = |folder: &&Path| folder.canonicalize().unwrap_or_else(|_| folder.into());
+    let folders: Vec<PathBuf> = folders.iter().map(resolve).collect();
     let points = table
         .lines()
         .filter_map(|line| line.split(' ').nth(4))
-        .map(PathBuf::from);
+        .map(|point| PathBuf::from(point.replace(r"\040", " ")));
     points
         .filter(|point| folders.iter().any(|folder| point.starts_with(folder)))
         .collect()
@@ -58,5 +61,16 @@ mod tests {
                      3 1 0:3 / /run/trilby-cluster-other rw - tmpfs x rw\n";
         let found = mount_points(table, &[Path::new("/run/trilby-cluster")]);
         assert_eq!(found, [PathBuf::from("/run/trilby-cluster/a")]);
+    }
+
+    #[test]
+    fn finds_mounts_behind_a_symbolic_link_and_with_spaces() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap();
+        let link = root.join("link");
+        fs::create_dir(root.join("my cache")).unwrap();
+        std::os::unix::fs::symlink("my cache", &link).unwrap();
+        let table = format!(r"2 1 0:2 / {}/my\040cache/a rw - tmpfs x", root.display());
+        assert_eq!(mount_points(&table, &[&link]), [root.join("my cache/a")]);
     }
 }
