@@ -163,8 +163,8 @@ impl Environment<'_> {
                 println!("  FAILED  {title:<38}  {error:#}");
             }
         };
-        let slow = SLOW_STEPS.into_iter().filter(|_| self.all);
-        for (title, step) in STEPS.into_iter().chain(slow) {
+        let slow: &[_] = if self.all { &SLOW_STEPS } else { &[] };
+        for (title, step) in STEPS.iter().chain(slow) {
             report(title, step(&apps));
         }
         // The demo builds the CLI only for the local cluster. On other clusters, an upgraded

@@ -13,8 +13,10 @@ pub(crate) fn print(workspace: &Path, since: SystemTime) {
         .flatten()
         .filter_map(|entry| {
             let file = entry.path().join("junit.xml");
-            let is_recent = file.metadata().ok()?.modified().ok()? >= since;
-            fs::read_to_string(file).ok().filter(|_| is_recent)
+            if file.metadata().ok()?.modified().ok()? < since {
+                return None;
+            }
+            fs::read_to_string(file).ok()
         });
     let slowest = slowest(&reports.collect::<String>());
     if !slowest.is_empty() {

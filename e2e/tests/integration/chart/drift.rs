@@ -93,10 +93,12 @@ fn wait_for_maintained_fields(api: &ApiServer) -> Vec<Value> {
         let live: Value = serde_json::from_str(&live)?;
         let live = live["items"].as_array().unwrap();
         let is_served_here = |object: &Value| object.pointer(IGNORED) == Some(&json!(NAMESPACE));
+        if !live.iter().any(is_served_here) {
+            return Ok(None);
+        }
         let fields = live.iter().zip(MAINTAINED);
         let fields = fields.map(|(object, (_, field))| object.pointer(field).cloned());
-        let fields: Option<Vec<_>> = fields.collect();
-        Ok(fields.filter(|_| live.iter().any(is_served_here)))
+        Ok(fields.collect())
     };
     until("the services have written their fields", DEADLINE, written).unwrap()
 }

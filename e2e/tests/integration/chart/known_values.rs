@@ -52,8 +52,11 @@ pub(crate) fn resolved<'a>(root: &'a Value, schema: &'a Value) -> &'a Value {
 /// Returns the keys of a section, or `None` if `schema` describes a single value or a map with
 /// arbitrary keys.
 pub(crate) fn section(schema: &Value) -> Option<&Map<String, Value>> {
-    let keys = schema["properties"].as_object();
-    keys.filter(|_| schema["additionalProperties"].is_null())
+    if schema["additionalProperties"].is_null() {
+        schema["properties"].as_object()
+    } else {
+        None
+    }
 }
 
 /// Returns a map for a section, and `[type, fallback for null]` for a single value.

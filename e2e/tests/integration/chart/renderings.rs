@@ -113,7 +113,10 @@ pub(crate) fn templates(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap();
     let entries = entries.map(|entry| entry.unwrap().path());
     let (folders, files): (Vec<_>, Vec<_>) = entries.partition(|path| path.is_dir());
-    let here = files.into_iter().filter(|_| folder.ends_with("templates"));
-    here.chain(folders.iter().flat_map(|folder| templates(folder)))
-        .collect()
+    let nested = folders.iter().flat_map(|folder| templates(folder));
+    if folder.ends_with("templates") {
+        files.into_iter().chain(nested).collect()
+    } else {
+        nested.collect()
+    }
 }

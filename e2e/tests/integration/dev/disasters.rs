@@ -26,7 +26,8 @@ fn later() -> Value {
 fn wait_for_refusal(host: &Host) -> String {
     let refused = || {
         let error = host.manage_jobs("vm1/data", &["recover"]).unwrap_err();
-        Ok(Some(format!("{error:#}")).filter(|refusal| refusal.contains(ACCEPT)))
+        let refusal = format!("{error:#}");
+        Ok(refusal.contains(ACCEPT).then_some(refusal))
     };
     until("the empty hosts respond", DEADLINE, refused).unwrap()
 }

@@ -24,7 +24,10 @@ fn hosting(types: impl IntoIterator<Item = String>) -> Request {
 }
 
 fn wait_for_response(client: &Client, request: &Request, text: &str) -> String {
-    let has_text = || Ok(Some(client.send(request)).filter(|response| response.contains(text)));
+    let has_text = || {
+        let response = client.send(request);
+        Ok(response.contains(text).then_some(response))
+    };
     until(&format!("the response has {text}"), TIMEOUT, has_text).unwrap()
 }
 

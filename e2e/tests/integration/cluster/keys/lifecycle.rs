@@ -58,7 +58,7 @@ fn metadata(apps: &Apps<'_>, key: &Client) -> Option<String> {
         ..key.clone()
     };
     let response = client.send(&Request::get("/v1.0/metadata"));
-    Some(response).filter(|response| response.contains("application/json"))
+    response.contains("application/json").then_some(response)
 }
 
 fn assert_restricted(apps: &Apps<'_>, key: &Client) {

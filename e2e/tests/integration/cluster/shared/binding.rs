@@ -68,7 +68,8 @@ fn rejects_shared_instance_with_app_id_of_a_sidecar() {
     with_apps(|_, apps| {
         apps.kube.apply(&shared_copy(apps)).unwrap();
         let reported = || {
-            Ok(Some(describe_namespace(apps)).filter(|text| text.contains("SidecarWithSameAppId")))
+            let text = describe_namespace(apps);
+            Ok(text.contains("SidecarWithSameAppId").then_some(()))
         };
         until("an Event reports the conflicting app ID", TIMEOUT, reported)
             .unwrap_or_else(|error| panic!("{error:#}\n{}", describe_namespace(apps)));

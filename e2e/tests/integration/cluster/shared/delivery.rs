@@ -49,7 +49,10 @@ fn no_event_is_lost_during_rolling_restarts_of_app_and_instance() {
             batches
         });
         let expected = usize::try_from(batches * RATE * BATCH_SECONDS).unwrap();
-        let all = || Ok(Some(ledger(apps)).filter(|counts| counts.len() == expected));
+        let all = || {
+            let counts = ledger(apps);
+            Ok((counts.len() == expected).then_some(counts))
+        };
         let counts = until("all events have arrived", TIMEOUT, all)
             .unwrap_or_else(|error| panic!("{error:#}: {} of {expected}", ledger(apps).len()));
         let twice = counts.values().filter(|count| **count > 1).count();
@@ -155,7 +158,10 @@ fn event_for_app_scaled_to_zero_is_held_and_delivered_once() {
         assert!(ledger(apps).is_empty());
         app.scale(apps, 1).unwrap();
         rolled_out(apps, "deployment/sleeper").unwrap();
-        let arrived = || Ok(Some(ledger(apps)).filter(|counts| !counts.is_empty()));
+        let arrived = || {
+            let counts = ledger(apps);
+            Ok((!counts.is_empty()).then_some(counts))
+        };
         let counts = until("the event arrives", TIMEOUT, arrived).unwrap();
         assert_eq!(counts, BTreeMap::from([(5, 1)]));
         thread::sleep(Duration::from_secs(8));

@@ -37,7 +37,7 @@ fn cron_binding_ticks_once_with_two_instances_and_after_failover() {
         let settled = ticks(apps).len();
         let args = ["delete", "pod", &old_leader, "--wait=false"];
         apps.kube.run(&args).unwrap();
-        let another = || Ok(Some(leader(apps)).filter(|now| *now != old_leader));
+        let another = || Ok((leader(apps) != old_leader).then_some(()));
         until("another instance becomes the leader", TIMEOUT, another).unwrap();
         thread::sleep(OBSERVATION_PERIOD);
         let (twice, missed) = count_duplicates_and_gaps(&ticks(apps), settled);
