@@ -167,7 +167,8 @@ impl Kube {
         output(&mut self.kubectl(args))
     }
 
-    /// Runs kubectl with `--output=json` and returns the parsed object or list.
+    /// Runs kubectl with `--output=json` and returns the parsed object or list. To poll, use
+    /// [`Kube::get`], which starts no process.
     ///
     /// # Errors
     /// Fails if kubectl fails or its output is not valid JSON.
@@ -175,6 +176,27 @@ impl Kube {
         Ok(serde_json::from_str(
             &self.run(&[args, &["--output=json"]].concat())?,
         )?)
+    }
+
+    /// Reads an object or a list in the namespace. `api_version` is as in a manifest, such as `v1` or
+    /// `batch/v1`. `path` is the rest of the URL, such as `jobs/tick` or `jobs?labelSelector=a=b`.
+    ///
+    /// # Errors
+    /// Fails if the object does not exist, or if the request to the API server fails.
+    pub fn get(&self, api_version: &str, path: &str) -> Result<Value> {
+        let root = if api_version == "v1" { "api" } else { "apis" };
+        let namespace = &self.namespace;
+        let path = format!("/{root}/{api_version}/namespaces/{namespace}/{path}");
+        Ok(serde_json::from_str(&self.request(&path, None)?)?)
+    }
+
+    /// Returns the Events that match a field selector, such as `reason=Killing`.
+    ///
+    /// # Errors
+    /// Fails if the request to the API server fails.
+    pub fn events(&self, selector: &str) -> Result<Vec<Value>> {
+        let events = self.get("v1", &format!("events?fieldSelector={selector}"))?;
+        Ok(events["items"].as_array().cloned().unwrap_or_default())
     }
 
     /// Returns the pods of one control plane service. `label` is the value of the pods' `app`
@@ -191,9 +213,7 @@ impl Kube {
     /// # Errors
     /// Fails if the request to the API server fails.
     pub fn pods(&self, selector: &str) -> Result<Vec<Value>> {
-        let namespace = &self.namespace;
-        let path = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={selector}");
-        let pods: Value = serde_json::from_str(&self.request(&path, None)?)?;
+        let pods = self.get("v1", &format!("pods?labelSelector={selector}"))?;
         Ok(pods["items"].as_array().cloned().unwrap_or_default())
     }
 

@@ -48,9 +48,8 @@ fn pods_without_a_job_use_their_sidecar_and_complete() {
 
 /// Waits until a Job finishes, and returns `Complete` or `Failed`.
 fn wait_for_result(apps: &Apps<'_>, job: &str) -> String {
-    let args = ["get", "job", job];
     let outcome = || {
-        let job = apps.kube.json(&args)?;
+        let job = apps.kube.get("batch/v1", &format!("jobs/{job}"))?;
         let conditions = job["status"]["conditions"].as_array().cloned();
         let last = |condition: &Value| {
             let kind = condition["type"].as_str().unwrap_or_default();
@@ -75,8 +74,7 @@ fn app_log(apps: &Apps<'_>, job: &str) -> String {
 }
 
 fn job_of_cron_job(apps: &Apps<'_>) -> Option<String> {
-    let args = ["get", "jobs"];
-    let jobs = apps.kube.json(&args).unwrap();
+    let jobs = apps.kube.get("batch/v1", "jobs").unwrap();
     let mut names = jobs["items"]
         .as_array()
         .into_iter()

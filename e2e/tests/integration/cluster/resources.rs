@@ -156,8 +156,7 @@ impl Sidecar<'_> {
     /// Returns the time at which the pod last became ready, or `None` if it is not ready.
     fn ready_since(&self) -> Option<String> {
         let pod = pod(self.apps.kube, "hot").unwrap();
-        let args = ["get", "pod", &pod];
-        let pod = self.apps.kube.json(&args).unwrap();
+        let pod = self.apps.kube.get("v1", &format!("pods/{pod}")).unwrap();
         let conditions = pod["status"]["conditions"].as_array().unwrap();
         let ready =
             |condition: &&Value| condition["type"] == "Ready" && condition["status"] == "True";

@@ -93,12 +93,10 @@ fn rotate(apps: &Apps<'_>) {
 /// Returns how many times the `RootActivated` Event occurred. The total includes repeats that
 /// Kubernetes has merged into one Event series.
 fn activated(apps: &Apps<'_>) -> u64 {
-    let events = apps.kube.control_plane().json(&["get", "events"]).unwrap();
-    let events = events["items"].as_array().cloned().unwrap_or_default();
-    let activations = events
-        .iter()
-        .filter(|event| event["reason"] == "RootActivated");
+    let kube = apps.kube.control_plane();
+    let activations = kube.events("reason=RootActivated").unwrap();
     activations
+        .iter()
         .map(|event| event["series"]["count"].as_u64().unwrap_or(1))
         .sum()
 }
@@ -124,9 +122,8 @@ fn renew_control_plane(install: &Install<'_>) {
 
 /// Returns the total restart count of the apps' containers.
 pub(crate) fn restarts(apps: &Apps<'_>) -> u64 {
-    let pods = apps.kube.json(&["get", "pods"]).unwrap();
+    let pods = apps.kube.pods("").unwrap();
     let statuses = |pod: &Value| pod["status"]["containerStatuses"].as_array().cloned();
-    let pods = pods["items"].as_array().cloned().unwrap_or_default();
     let containers = pods.iter().filter_map(statuses).flatten();
     containers
         .filter_map(|container| container["restartCount"].as_u64())

@@ -71,8 +71,8 @@ fn wipe_volume(install: &Install<'_>) {
 }
 
 fn is_ready(install: &Install<'_>, pod: &str) -> bool {
-    let args = ["get", "pod", pod];
-    let pod = install.kube.control_plane().json(&args).unwrap_or_default();
+    let kube = install.kube.control_plane();
+    let pod = kube.get("v1", &format!("pods/{pod}")).unwrap_or_default();
     pod["status"]["containerStatuses"][0]["ready"] == true
 }
 

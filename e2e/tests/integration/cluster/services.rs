@@ -61,13 +61,16 @@ fn rejected_service_is_reported_on_the_workload() {
             "shop",
             &json!({"matchLabels": {"app": "blue"}}),
         );
-        let selector = "--field-selector=reason=ServiceRejected,involvedObject.name=blue";
+        let selector = "reason=ServiceRejected,involvedObject.name=blue";
         until(
             "the Event has the API server's reason",
             DISCOVERY_TIMEOUT,
             || {
-                let events = kube.run(&["get", "events", selector])?;
-                Ok(events.contains("exceeded quota").then_some(()))
+                let has_reason = |event: &Value| {
+                    let message = event["message"].as_str().unwrap_or_default();
+                    message.contains("exceeded quota")
+                };
+                Ok(kube.events(selector)?.into_iter().find(has_reason))
             },
         )
         .unwrap();
@@ -124,11 +127,11 @@ fn deploy(kube: &Kube, kind: &str, name: &str, app_id: &str, selector: &Value) {
 
 /// Waits until the ready endpoints of an app's Service belong to exactly these workloads.
 fn wait_for_endpoints(kube: &Kube, app_id: &str, workloads: &[&str]) {
-    let selector = format!("--selector=kubernetes.io/service-name={app_id}-dapr");
+    let path = format!("endpointslices?labelSelector=kubernetes.io/service-name={app_id}-dapr");
     let expected: BTreeSet<&str> = workloads.iter().copied().collect();
     let condition = format!("{app_id}-dapr reaches {workloads:?}");
     until(&condition, DISCOVERY_TIMEOUT, || {
-        let slices = kube.json(&["get", "endpointslices", &selector])?;
+        let slices = kube.get("discovery.k8s.io/v1", &path)?;
         let slices = slices["items"].as_array().into_iter().flatten();
         let reached: BTreeSet<&str> = slices
             .filter_map(|slice| slice["endpoints"].as_array())

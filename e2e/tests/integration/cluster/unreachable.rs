@@ -52,14 +52,11 @@ fn wait_for_ready_sidecars(apps: &Apps<'_>, expected: usize) {
 }
 
 fn wait_for_event(apps: &Apps<'_>, reason: &str) {
-    let kind = "--field-selector=involvedObject.kind=Component";
+    let selector = format!("involvedObject.kind=Component,reason={reason}");
     until(
         &format!("the Component has the Event {reason}"),
         Duration::from_mins(2),
-        || {
-            let events = apps.kube.run(&["get", "events", kind])?;
-            Ok(events.contains(reason).then_some(()))
-        },
+        || Ok(apps.kube.events(&selector)?.pop()),
     )
     .unwrap();
 }

@@ -94,8 +94,8 @@ fn count_duplicates_and_gaps(ticks: &BTreeMap<u64, usize>, from: usize) -> (usiz
 
 /// Returns the name of the pod that holds the Lease.
 fn leader(apps: &Apps<'_>) -> String {
-    let args = ["get", "lease", "clock-shared"];
-    let lease = apps.kube.json(&args).unwrap();
+    let path = "leases/clock-shared";
+    let lease = apps.kube.get("coordination.k8s.io/v1", path).unwrap();
     let holder = lease["spec"]["holderIdentity"].as_str().unwrap_or_default();
     holder
         .rsplit_once('_')

@@ -43,9 +43,8 @@ fn shutdown_request_from_a_job_does_not_stop_the_instance() {
 }
 
 fn completed(apps: &Apps<'_>, job: &str) {
-    let args = ["get", "job", job];
     let complete = || {
-        let job = apps.kube.json(&args)?;
+        let job = apps.kube.get("batch/v1", &format!("jobs/{job}"))?;
         Ok((job["status"]["succeeded"] == 1).then_some(()))
     };
     until(
