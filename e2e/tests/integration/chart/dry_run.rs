@@ -1,6 +1,6 @@
 //! Checks that a real API server accepts the rendered charts.
 
-use std::{fs, path::PathBuf};
+use std::{collections::HashSet, fs, path::PathBuf};
 
 use trilby_test_tools::ApiServer;
 
@@ -29,7 +29,9 @@ fn api_server_accepts_every_values_file() {
             .unwrap();
     }
     api.await_crds().unwrap();
-    api.dry_run("default", &render(&[]).unwrap()).unwrap();
+    let mut submitted = HashSet::new();
+    let default = new_documents(&render(&[]).unwrap(), &mut submitted);
+    api.dry_run("default", &default).unwrap();
     let values_files = files("charts/tests/accepted");
     assert!(
         values_files.len() >= MIN_VALUES_FILES,
@@ -37,10 +39,13 @@ fn api_server_accepts_every_values_file() {
         values_files.len()
     );
     for values in values_files {
-        let manifest = render_file(&values).unwrap();
+        let manifest = new_documents(&render_file(&values).unwrap(), &mut submitted);
+        if manifest.is_empty() {
+            continue;
+        }
         let applied = api.dry_run("rendered", &manifest);
         let applied = applied.unwrap_or_else(|error| panic!("{}: {error:#}", values.display()));
-        println!("{}: {} objects", values.display(), applied.lines().count());
+        println!("{}: {} new objects", values.display(), applied.lines().count());
     }
     let values = [
         "login.tlsSecret=tls",
@@ -49,6 +54,14 @@ fn api_server_accepts_every_values_file() {
     ];
     let dashboard = dashboard::render(&values).unwrap();
     api.dry_run("dashboard", &dashboard).unwrap();
+}
+
+/// Returns the documents of a manifest that are not in `submitted`, and adds them to it. A dry run
+/// stores nothing, so submitting the same text again would have the same result.
+fn new_documents(manifest: &str, submitted: &mut HashSet<String>) -> String {
+    let mut documents: Vec<&str> = manifest.split("\n---\n").collect();
+    documents.retain(|document| submitted.insert((*document).to_owned()));
+    documents.join("\n---\n")
 }
 
 /// Returns the sorted paths of the entries in a folder of the workspace.
