@@ -186,6 +186,14 @@ impl Api {
     ) -> Result<(), Failure> {
         let composed = name::compose(metadata, &request.name).map_err(unknown)?;
         let requested = request.job.ok_or_else(|| unknown("job is required"))?;
+        tracing::debug!(
+            job = composed,
+            due_time = requested.due_time,
+            schedule = requested.schedule,
+            repeats = requested.repeats,
+            ttl = requested.ttl,
+            "received job"
+        );
         let now = Timestamp::now();
         let job =
             record::Job::new(spec(requested, metadata)?, now, rand::random()).map_err(unknown)?;
@@ -199,6 +207,7 @@ impl Api {
         } else if !self.create(&composed, record, priority).await? {
             return Err(Status::already_exists(format!("job already exists: '{composed}'")).into());
         }
+        tracing::debug!(job = composed, overwrite = request.overwrite, "stored job");
         self.watcher.metrics.written(&metadata.namespace, size);
         Ok(())
     }
@@ -268,7 +277,8 @@ impl Api {
         name::validate_prefix(prefix).map_err(unknown)?;
         self.unless_isolated(async {
             let _permit = self.budgets.delete_all(namespace).await?;
-            self.store.delete_prefix(prefix, None).await?;
+            let jobs = self.store.delete_prefix(prefix, None).await?;
+            tracing::debug!(prefix, jobs, "deleted jobs by prefix");
             Ok(())
         })
         .await?;
@@ -311,7 +321,7 @@ impl Scheduler for Api {
             ..
         } = request.get_ref();
         let target = metadata.as_ref().and_then(target);
-        let new_name = Some(&**name).filter(|_| !overwrite);
+        let new_name = (!overwrite).then_some(&**name);
         let metadata = self.authorize(&request, metadata.as_ref(), new_name)?;
         let stored = self
             .within_budget(self.schedule(request.into_inner(), &metadata))
@@ -338,6 +348,7 @@ impl Scheduler for Api {
             Ok(self.store.delete(&composed).await?)
         })
         .await?;
+        tracing::debug!(job = composed, "deleted job");
         self.watcher.metrics.deleted(target);
         Ok(Response::new(DeleteJobResponse {}))
     }

@@ -1,84 +1,42 @@
 //! The task that owns the in-memory jobs and the sidecar streams. The task passes events to the
 //! state machine in `trilby-scheduler-core` and executes the resulting commands.
 
+mod handle;
 pub(crate) mod listing;
+mod log;
 mod mailbox;
 
 use std::{
-    collections::{HashMap, HashSet},
-    convert::Infallible,
-    mem::ManuallyDrop,
-    sync::{
-        Arc,
-        atomic::{AtomicI64, AtomicU64, Ordering},
-    },
-    time::Duration,
+    collections::HashMap, convert::Infallible, mem::ManuallyDrop, sync::Arc, time::Duration,
 };
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use tokio::{
-    sync::{
-        OwnedSemaphorePermit, Semaphore,
-        mpsc::{self, UnboundedReceiver, UnboundedSender},
-        oneshot,
-    },
+    sync::mpsc::{self, UnboundedReceiver, UnboundedSender},
     time::{Instant, sleep},
 };
+use tracing::Level;
 use trilby_k8s::PodEvents;
-use trilby_model::{
-    NamespacedName,
-    job_list::{JobList, JobSearch},
-};
+use trilby_model::NamespacedName;
 use trilby_runtime::{chain, now};
 use trilby_scheduler_core::{
-    Command, Event, LeaderEvent, Outcome, Ownership, Scheduler, StreamId, Subscription, Trigger,
-    Write, backlog::Share, engine::Delivery, horizon::Read, streams::SubscriptionError,
+    Command, Event, LeaderEvent, Outcome, Ownership, Scheduler, StreamId, Write, backlog::Share,
+    horizon::Read,
 };
 
-use self::mailbox::{Delivered, Mailbox};
+pub(crate) use self::handle::{DispatcherHandle, JobStream};
+use self::{
+    handle::Message,
+    mailbox::{Delivered, Mailbox},
+};
 use crate::{events, metrics::Metrics};
 
-/// Maximum number of unhandled events per event source.
-const MAX_UNHANDLED: usize = 1024;
 /// Maximum number of messages to handle before checking for due jobs again.
 const BATCH_SIZE: usize = 256;
 /// Base interval at which jobs are counted and obsolete deliveries are swept. It grows by
 /// [`COUNT_INTERVAL_PER_JOB`] for each job, so that counting takes about 0.1% of the time.
 const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 const COUNT_INTERVAL_PER_JOB: Duration = Duration::from_micros(200);
-
-/// A handle for sending events to the dispatcher. A handle and its clones form one event source.
-/// Sending waits while that source has too many unhandled events.
-#[derive(Clone, Debug)]
-pub(crate) struct DispatcherHandle {
-    messages: UnboundedSender<Message>,
-    room: Arc<Semaphore>,
-    streams: Arc<AtomicU64>,
-    /// Expiry time of this replica's lease, in Unix milliseconds.
-    leased_until: Arc<AtomicI64>,
-}
-
-#[derive(Debug)]
-enum Message {
-    Event(Event, Option<OwnedSemaphorePermit>),
-    Open(StreamId, Subscription, Arc<Mailbox>),
-    Elected(UnboundedSender<Read>),
-    Consumers(oneshot::Sender<HashSet<String>>),
-    List(JobSearch, oneshot::Sender<JobList>),
-    Backlog(
-        NamespacedName,
-        oneshot::Sender<Option<Share>>,
-        OwnedSemaphorePermit,
-    ),
-}
-
-/// A stream of due jobs for one sidecar. Dropping it closes the stream.
-#[derive(Debug)]
-pub(crate) struct JobStream {
-    id: StreamId,
-    dispatcher: DispatcherHandle,
-    deliveries: Arc<Mailbox>,
-}
 
 /// The task that tracks jobs and streams and delivers each job when it is due.
 #[derive(Debug)]
@@ -96,132 +54,6 @@ pub(crate) struct Dispatcher {
     pod_events: PodEvents,
 }
 
-// === impl DispatcherHandle ===
-
-impl DispatcherHandle {
-    /// Returns a new event source with its own limit on unhandled events.
-    #[must_use]
-    pub(crate) fn source(&self) -> Self {
-        let room = Arc::new(Semaphore::new(MAX_UNHANDLED));
-        Self {
-            room,
-            ..self.clone()
-        }
-    }
-
-    /// Sends an event. Waits first if this source has too many unhandled events.
-    pub(crate) async fn send(&self, event: impl Into<Event>) {
-        let room = Arc::clone(&self.room).acquire_owned().await;
-        let _ = self.messages.send(Message::Event(event.into(), room.ok()));
-    }
-
-    /// Sends an event immediately, ignoring the limit on unhandled events.
-    pub(crate) fn send_now(&self, event: impl Into<Event>) {
-        // Sending fails only if the dispatcher has stopped, so the process is about to exit.
-        let _ = self.messages.send(Message::Event(event.into(), None));
-    }
-
-    /// Reports that the replica may fire jobs until this time.
-    pub(crate) fn leased(&self, until: Timestamp) {
-        self.leased_until
-            .store(until.as_millisecond(), Ordering::Relaxed);
-        self.send_now(Event::Leased { until });
-    }
-
-    /// Reports that this replica has become the only leader. Returns the reads that the store must
-    /// answer until it sends [`LeaderEvent::Resigned`].
-    pub(crate) fn elected(&self) -> UnboundedReceiver<Read> {
-        let (sender, reads) = mpsc::unbounded_channel();
-        let _ = self.messages.send(Message::Elected(sender));
-        reads
-    }
-
-    /// Returns the name prefix of each app and actor type whose jobs a stream accepts.
-    pub(crate) async fn consumers(&self) -> HashSet<String> {
-        let (sender, consumers) = oneshot::channel();
-        let _ = self.messages.send(Message::Consumers(sender));
-        consumers.await.unwrap_or_default()
-    }
-
-    /// Returns the jobs that match `search`, or `None` if the process is about to exit.
-    pub(crate) async fn list(&self, search: JobSearch) -> Option<JobList> {
-        let (sender, list) = oneshot::channel();
-        let _ = self.messages.send(Message::List(search, sender));
-        list.await.ok()
-    }
-
-    /// Returns this replica's share of an app's backlog, or `None` if the count could be too low.
-    /// Waits first if this source has too many unhandled events.
-    pub(crate) async fn backlog(&self, app: NamespacedName) -> Option<Share> {
-        let room = Arc::clone(&self.room).acquire_owned().await.ok()?;
-        let (sender, share) = oneshot::channel();
-        let _ = self.messages.send(Message::Backlog(app, sender, room));
-        share.await.ok()?
-    }
-
-    /// Opens a stream of the due jobs that match a subscription.
-    pub(crate) fn open(&self, subscription: Subscription) -> JobStream {
-        let id = StreamId(self.streams.fetch_add(1, Ordering::Relaxed));
-        let deliveries = Arc::<Mailbox>::default();
-        let _ = self
-            .messages
-            .send(Message::Open(id, subscription, Arc::clone(&deliveries)));
-        JobStream {
-            id,
-            dispatcher: self.source(),
-            deliveries,
-        }
-    }
-}
-
-// === impl JobStream ===
-
-impl JobStream {
-    /// Returns the next due job and its delivery ID. This method is cancel safe.
-    ///
-    /// # Errors
-    /// Returns an error if the dispatcher rejects the subscription.
-    pub(crate) async fn next(&self) -> Result<(u64, Trigger), SubscriptionError> {
-        self.deliveries.pop().await
-    }
-
-    /// Returns the message for a job from [`Self::next`]. Call this only when the message can be
-    /// sent.
-    ///
-    /// Returns `None` and completes the delivery if the job has been deleted or overwritten in the
-    /// meantime, or if another replica may now own it.
-    pub(crate) fn claim(&self, id: u64, trigger: &Trigger) -> Option<Delivery> {
-        let leased_until = self.dispatcher.leased_until.load(Ordering::Relaxed);
-        let is_leased = now().as_millisecond() < leased_until;
-        let delivery = is_leased.then(|| trigger.delivery()).flatten();
-        if delivery.is_none() {
-            self.dispatcher.send_now(Event::Acknowledged {
-                stream: self.id,
-                id,
-                outcome: Outcome::Undeliverable,
-            });
-        }
-        delivery
-    }
-
-    /// Reports the outcome of a delivery to the dispatcher.
-    pub(crate) async fn acknowledge(&self, id: u64, outcome: Outcome) {
-        let stream = self.id;
-        let event = Event::Acknowledged {
-            stream,
-            id,
-            outcome,
-        };
-        self.dispatcher.send(event).await;
-    }
-}
-
-impl Drop for JobStream {
-    fn drop(&mut self) {
-        self.dispatcher.send_now(Event::Closed { stream: self.id });
-    }
-}
-
 // === impl Dispatcher ===
 
 impl Dispatcher {
@@ -235,14 +67,12 @@ impl Dispatcher {
     ) -> (Self, DispatcherHandle, UnboundedReceiver<Write>) {
         let (sender, messages) = mpsc::unbounded_channel();
         let (writes, written) = mpsc::unbounded_channel();
-        let handle = DispatcherHandle {
-            messages: sender,
-            room: Arc::new(Semaphore::new(MAX_UNHANDLED)),
-            streams: Arc::default(),
-            leased_until: Arc::default(),
-        };
+        let mut scheduler = Scheduler::new(ownership, reminder_retry_time);
+        if tracing::enabled!(Level::DEBUG) {
+            scheduler.explain();
+        }
         let dispatcher = Self {
-            scheduler: ManuallyDrop::new(Scheduler::new(ownership, reminder_retry_time)),
+            scheduler: ManuallyDrop::new(scheduler),
             messages,
             streams: HashMap::new(),
             writes,
@@ -251,7 +81,7 @@ impl Dispatcher {
             metrics,
             pod_events,
         };
-        (dispatcher, handle, written)
+        (dispatcher, DispatcherHandle::new(sender), written)
     }
 
     /// Returns a dispatcher whose writes are discarded, and its handle.
@@ -270,6 +100,7 @@ impl Dispatcher {
     pub(crate) async fn run(mut self) -> Infallible {
         let mut batch = Vec::with_capacity(BATCH_SIZE);
         let mut next_count = Instant::now();
+        let mut obstacles = log::Obstacles::default();
         loop {
             let wait = self.scheduler.wait(now());
             tokio::select! {
@@ -280,7 +111,9 @@ impl Dispatcher {
             for message in batch.drain(..) {
                 self.handle(message);
             }
-            let commands = self.scheduler.fire_due(now());
+            let time = now();
+            obstacles.observe(self.scheduler.obstacle(time));
+            let commands = self.scheduler.fire_due(time);
             self.execute(commands);
             if next_count <= Instant::now() {
                 self.sweep();
@@ -392,6 +225,7 @@ impl Dispatcher {
                     latency,
                 } => self.metrics.delivery(target, outcome, latency),
                 Command::Gate(gate) => self.metrics.gate(gate),
+                Command::Explain(explanation) => log::decision(&explanation),
             }
         }
     }

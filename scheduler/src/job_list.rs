@@ -63,6 +63,9 @@ async fn respond(State(lists): State<Lists>, uri: Uri) -> Result<Json<JobList>, 
         *next = Instant::now() + (started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE);
         list
     };
-    let list = timeout(TIMEOUT, list).await.ok().flatten();
+    let list = timeout(TIMEOUT, list).await.unwrap_or_else(|_| {
+        tracing::debug!("timed out listing jobs");
+        None
+    });
     list.map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE)
 }

@@ -7,6 +7,7 @@ use tonic::{Status, transport::Channel};
 use trilby_identity::{Identity, TrustAnchors, channel, tls};
 use trilby_identity_core::SpiffeId;
 use trilby_net::Peer;
+use trilby_runtime::chain;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -39,7 +40,14 @@ pub(crate) async fn connect_to_replica(
         },
     );
     let channel = channel(address, tls.transpose()?, CONNECT_TIMEOUT).await;
-    channel.map_err(|_| Status::unavailable(format!("failed to connect to {address}")))
+    channel.map_err(|error| {
+        tracing::debug!(
+            address,
+            error = chain(&error),
+            "failed to connect to a replica"
+        );
+        Status::unavailable(format!("failed to connect to {address}"))
+    })
 }
 
 // === impl Security ===

@@ -2,6 +2,7 @@
 
 use std::{
     cmp::Reverse,
+    fmt::Display,
     fs::{self, File},
     io,
     path::{Path, PathBuf},
@@ -114,13 +115,16 @@ impl Archive {
     }
 
     fn describe(&self, path: &Path) -> Option<ArchivedBackup> {
-        let file = File::open(path).ok()?;
-        let (time, jobs) = peek(&file).ok()?;
+        let skip = |error: &dyn Display| {
+            tracing::debug!(path = %path.display(), %error, "skipped a file that is not a readable backup");
+        };
+        let file = File::open(path).inspect_err(|error| skip(error)).ok()?;
+        let (time, jobs) = peek(&file).inspect_err(|error| skip(error)).ok()?;
         (path == self.path(time)).then_some(ArchivedBackup {
             name: path.file_name()?.to_str()?.to_owned(),
             time: time.as_second(),
             jobs,
-            bytes: file.metadata().ok()?.len(),
+            bytes: file.metadata().inspect_err(|error| skip(error)).ok()?.len(),
         })
     }
 }

@@ -137,10 +137,14 @@ impl Encoder {
     pub fn encode(&mut self, jobs: &[Job]) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         for job in jobs {
-            let length = Some(job.encoded_len()).filter(|size| (1..=MAX_JOB_BYTES).contains(size));
-            let length = length.and_then(|length| u32::try_from(length).ok());
-            let invalid = || io::Error::other(format!("job {:?} has an invalid size", job.name));
-            bytes.extend(length.ok_or_else(invalid)?.to_be_bytes());
+            let size = job.encoded_len();
+            let (1..=MAX_JOB_BYTES, Ok(length)) = (size, u32::try_from(size)) else {
+                return Err(io::Error::other(format!(
+                    "job {:?} has an invalid size",
+                    job.name
+                )));
+            };
+            bytes.extend(length.to_be_bytes());
             job.encode(&mut bytes)?;
             self.jobs += 1;
         }

@@ -71,7 +71,10 @@ impl CommitQueue {
     /// Returns when the next transaction is due, or `None` if the queue must first wait for another
     /// event.
     pub fn deadline(&self) -> Option<Duration> {
-        let due = self.due.filter(|_| self.in_flight < self.max_in_flight)?;
+        if self.in_flight >= self.max_in_flight {
+            return None;
+        }
+        let due = self.due?;
         Some(if self.writes.len() >= MAX_WRITES {
             Duration::ZERO
         } else if self.in_flight > 0 {

@@ -91,7 +91,12 @@ impl Candidate {
             _ => self.seen.insert((lease.clone(), now)).1,
         };
         let is_free = lease.token == self.token || now.saturating_sub(since) >= EXPIRY;
-        match lease.address.as_deref().filter(|_| !is_free) {
+        let holder = if is_free {
+            None
+        } else {
+            lease.address.as_deref()
+        };
+        match holder {
             None if now < self.yields_until => Decision::Wait,
             Some(_) if self.suspected.as_ref() == Some(lease) => Decision::StandIn,
             Some(address) if address != self.address => Decision::Follow(address),

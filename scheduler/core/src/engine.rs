@@ -43,7 +43,7 @@ use trilby_model::NamespacedName;
 use self::entry::Entry;
 pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger};
 pub(crate) use self::entry::{State, stored_metadata};
-pub use self::summary::{JobState, JobStatus, OVERDUE_AFTER, Summary};
+pub use self::summary::{JobState, JobStatus, OVERDUE_AFTER, Snapshot, Summary};
 pub use self::write::{Change, Version, Write};
 use crate::{
     backlog::{Backlogs, Share},
@@ -113,6 +113,11 @@ impl Engine {
     /// Stops firing jobs. Call this as soon as another replica might own this replica's jobs.
     pub fn stop(&mut self) {
         self.phase = Phase::Stopped;
+    }
+
+    /// Returns true if no job fires, because other replicas might own the jobs.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.phase == Phase::Stopped
     }
 
     /// Takes ownership of all jobs, and fires those that are in memory without a load.
@@ -216,18 +221,30 @@ impl Engine {
         self.jobs.get(name).map(|entry| (entry.state, entry.due))
     }
 
-    /// Removes a job that was deleted or evicted.
-    pub fn delete(&mut self, name: &str) {
-        if let Some((name, entry)) = self.jobs.remove_entry(name) {
-            match entry.state {
-                State::Queued => drop(self.queue.remove(&(entry.due, entry.version(&name)))),
-                State::Staged => {
-                    self.staged.remove(&name);
-                    self.backlogs.remove(&entry.app);
-                }
-                _ => {}
+    /// Returns the position of a job in its delivery cycle, if the job is in memory.
+    pub(crate) fn snapshot(&self, name: &str) -> Option<Snapshot> {
+        self.jobs.get(name).map(|entry| Snapshot::of(entry))
+    }
+
+    /// Returns the prefix of `name` that identifies the app or actor type, if the job is in memory.
+    pub(crate) fn consumer<'n>(&self, name: &'n str) -> Option<&'n str> {
+        self.jobs.get(name).map(|entry| entry.consumer(name))
+    }
+
+    /// Removes a job that was deleted or evicted. Returns true if the job was in memory.
+    pub fn delete(&mut self, name: &str) -> bool {
+        let Some((name, entry)) = self.jobs.remove_entry(name) else {
+            return false;
+        };
+        match entry.state {
+            State::Queued => drop(self.queue.remove(&(entry.due, entry.version(&name)))),
+            State::Staged => {
+                self.staged.remove(&name);
+                self.backlogs.remove(&entry.app);
             }
+            _ => {}
         }
+        true
     }
 
     /// Returns the next due job, if any, and marks it as in flight. Pass each trigger exactly once
@@ -245,8 +262,10 @@ impl Engine {
     /// Returns the time at which the next job is due, or `None` if the engine is stopped or no job
     /// is queued.
     pub fn deadline(&self) -> Option<Timestamp> {
-        let first = self.queue.first().filter(|_| self.phase != Phase::Stopped);
-        first.map(|(due, _)| *due)
+        if self.is_stopped() {
+            return None;
+        }
+        self.queue.first().map(|(due, _)| *due)
     }
 
     /// Returns true if a trigger from [`Engine::next_due`] may still be sent: the job has not
@@ -254,7 +273,13 @@ impl Engine {
     pub fn is_deliverable(&self, trigger: &Trigger) -> bool {
         let entry = self.jobs.get(&trigger.version.name);
         let entry = entry.filter(|entry| entry.generation == self.generation);
-        self.phase != Phase::Stopped && entry.is_some_and(|entry| entry.has_delivered(trigger))
+        !self.is_stopped() && entry.is_some_and(|entry| entry.has_delivered(trigger))
+    }
+
+    /// Returns true if the job still waits for the outcome of this trigger.
+    pub(crate) fn is_in_flight(&self, trigger: &Trigger) -> bool {
+        let entry = self.jobs.get(&trigger.version.name);
+        entry.is_some_and(|entry| entry.has_delivered(trigger))
     }
 
     /// Records the outcome of a delivery. Returns the write that stores the outcome, if a write is

@@ -289,7 +289,9 @@ mod tests {
         let mut counter = Counter::default();
         let mut due = ticks.next(&Counter::default());
         let mut found = Vec::new();
-        while let Some(at) = due.filter(|_| found.len() < 7) {
+        while found.len() < 7
+            && let Some(at) = due
+        {
             found.push(at.as_second());
             due = ticks.fail(&mut counter, at, extra);
         }

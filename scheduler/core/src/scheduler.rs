@@ -1,6 +1,7 @@
 //! The state machine of one scheduler replica. It connects the replica's jobs to the sidecars'
 //! streams.
 
+mod explanation;
 mod jobs;
 mod leader;
 mod messages;
@@ -10,7 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use trilby_model::NamespacedName;
 
-pub use self::messages::{Command, Event, LeaderEvent, Ownership, PartitionEvent};
+pub use self::{
+    explanation::{Decision, Explanation},
+    messages::{Command, Event, LeaderEvent, Ownership, PartitionEvent},
+};
 use self::{jobs::Jobs, leader::Leader};
 use crate::{
     backlog::Share,
@@ -64,6 +68,11 @@ impl Scheduler {
         }
     }
 
+    /// Makes the state machine return a [`Command::Explain`] for each decision about a job.
+    pub fn explain(&mut self) {
+        self.jobs.is_explained = true;
+    }
+
     /// Handles one event, and returns the commands that the caller must execute. Ignores the events
     /// of the other [`Ownership`].
     pub fn handle(&mut self, now: Timestamp, event: Event) -> Vec<Command> {
@@ -72,7 +81,9 @@ impl Scheduler {
             Event::Partition(event) => self.handle_partition(now, event),
             Event::Leader(event) => self.with_horizon(|leader| leader.handle(now, event)),
             Event::Deleted { name } => {
-                self.jobs.engine.delete(&name);
+                if self.jobs.engine.delete(&name) {
+                    self.jobs.explain(&name, Decision::Removed);
+                }
                 self.with_horizon(|leader| leader.forget(now, &name));
             }
             Event::Written { write, result } => self.written(now, write, result),
@@ -129,6 +140,16 @@ impl Scheduler {
         self.settle(now);
         self.jobs.engine.sweep(now);
         std::mem::take(&mut self.jobs.commands)
+    }
+
+    /// Returns the reason why no job can fire, or `None` if due jobs fire.
+    pub fn obstacle(&self, now: Timestamp) -> Option<&'static str> {
+        match self.mode {
+            Mode::Partitioned if self.jobs.engine.is_stopped() => Some("no quorum"),
+            Mode::Leader(_) if self.jobs.engine.is_stopped() => Some("not the leader"),
+            _ if !self.is_leased(now) => Some("lease expired"),
+            _ => None,
+        }
     }
 
     /// Returns the number of open streams.
@@ -216,16 +237,19 @@ impl Scheduler {
 
     fn written(&mut self, now: Timestamp, write: Write, result: WriteResult) {
         let name = write.version.name.clone();
-        let has_conflicted = matches!(result, WriteResult::CounterModified(_));
+        let decision = Decision::after_write(write.change, &result);
         let stored_due = match (write.change, &result) {
             (Change::Count { due, .. }, WriteResult::Applied { .. }) => Some(due),
             _ => None,
         };
         let next = self.jobs.engine.written(write, result);
+        self.jobs.explain(&name, decision);
         match next {
             Some(next) => self.write(now, next),
             // The other writer has stored a position that this replica does not know.
-            None if has_conflicted => self.with_horizon(|leader| leader.reload(now, &name)),
+            None if decision == Decision::ProgressModified => {
+                self.with_horizon(|leader| leader.reload(now, &name));
+            }
             None => self.with_horizon(|leader| leader.track(now, &name, stored_due)),
         }
     }
@@ -292,10 +316,22 @@ impl Scheduler {
             }
             Output::Resolved {
                 trigger,
+                stream,
                 outcome,
                 latency,
-            } => self.resolve(now, &trigger, outcome, latency),
-            Output::Abandoned(trigger) => self.jobs.engine.abandon(&trigger),
+            } => {
+                self.resolve(now, &trigger, stream, outcome);
+                self.jobs.commands.push(Command::Count {
+                    target: TargetType::of(trigger.consumer()),
+                    outcome,
+                    latency,
+                });
+            }
+            Output::Throttled(name) => self.jobs.explain(&name, Decision::Throttled),
+            Output::Abandoned(trigger) => {
+                self.jobs.engine.abandon(&trigger);
+                self.jobs.explain(&trigger.version.name, Decision::Obsolete);
+            }
             Output::Gate(metric) => self.jobs.commands.push(Command::Gate(metric)),
         }
     }
@@ -304,20 +340,39 @@ impl Scheduler {
         &mut self,
         now: Timestamp,
         trigger: &Trigger,
+        stream: Option<StreamId>,
         outcome: Outcome,
-        latency: SignedDuration,
     ) {
+        let name = &trigger.version.name;
+        let was_current = self.jobs.is_explained && self.jobs.engine.is_in_flight(trigger);
         if let Some(write) = self.jobs.engine.resolve(now, trigger, outcome) {
             self.write(now, write);
         }
-        self.with_horizon(|leader| leader.track(now, &trigger.version.name, None));
+        if was_current {
+            self.jobs
+                .explain(name, self.decision(name, stream, outcome));
+        } else {
+            self.jobs.explain(name, Decision::Obsolete);
+        }
+        self.with_horizon(|leader| leader.track(now, name, None));
         if outcome == Outcome::Undeliverable && self.streams.is_served(trigger.consumer()) {
             self.jobs.engine.release(trigger.consumer());
         }
-        self.jobs.commands.push(Command::Count {
-            target: TargetType::of(trigger.consumer()),
-            outcome,
-            latency,
-        });
+    }
+
+    /// Returns what the engine has done with the outcome of a job's current delivery.
+    fn decision(&self, name: &str, stream: Option<StreamId>, outcome: Outcome) -> Decision {
+        let Some(stream) = stream else {
+            return Decision::NoStream;
+        };
+        let failures = self.jobs.engine.snapshot(name).map(|job| job.failures);
+        match outcome {
+            Outcome::Success => Decision::Succeeded(stream),
+            // The count starts again with the next tick.
+            Outcome::Failed if failures == Some(0) => Decision::GaveUp(stream),
+            Outcome::Failed => Decision::Retried(stream),
+            Outcome::Undeliverable if self.streams.is_open(stream) => Decision::Withheld,
+            Outcome::Undeliverable => Decision::StreamClosed(stream),
+        }
     }
 }

@@ -9,7 +9,10 @@ mod id;
 mod route;
 mod subscription;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -43,12 +46,16 @@ pub enum Output {
     Resolved {
         /// The job that the delivery was for.
         trigger: Trigger,
+        /// The stream that the job was assigned to, or `None` if no stream accepted it.
+        stream: Option<StreamId>,
         /// The result of the delivery.
         outcome: Outcome,
         /// Time since the job was passed to [`Streams::deliver`], including any wait caused by a
         /// concurrency limit.
         latency: SignedDuration,
     },
+    /// The job with this name has begun to wait for a concurrency limit.
+    Throttled(Arc<str>),
     /// A job was overwritten or deleted while it waited for a concurrency limit, and is not sent.
     Abandoned(Trigger),
     /// A metric of a concurrency limit has changed.
@@ -152,6 +159,10 @@ impl Streams {
         self.busy_size = Some(size);
     }
 
+    pub(crate) fn is_open(&self, stream: StreamId) -> bool {
+        self.open.contains_key(&stream)
+    }
+
     /// Returns the number of open streams.
     pub fn count(&self) -> usize {
         self.open.len()
@@ -189,7 +200,7 @@ impl Streams {
         };
         let consumer = handover.trigger.consumer();
         if !self.is_served(consumer) {
-            return self.resolve(now, handover, Outcome::Undeliverable);
+            return self.resolve(now, handover, None, Outcome::Undeliverable);
         }
         let Some(gates) = self.gates.get_mut(consumer) else {
             return self.send(now, handover, Permit::default());
@@ -199,6 +210,8 @@ impl Streams {
         if let Some(permit) = gates.enter(&key, self.share) {
             self.send(now, handover, permit);
         } else {
+            let name = handover.trigger.version.name.clone();
+            self.outputs.push(Output::Throttled(name));
             gates.wait(key, handover);
         }
         self.report(&consumer);
@@ -206,10 +219,10 @@ impl Streams {
 
     /// Completes a delivery. Does nothing if the stream has no delivery in flight with this ID.
     pub fn acknowledge(&mut self, now: Timestamp, stream: StreamId, id: u64, outcome: Outcome) {
-        let stream = self.open.get_mut(&stream);
-        if let Some((handover, permit)) = stream.and_then(|open| open.complete(id)) {
+        let open = self.open.get_mut(&stream);
+        if let Some((handover, permit)) = open.and_then(|open| open.complete(id)) {
             let consumer = handover.trigger.consumer().to_owned();
-            self.resolve(now, handover, outcome);
+            self.resolve(now, handover, Some(stream), outcome);
             self.leave(&consumer, &permit);
             self.send_waiting(now, &consumer);
         }
@@ -234,7 +247,7 @@ impl Streams {
         }
         for (handover, permit) in closed.in_flight.into_values() {
             self.leave(handover.trigger.consumer(), &permit);
-            self.resolve(now, handover, Outcome::Undeliverable);
+            self.resolve(now, handover, Some(stream), Outcome::Undeliverable);
         }
         let limited = closed.limits.into_iter().map(|(consumer, _)| consumer);
         let consumers: BTreeSet<_> = closed.consumers.into_iter().chain(limited).collect();
@@ -292,7 +305,7 @@ impl Streams {
                 let Some(handover) = gates.evict() else {
                     break;
                 };
-                self.resolve(now, handover, Outcome::Undeliverable);
+                self.resolve(now, handover, None, Outcome::Undeliverable);
             }
         }
         self.report(consumer);
@@ -309,7 +322,7 @@ impl Streams {
         let open = next.and_then(|id| Some((id, self.open.get_mut(&id)?)));
         let Some((id, stream)) = open else {
             self.leave(handover.trigger.consumer(), &permit);
-            return self.resolve(now, handover, Outcome::Undeliverable);
+            return self.resolve(now, handover, None, Outcome::Undeliverable);
         };
         stream.last_id += 1;
         self.outputs.push(Output::Send {
@@ -335,10 +348,17 @@ impl Streams {
             .min_by_key(|id| (is_busy(id), load(id).jobs))
     }
 
-    fn resolve(&mut self, now: Timestamp, handover: Handover, outcome: Outcome) {
+    fn resolve(
+        &mut self,
+        now: Timestamp,
+        handover: Handover,
+        stream: Option<StreamId>,
+        outcome: Outcome,
+    ) {
         self.outputs.push(Output::Resolved {
             latency: now.duration_since(handover.since),
             trigger: handover.trigger,
+            stream,
             outcome,
         });
     }

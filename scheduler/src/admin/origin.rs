@@ -21,7 +21,13 @@ const CLUSTER_CA: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 /// In Kubernetes, sentry's CA is unsuitable, because it is rotated and is lost in a reinstallation.
 /// The cluster's CA identifies the cluster, and reading it needs no permission.
 pub(crate) fn installation(flags: &Flags) -> String {
-    let read = |path: &Path| fs::read(path).ok().map(|pem| fingerprint(pem.trim_ascii()));
+    let read = |path: &Path| match fs::read(path) {
+        Ok(pem) => Some(fingerprint(pem.trim_ascii())),
+        Err(error) => {
+            tracing::debug!(path = %path.display(), %error, "failed to read a CA certificate");
+            None
+        }
+    };
     if flags.is_in_kubernetes()
         && let Some(cluster) = read(Path::new(CLUSTER_CA))
     {

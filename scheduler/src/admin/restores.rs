@@ -54,13 +54,17 @@ type RpcResult<T> = Result<Response<T>, Status>;
 /// [`CHECK_INTERVAL`]. Repeats the report.
 pub(crate) async fn report_unfinished_restores(store: Store, pod_events: PodEvents) -> Infallible {
     let read = async || {
-        let last = in_time(store.restore()).await.ok().flatten();
-        last.filter(Restore::is_unfinished)
+        let last = in_time(store.restore()).await;
+        let last =
+            last.inspect_err(|status| tracing::debug!(%status, "failed to read the last restore"));
+        last.ok()?.filter(Restore::is_unfinished)
     };
     let mut previous = read().await;
     loop {
         let current = read().await;
-        if let Some(restore) = current.as_ref().filter(|_| current == previous) {
+        if current == previous
+            && let Some(restore) = &current
+        {
             events::restore_unfinished(&pod_events, &restore.source);
         }
         previous = current;

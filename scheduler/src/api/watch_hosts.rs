@@ -41,7 +41,10 @@ pub(super) async fn next_hosts(
 ) -> Option<Vec<String>> {
     loop {
         let agreed = timeout(QUORUM_TIMEOUT, hosts.wait_for(Option::is_some));
-        let agreed = agreed.await.ok()?.ok()?.clone();
+        let agreed = agreed.await.inspect_err(|_| {
+            tracing::debug!("timed out waiting for the list of replicas");
+        });
+        let agreed = agreed.ok()?.ok()?.clone();
         if agreed.as_ref() != sent {
             return agreed;
         }

@@ -288,7 +288,11 @@ impl JobStore for PostgresStore {
             .query("SELECT state FROM trilby.restore", &[])
             .await?;
         let state: Option<Vec<u8>> = value(rows)?;
-        Ok(state.and_then(|state| Restore::decode(&*state).ok()))
+        let restore = state.map(|state| Restore::decode(&*state)).transpose();
+        Ok(restore.unwrap_or_else(|error| {
+            tracing::warn!(%error, "failed to decode the last restore");
+            None
+        }))
     }
 
     async fn swap_restore(

@@ -51,6 +51,35 @@ pub struct JobStatus<'j> {
     pub attempts: u32,
 }
 
+/// The position of one job in its delivery cycle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Snapshot {
+    /// One of `held`, `scheduled`, `undeliverable`, `in_flight` and `finished`.
+    pub state: &'static str,
+    /// The time of the current or next delivery, or `None` if the job has no ticks left.
+    pub due: Option<Timestamp>,
+    /// Number of failed deliveries for the current scheduled time.
+    pub failures: u32,
+}
+
+// === impl Snapshot ===
+
+impl Snapshot {
+    pub(super) fn of(entry: &Entry) -> Self {
+        Self {
+            state: match entry.state {
+                State::Held => "held",
+                State::Queued | State::Writing => "scheduled",
+                State::Staged => "undeliverable",
+                State::InFlight(_) => "in_flight",
+                State::Finishing => "finished",
+            },
+            due: (entry.state != State::Finishing).then_some(entry.due),
+            failures: entry.attempts(),
+        }
+    }
+}
+
 // === impl Summary ===
 
 impl Default for Summary {

@@ -244,7 +244,7 @@ fn objection(
     let id = survivor.id.to_owned();
     let time = survivor.last_quorum.unwrap_or(Timestamp::UNIX_EPOCH);
     let is_accepted = accepted_time.is_some_and(|accepted| accepted <= time);
-    if let Some(evidence) = evidence.filter(|_| !is_accepted) {
+    if !is_accepted && let Some(evidence) = evidence {
         return Some(Refusal::Outdated { id, time, evidence });
     }
     if survivor.free_bytes < survivor.needed_bytes {

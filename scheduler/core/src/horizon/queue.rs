@@ -86,7 +86,9 @@ impl Queue {
             return;
         }
         self.frontier = page.next;
-        if let Some(position) = self.evicted_from.filter(|_| page.was_deferred) {
+        if page.was_deferred
+            && let Some(position) = self.evicted_from
+        {
             self.retreat(position);
         }
     }
@@ -121,7 +123,10 @@ impl Queue {
         max_unpaced: usize,
     ) -> Option<Timestamp> {
         let has_room = !self.unsent.reaches(max_unsent.half()) && !self.sent.reaches(max_sent);
-        let frontier = self.frontier.filter(|_| has_room && !self.is_reading)?;
+        if !has_room || self.is_reading {
+            return None;
+        }
+        let frontier = self.frontier?;
         let needed = frontier.due_time().checked_sub(READ_AHEAD);
         // Queues take turns in the order in which they became ready, however old their backlog is.
         let ready = self.read_at.map_or(now, |time| time.min(now));

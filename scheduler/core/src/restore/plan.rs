@@ -204,10 +204,10 @@ impl Choices {
         let ticks = ticks.and_then(|job| Ticks::new(&job).ok());
         let mut skipped = 0;
         let mut is_stalled = false;
-        if let Some(ticks) = ticks.as_ref().filter(|_| !is_workflow) {
+        if !is_workflow && let Some(ticks) = &ticks {
             let due = ticks.next(&counter).zip(self.stalled_before);
             is_stalled = due.is_some_and(|(due, limit)| due < limit);
-            if let Some(until) = self.delivered_until.filter(|_| !is_stalled) {
+            if !is_stalled && let Some(until) = self.delivered_until {
                 skipped += ticks.skip(&mut counter, until, u64::MAX);
             }
             let unwanted = match self.missed_ticks {
@@ -271,7 +271,7 @@ impl Plan {
     ) -> Decision {
         let reminder = Reminder::parse(name);
         let is_left_out = reminder.as_ref().is_some_and(|one| choices.leaves_out(one));
-        let selected = saved.filter(|_| !is_left_out);
+        let selected = if is_left_out { None } else { saved };
         let next = selected.map(|job| choices.continuation(job, reminder.is_some(), now));
         let wanted = next.as_ref().filter(|next| !next.has_ended);
         let is_covered = stored.zip(wanted);
@@ -289,16 +289,18 @@ impl Plan {
         self.surplus += u64::from(exists && wanted.is_none());
         // A job that `replaces` keeps is as outdated as the backup's, apart from its further ticks.
         if effect != Effect::Kept || choices.replaces {
-            let kept = stored.zip(wanted).filter(|_| effect == Effect::Kept);
-            let ahead = kept.map_or(0, |(job, next)| {
-                job.ticks.saturating_sub(next.counter.count)
-            });
+            let ahead = match stored.zip(wanted) {
+                Some((job, next)) if effect == Effect::Kept => {
+                    job.ticks.saturating_sub(next.counter.count)
+                }
+                _ => 0,
+            };
             self.count_deliveries(name, effect, next.as_ref(), ahead, reminder.as_ref());
         }
 
         let changes = effect != Effect::Kept && !is_covered;
-        let deleted = stored.filter(|_| changes);
-        let added = saved.zip(wanted).filter(|_| changes);
+        let deleted = if changes { stored } else { None };
+        let added = if changes { saved.zip(wanted) } else { None };
         self.growth -= deleted.map_or(0, |job| job.bytes.cast_signed());
         self.growth += added.map_or(0, |(job, _)| (size(name, job.record) as u64).cast_signed());
         Decision {

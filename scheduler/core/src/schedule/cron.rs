@@ -120,7 +120,9 @@ impl Cron {
         while date.year() <= last_year {
             if !self.month.has(date.month()) {
                 date = date.last_of_month();
-            } else if let Some(time) = time.filter(|_| self.matches_day(date)) {
+            } else if let Some(time) = time
+                && self.matches_day(date)
+            {
                 return Some(date.to_datetime(time));
             }
             date = date.tomorrow().ok()?;
@@ -183,8 +185,10 @@ impl Field {
     /// 60.
     fn next(self, from: i8) -> Option<i8> {
         let rest = self.bits >> from << from;
-        let value = i8::try_from(rest.trailing_zeros()).ok();
-        value.filter(|_| rest != 0)
+        if rest == 0 {
+            return None;
+        }
+        i8::try_from(rest.trailing_zeros()).ok()
     }
 }
 

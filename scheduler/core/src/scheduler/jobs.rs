@@ -1,6 +1,9 @@
 //! The jobs in memory, and the commands that their changes cause.
 
-use super::messages::Command;
+use super::{
+    explanation::{Decision, Explanation},
+    messages::Command,
+};
 use crate::engine::{Engine, StoredJob};
 
 /// The part of the state machine that both kinds of ownership change.
@@ -9,6 +12,8 @@ pub(super) struct Jobs {
     pub(super) engine: Engine,
     /// The commands that the caller has not collected yet.
     pub(super) commands: Vec<Command>,
+    /// True if the caller wants a [`Command::Explain`] for each decision.
+    pub(super) is_explained: bool,
 }
 
 impl Jobs {
@@ -16,6 +21,7 @@ impl Jobs {
         Self {
             engine,
             commands: Vec::new(),
+            is_explained: false,
         }
     }
 
@@ -23,8 +29,22 @@ impl Jobs {
     pub(super) fn put(&mut self, job: StoredJob) {
         let name = job.name.clone();
         match self.engine.put(job) {
-            Ok(write) => self.commands.extend(write.map(Command::Write)),
+            Ok(write) => {
+                self.commands.extend(write.map(Command::Write));
+                self.explain(&name, Decision::Loaded);
+            }
             Err(error) => self.commands.push(Command::Skip { name, error }),
+        }
+    }
+
+    /// Reports a decision that has taken effect, if the caller wants explanations.
+    pub(super) fn explain(&mut self, job: &str, decision: Decision) {
+        if self.is_explained {
+            self.commands.push(Command::Explain(Box::new(Explanation {
+                job: job.to_owned(),
+                decision,
+                snapshot: self.engine.snapshot(job),
+            })));
         }
     }
 }

@@ -4,6 +4,7 @@
 use jiff::Timestamp;
 
 use super::{
+    explanation::Decision,
     jobs::Jobs,
     messages::{Command, LeaderEvent},
 };
@@ -132,8 +133,19 @@ impl Leader<'_> {
 
     fn evict(&mut self, Evicted(names): Evicted) {
         for name in names {
+            if self.jobs.is_explained {
+                self.explain_eviction(&name);
+            }
             self.jobs.engine.delete(&name);
         }
+    }
+
+    fn explain_eviction(&mut self, name: &str) {
+        let decision = match self.jobs.engine.consumer(name) {
+            Some(consumer) if !self.streams.is_served(consumer) => Decision::NoStream,
+            _ => Decision::Deferred,
+        };
+        self.jobs.explain(name, decision);
     }
 
     pub(super) fn request_reads(&mut self, now: Timestamp) {

@@ -2,6 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use super::explanation::Explanation;
 use crate::{
     engine::{JobError, StoredJob, Trigger, Write, WriteResult},
     horizon::{IndexedJob, Limits, Page, Position, QueueId, Read},
@@ -154,6 +155,8 @@ pub enum Command {
     },
     /// Update a metric of a concurrency limit.
     Gate(GateMetric),
+    /// Log a decision about a job. See [`Scheduler::explain`](super::Scheduler::explain).
+    Explain(Box<Explanation>),
 }
 
 impl From<PartitionEvent> for Event {

@@ -192,7 +192,11 @@ impl<T> Gates<T> {
     /// Records the number of waiting reminders. If the whole actor type has a concurrency limit,
     /// all waiting reminders are reported under that limit.
     fn report_waiting(&mut self, key: &Key) {
-        let first = key.as_ref().filter(|_| !self.by_key.contains_key(&None));
+        let first = if self.by_key.contains_key(&None) {
+            None
+        } else {
+            key.as_ref()
+        };
         let at_first = |other: &Key| first.is_none() || other.as_ref() == first;
         let queues = self.waiting.iter().filter(|(key, _)| at_first(key));
         let waiting = queues.map(|(_, queue)| queue.len()).sum();

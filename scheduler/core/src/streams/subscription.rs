@@ -85,10 +85,14 @@ impl Subscription {
             return Err(SubscriptionError::Duplicate);
         }
         let all = self.accept.is_empty();
-        let app = (all || jobs > 0).then(|| name::app(&self.namespace, &self.app_id));
-        let types = self.actor_types.iter().filter(|_| all || reminders > 0);
-        let types = types.map(|actor_type| name::actor_type(&self.namespace, actor_type));
-        let consumers: BTreeSet<_> = app.into_iter().chain(types).collect();
+        let mut consumers = BTreeSet::new();
+        if all || jobs > 0 {
+            consumers.insert(name::app(&self.namespace, &self.app_id));
+        }
+        if all || reminders > 0 {
+            let types = self.actor_types.iter();
+            consumers.extend(types.map(|actor_type| name::actor_type(&self.namespace, actor_type)));
+        }
         if consumers.is_empty() {
             return Err(SubscriptionError::NoActorTypes);
         }

@@ -1,6 +1,7 @@
 //! Tests for how one replica delivers its jobs to streams.
 
 mod backlog;
+mod explanations;
 pub(crate) mod fixture;
 mod gates;
 mod isolation;

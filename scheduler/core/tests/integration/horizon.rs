@@ -87,6 +87,20 @@ fn more_streams_can_run_more_jobs_at_once() {
     assert!((30..40).contains(&leader.sent.len()));
 }
 
+#[test]
+fn the_leader_explains_why_a_job_is_not_in_memory() {
+    use trilby_scheduler_core::scheduler::Decision::{Deferred, Loaded, NoStream};
+
+    let mut leader = Leader::new();
+    leader.scheduler.explain();
+    leader.put("unserved", job("other"));
+    leader.open(subscription("app", &[]));
+    let (metadata, mut spec) = job("app");
+    spec.due_time = Some("1h".into());
+    leader.put("later", (metadata, spec));
+    assert_eq!(leader.decisions, [Loaded, NoStream, Loaded, Deferred]);
+}
+
 /// Returns a leader with the real limits, whose one sidecar has begun to receive a large backlog.
 fn with_a_large_backlog() -> Leader {
     let mut leader = Leader::with_limits(Limits::default());

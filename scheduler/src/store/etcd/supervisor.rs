@@ -255,7 +255,10 @@ impl Server {
         let is_removed = timeout(REMOVAL_TIMEOUT, async {
             match topology.is_scaled_away(self.client()).await {
                 Ok(is_removed) => is_removed,
-                Err(_) => child.wait().await.is_ok_and(|status| status.success()),
+                Err(status) => {
+                    tracing::debug!(%status, "failed to list the etcd members; waiting for etcd to exit");
+                    child.wait().await.is_ok_and(|status| status.success())
+                }
             }
         });
         let is_removed = is_removed.await.unwrap_or(false);
@@ -343,7 +346,10 @@ impl Server {
         loop {
             match self.client.maintenance().status(StatusRequest {}).await {
                 Ok(status) => return status.into_inner(),
-                Err(_) => ready.unready(),
+                Err(status) => {
+                    tracing::debug!(%status, "failed to read the status of etcd");
+                    ready.unready();
+                }
             }
             sleep(interval).await;
         }

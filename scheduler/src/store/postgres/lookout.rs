@@ -68,7 +68,8 @@ impl Lookout {
         let Some(leader) = leader else {
             return pending().await;
         };
-        while self.hold_stream(leader).await.is_err() {
+        while let Err(status) = self.hold_stream(leader).await {
+            tracing::debug!(leader, %status, "failed to watch the leader");
             sleep(RETRY_INTERVAL).await;
         }
         // A false alarm would make sidecars cancel their running jobs, so a leader is lost only if
@@ -76,6 +77,7 @@ impl Lookout {
         while self.hold_stream(leader).await.is_ok() {
             sleep(REDIAL_DELAY).await;
         }
+        tracing::debug!(leader, "lost the connection to the leader");
     }
 
     /// Opens a stream and waits until it ends. Fails if the stream cannot be opened.

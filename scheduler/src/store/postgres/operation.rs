@@ -182,7 +182,7 @@ impl Operation {
         let entry = IndexEntry::new(&job.name, &job.record, &job.progress, Timestamp::UNIX_EPOCH);
         Self {
             restore_state: Some(restore.encode_to_vec()),
-            counter: Some(job.progress).filter(|progress| !progress.is_empty()),
+            counter: (!job.progress.is_empty()).then_some(job.progress),
             ..Self::storing("import", &job.name, job.record.into(), entry)
         }
     }

@@ -241,7 +241,11 @@ impl Peers {
     /// Takes over what a replica knows. Returns `None` if an outdated address has led to this
     /// process or to another installation.
     fn accept(&self, response: &ProbeResponse) -> Option<Standing> {
-        let watermark = Watermark::decode(&*response.watermark).ok()?;
+        let watermark = Watermark::decode(&*response.watermark)
+            .inspect_err(
+                |error| tracing::debug!(%error, "failed to decode the watermark of a replica"),
+            )
+            .ok()?;
         if response.token == self.0.token || watermark.is_unrelated_to(&self.0.database.watermark())
         {
             return None;

@@ -109,7 +109,8 @@ impl Reads {
         match (result, read) {
             (Ok(event), _) => self.dispatcher.send(event).await,
             (Err(fault), _) if !fault.is_rejection() => return Err(fault),
-            (Err(_), Read::Queues(consumers)) if consumers.len() > 1 => {
+            (Err(fault), Read::Queues(consumers)) if consumers.len() > 1 => {
+                tracing::debug!(%fault, "failed to read several queues together; reading each");
                 self.separate.extend(consumers);
             }
             (Err(fault), read) => {

@@ -41,7 +41,8 @@ pub(super) fn list(pool: Pool, prefix: &str, held: Held) -> Batches {
             ]).await?;
             let jobs = rows.iter().map(job).collect::<Result<Vec<_>, _>>()?;
             let bytes: usize = jobs.iter().map(|job| size(&job.name, &job.value)).sum();
-            let last = jobs.last().filter(|_| jobs.len() >= LIST_JOBS || bytes >= LIST_BYTES);
+            let is_full = jobs.len() >= LIST_JOBS || bytes >= LIST_BYTES;
+            let last = if is_full { jobs.last() } else { None };
             let next = last.map(|job| successor(&job.name));
             yield match held {
                 Held::Include => jobs,

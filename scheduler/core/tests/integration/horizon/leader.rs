@@ -11,6 +11,7 @@ use trilby_scheduler_core::{
     horizon::{IndexEntry, IndexedJob, Limits, Page, PageRequest, Position, QueueId, Read, Size},
     name,
     record::Job,
+    scheduler::Decision,
 };
 
 const fn size(jobs: usize, bytes: usize) -> Size {
@@ -27,7 +28,8 @@ pub(super) const LIMITS: Limits = Limits {
 };
 
 pub(super) struct Leader {
-    scheduler: Scheduler,
+    pub(super) scheduler: Scheduler,
+    pub(super) decisions: Vec<Decision>,
     pub(super) now: Timestamp,
     pub(super) stored: BTreeMap<String, IndexedJob>,
     revision: i64,
@@ -51,6 +53,7 @@ impl Leader {
         let mut leader = Self {
             scheduler: Scheduler::new(Ownership::Leader(limits), SignedDuration::ZERO),
             now: "2026-01-01T00:00:00Z".parse().unwrap(),
+            decisions: Vec::new(),
             stored: BTreeMap::new(),
             revision: 0,
             streams: 0,
@@ -230,6 +233,7 @@ impl Leader {
                     self.sent.push_back((stream, id, trigger));
                 }
                 Command::Count { .. } | Command::Gate(_) => {}
+                Command::Explain(explanation) => self.decisions.push(explanation.decision),
                 other => panic!("{other:?}"),
             }
         }

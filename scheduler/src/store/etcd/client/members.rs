@@ -65,7 +65,10 @@ impl Members {
             .maintenance()
             .status(with_timeout(StatusRequest {}))
             .await;
-        Some(status.ok()?.get_ref().leader).filter(|id| *id != 0)
+        let status =
+            status.inspect_err(|status| tracing::debug!(%status, "failed to read the etcd leader"));
+        let leader = status.ok()?.get_ref().leader;
+        (leader != 0).then_some(leader)
     }
 
     /// Returns the IDs of the replicas that currently take part in firing jobs.
@@ -174,8 +177,10 @@ pub(crate) async fn wait_until_voter(etcd: &Client) {
             .maintenance()
             .status(with_timeout(StatusRequest {}))
             .await;
-        if status.is_ok_and(|status| !status.get_ref().is_learner) {
-            return;
+        match status {
+            Ok(status) if !status.get_ref().is_learner => return,
+            Ok(_) => tracing::debug!("this etcd member is still a learner"),
+            Err(status) => tracing::debug!(%status, "failed to read the status of etcd"),
         }
         sleep(VOTER_POLL_INTERVAL).await;
     }

@@ -60,7 +60,11 @@ impl Pages {
 
     fn advance(&mut self, response: RangeResponse) -> Page {
         let keys = response.kvs;
-        let bounds = keys.first().zip(keys.last()).filter(|_| response.more);
+        let bounds = if response.more {
+            keys.first().zip(keys.last())
+        } else {
+            None
+        };
         let sizes = keys.iter().map(|found| found.key.len() + found.value.len());
         self.paginator.advance(PageSummary {
             truncated: bounds.map(|(first, last)| (&*first.key, &*last.key)),

@@ -196,7 +196,11 @@ impl Reporter<'_> {
         let changed = change.kv.clone().unwrap_or_default();
         let is_put = change.r#type() == EventType::Put;
         if changed.key == RESTORE {
-            let restore = restore::decode(&changed).filter(|_| is_put);
+            let restore = if is_put {
+                restore::decode(&changed)
+            } else {
+                None
+            };
             let event = PartitionEvent::Restore(restore.and_then(|restore| restore.held_id()));
             self.feed.dispatcher.send(event).await;
         } else if !changed.key.starts_with(JOBS.as_bytes()) {
@@ -224,6 +228,7 @@ impl Reporter<'_> {
 
     /// Reports a job of another replica as deleted, because this replica may have owned it before.
     async fn put_foreign(self, name: String, record: &[u8]) {
+        tracing::debug!(job = name, "another replica owns job");
         self.count(&name, record);
         self.feed.dispatcher.send(Event::Deleted { name }).await;
     }

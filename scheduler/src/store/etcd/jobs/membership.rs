@@ -184,6 +184,7 @@ impl Membership {
                 if has_changed {
                     tracing::info!(
                         replicas = quorum.hosts.len(),
+                        partition = quorum.partition.index,
                         "scheduler replicas reached a quorum"
                     );
                     *current = Some(quorum);

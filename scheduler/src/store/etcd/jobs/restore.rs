@@ -26,7 +26,10 @@ pub(super) async fn read(etcd: &Client) -> Result<(Option<Restore>, i64), Status
 
 /// Returns the restore that is stored under the key [`RESTORE`].
 pub(super) fn decode(found: &KeyValue) -> Option<Restore> {
-    Restore::decode(&*found.value).ok()
+    let restore = Restore::decode(&*found.value);
+    restore
+        .inspect_err(|error| tracing::warn!(%error, "failed to decode the last restore"))
+        .ok()
 }
 
 /// Implements [`crate::store::JobStore::swap_restore`].

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use http::Uri;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
 use tracing::Instrument;
 use trilby_proto::{etcd::Member, replicas::v1::ListPeersRequest};
 use trilby_runtime::{chain, reconcile_span};
@@ -123,13 +124,26 @@ impl Scaler {
         };
         seen.take_if(|(id, _)| *id != learner.id);
         let (_, since) = *seen.get_or_insert((learner.id, Instant::now()));
-        if self.may_vote(learner).await && self.members.promote(learner).await.is_ok() {
-            return;
+        if self.may_vote(learner).await {
+            match self.members.promote(learner).await {
+                Ok(()) => return,
+                Err(status) => {
+                    tracing::debug!(member = label(learner), %status, "failed to promote an etcd learner");
+                }
+            }
         }
         let why = "it did not catch up with the leader or did not respond in time";
-        if since.elapsed() > LEARNER_TIMEOUT && self.members.remove(learner, why).await.is_ok() {
-            let note = format!("failed to promote etcd learner {}: {why}", label(learner));
-            report_failure(&self.topology.events, note);
+        if since.elapsed() <= LEARNER_TIMEOUT {
+            return;
+        }
+        match self.members.remove(learner, why).await {
+            Ok(()) => {
+                let note = format!("failed to promote etcd learner {}: {why}", label(learner));
+                report_failure(&self.topology.events, note);
+            }
+            Err(status) => {
+                tracing::debug!(member = label(learner), %status, "failed to remove an etcd learner");
+            }
         }
     }
 
@@ -186,8 +200,12 @@ impl Scaler {
         last_check: &mut Option<IdleCheck>,
     ) -> Result<Vec<&'m Member>, ReadError> {
         // Without a quorum no member can be removed, and other reports cover that condition.
-        let Ok(active) = self.members.active_replicas().await else {
-            return Ok(Vec::new());
+        let active = match self.members.active_replicas().await {
+            Ok(active) => active,
+            Err(status) => {
+                tracing::debug!(%status, "failed to list the active replicas");
+                return Ok(Vec::new());
+            }
         };
         let is_idle = |member: &&Member| !active.contains(&member.name);
         let mut idle: Vec<_> = members.iter().filter(is_idle).collect();
@@ -260,7 +278,13 @@ impl Scaler {
             let mut replica = self.topology.connect(host).await?;
             replica.list_peers(ListPeersRequest {}).await
         });
-        Some(listed.await.ok()?.ok()?.into_inner().peers)
+        let listed = listed
+            .await
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
+        let listed = listed.inspect_err(
+            |status| tracing::debug!(host, %status, "failed to list the peers of a replica"),
+        );
+        Some(listed.ok()?.into_inner().peers)
     }
 
     /// Keeps the local etcd running until no surplus etcd member is left. On a scale-down,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1;
 use kube::{Api, Client};
 use tokio::time::{error::Elapsed, timeout};
+use trilby_runtime::chain;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -58,7 +59,14 @@ impl StatefulSet {
     /// # Errors
     /// Returns an error if the API server rejects the request or does not respond within 3 s.
     pub(super) async fn desired_pods(&self) -> Result<Option<DesiredPods>, ReadError> {
-        let found = timeout(TIMEOUT, self.api.get_opt(&self.name)).await??;
+        let read = async { Ok(timeout(TIMEOUT, self.api.get_opt(&self.name)).await??) };
+        let found = read.await.inspect_err(|error: &ReadError| {
+            tracing::debug!(
+                name = self.name,
+                error = chain(error),
+                "failed to read the StatefulSet"
+            );
+        })?;
         Ok(found.and_then(DesiredPods::of))
     }
 }

@@ -183,11 +183,11 @@ fn without_slash(url: &Uri) -> String {
 
 /// Returns etcd's client URL. As in Dapr, it never uses TLS.
 pub(super) fn client_url(flags: &EtcdFlags) -> String {
-    let host = Some(&*flags.etcd_client_listen_address).filter(|host| !host.is_empty());
-    format!(
-        "http://{}",
-        address(host.unwrap_or("0.0.0.0"), flags.etcd_client_port)
-    )
+    let host = match &*flags.etcd_client_listen_address {
+        "" => "0.0.0.0",
+        host => host,
+    };
+    format!("http://{}", address(host, flags.etcd_client_port))
 }
 
 /// Returns the address at which this process connects to its etcd: a Unix socket URL or host:port.

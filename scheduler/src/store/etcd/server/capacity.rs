@@ -176,8 +176,11 @@ impl Capacity {
             used: status.db_size_in_use.unsigned_abs(),
             has_alarm: status.errors.iter().any(|error| error.contains("NOSPACE")),
         };
-        let volume = rustix::fs::statvfs(&self.data_dir).ok();
-        let volume = volume.map(|volume| volume.f_blocks.saturating_mul(volume.f_frsize));
+        let volume = rustix::fs::statvfs(&self.data_dir)
+            .inspect_err(|error| tracing::debug!(%error, "failed to read the size of the volume"));
+        let volume = volume
+            .ok()
+            .map(|volume| volume.f_blocks.saturating_mul(volume.f_frsize));
         // Some file systems, such as ramfs, report a size of 0.
         let volume = volume.filter(|size| *size > 0).unwrap_or(u64::MAX);
         let volume = volume.saturating_sub(data_dir::set_aside_bytes(&self.data_dir));
@@ -199,7 +202,9 @@ impl Capacity {
         let mut started = self.remeasured.lock().await;
         if *started <= called {
             *started = Instant::now();
-            let _ = self.measure().await;
+            if let Err(status) = self.measure().await {
+                tracing::debug!(%status, "failed to measure the size of etcd");
+            }
         }
     }
 }

@@ -187,7 +187,11 @@ impl Index {
         } else if let Some(name) = key.strip_prefix(COUNTERS) {
             self.update(name, |positions| positions.counter = span);
         } else if key == RESTORE {
-            self.restore = Restore::decode(stored.value).ok().filter(|_| is_put);
+            self.restore = if is_put {
+                Restore::decode(stored.value).ok()
+            } else {
+                None
+            };
         }
         Ok(())
     }

@@ -68,8 +68,14 @@ async fn resign_leadership(etcd: &Client) -> Result<(), Status> {
         let request = MoveLeaderRequest {
             target_id: member.id,
         };
-        if member.id != own && etcd.maintenance().move_leader(request).await.is_ok() {
-            break;
+        if member.id == own {
+            continue;
+        }
+        match etcd.maintenance().move_leader(request).await {
+            Ok(_) => break,
+            Err(status) => {
+                tracing::debug!(member = member.name, %status, "failed to move the etcd leader");
+            }
         }
     }
     Ok(())

@@ -34,11 +34,15 @@ pub(crate) async fn record(etcd: &Client, data: &Path) -> Infallible {
         // request.
         match timeout(INTERVAL, etcd.revision()).await {
             Ok(Ok(_)) => sleep(COMMIT_TIME).await,
-            Ok(Err(_)) => {
+            Ok(Err(status)) => {
+                tracing::debug!(%status, "failed to confirm the etcd quorum");
                 sleep(INTERVAL).await;
                 continue;
             }
-            Err(_) => continue,
+            Err(_) => {
+                tracing::debug!("timed out confirming the etcd quorum");
+                continue;
+            }
         }
         let path = data_dir::last_quorum(data);
         if let Ok(Err(error)) = spawn_blocking(move || write(&path, time)).await {

@@ -116,8 +116,12 @@ impl MaintenanceLoop {
 
     async fn maintain(&mut self) -> Result<(), Status> {
         // The supervisor of the etcd process already reports an unresponsive member.
-        let Ok((sample, limits)) = self.capacity.measure().await else {
-            return Ok(());
+        let (sample, limits) = match self.capacity.measure().await {
+            Ok(measured) => measured,
+            Err(status) => {
+                tracing::debug!(%status, "failed to measure the size of etcd");
+                return Ok(());
+            }
         };
         self.report(limits.is_full(sample));
         let plan = self.planner.plan(sample, limits);
@@ -187,7 +191,9 @@ impl MaintenanceLoop {
 async fn pad_log(etcd: &Client, mut padding: mpsc::Receiver<()>, concurrency: usize) -> Infallible {
     let entries = stream::poll_fn(|context| padding.poll_recv(context));
     let append = |()| async {
-        let _ = etcd.apply(vec![delete(PADDING_KEY)]).await;
+        if let Err(status) = etcd.apply(vec![delete(PADDING_KEY)]).await {
+            tracing::debug!(%status, "failed to pad the etcd log");
+        }
     };
     entries.for_each_concurrent(concurrency, append).await;
     pending().await

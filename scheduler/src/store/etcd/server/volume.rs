@@ -117,7 +117,10 @@ impl Volume {
         let reading = spawn_blocking(move || summarize(&Database::open(&data)?, &own));
         let summary = reading.await.map_err(io::Error::from)??;
         // This fails if a starting etcd deletes a file.
-        report.needed_bytes = rebuild::needed_bytes(&self.data).map_err(|_| ReadError::Changed)?;
+        report.needed_bytes = rebuild::needed_bytes(&self.data).map_err(|error| {
+            tracing::debug!(%error, "failed to measure the data directory");
+            ReadError::Changed
+        })?;
         report.database = Some(summary);
         Ok(if self.crash_loop.is_active() {
             State::EtcdFails

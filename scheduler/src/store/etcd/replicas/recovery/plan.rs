@@ -19,7 +19,7 @@ pub(super) fn decide(
     let replicas: Vec<_> = reports.iter().map(inspection).collect::<Result<_, _>>()?;
     let choices = Choices {
         lost: &request.lost,
-        survivor: Some(&*request.survivor).filter(|chosen| !chosen.is_empty()),
+        survivor: (!request.survivor.is_empty()).then_some(&*request.survivor),
         accepted_time: time(request.accepted_time)?,
     };
     let plan = recovery::plan(&replicas, time(request.backup_time)?, &choices);
