@@ -124,7 +124,7 @@ async fn explains_a_refusal_of_a_pod(#[case] token: Option<&str>, #[case] reason
     let mut headers = vec![("content-type", "application/grpc")];
     headers.extend(token.map(|token| ("dapr-api-token", token)));
     let path = "/dapr.proto.runtime.v1.Dapr/GetState";
-    Caller::new(address, Http::Two)
+    Caller::new(address, Http::One)
         .call("POST", path, &headers, "private")
         .await;
     let line = only_line(&log, "refused a call");
