@@ -11,11 +11,11 @@ mod sign;
 mod token_review;
 
 use anyhow::Result;
+use trilby_test_process::Process;
 
 use crate::{
     figures::Figure,
     flags::Flags,
-    running::Running,
     service::{Implementation, Service, Site},
     stage::Stage,
 };
@@ -24,7 +24,7 @@ use crate::{
 pub(crate) async fn run(
     service: Service,
     implementation: Implementation,
-    running: &Running,
+    running: &Process,
     stage: &Stage,
     site: &Site,
     flags: &Flags,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Stage: etcd, API server, sentry, copies of all binaries   (a temporary folder)
-//!   for each Service, for each Implementation: Launch -> Running -> usage, load -> Figures
+//!   for each Service, for each Implementation: Launch -> Process -> usage, load -> Figures
 //! Workloads: each control plane with a real daprd and the test app -> Figures
 //! Report: a table, a chart and JSON; with --check, a comparison with limits.yaml
 //!
@@ -20,13 +20,13 @@ mod dialer;
 mod figures;
 mod flags;
 mod large_cluster;
+mod launch;
 mod limits;
 mod load;
 mod manifests;
 mod measure;
 mod poll;
 mod report;
-mod running;
 mod service;
 mod stage;
 mod webhook;
@@ -35,7 +35,7 @@ mod workloads;
 use anyhow::{Result, bail};
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
-use trilby_test_process::usage;
+use trilby_test_process::{Process, usage};
 
 /// Runs the selected benchmarks. Uses a single thread, so that the load generator leaves the other
 /// cores to the process under test.

@@ -10,6 +10,7 @@ use trilby_test_tools::Progress;
 use crate::{
     figures::{Figure, Row, median},
     flags::Flags,
+    launch::interrupt,
     load,
     service::{Implementation, Service},
     stage::Stage,
@@ -48,7 +49,7 @@ async fn starts(stage: &Stage, service: Service, count: u8) -> Result<[Duration;
             let (launch, site) = stage.launch(service, implementation)?;
             let (running, elapsed) = launch.start_healthy(site.healthz).await?;
             times.push(elapsed);
-            running.interrupt().await?;
+            interrupt(running).await?;
         }
     }
     Ok(times.map(median))
@@ -72,15 +73,14 @@ async fn run(
     flags: &Flags,
 ) -> Result<Vec<Figure>> {
     let (launch, site) = stage.launch(service, implementation)?;
-    let (mut running, _) = launch.start_healthy(site.healthz).await?;
+    let (running, _) = launch.start_healthy(site.healthz).await?;
     let mut figures = measure_idle(running.pid(), flags.idle_time()).await?;
     let load = load::run(service, implementation, &running, stage, &site, flags).await?;
     if !load.is_empty() {
         figures.extend(load);
         figures.extend(Figure::memory("after load", usage::memory(running.pid())?));
     }
-    running.alive()?;
-    running.interrupt().await?;
+    interrupt(running).await?;
     Ok(figures)
 }
 

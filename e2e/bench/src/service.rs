@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, free_ports, injector_environment};
 
-use crate::running::Launch;
+use crate::launch::Launch;
 
 /// The Kubernetes namespace of the control plane.
 pub(crate) const NAMESPACE: &str = "dapr-system";
@@ -86,16 +86,11 @@ impl Site {
         self.folder.join("ca.crt")
     }
 
-    fn flags(&self) -> Vec<String> {
-        let local = "127.0.0.1";
-        vec![
-            format!("--port={}", self.port),
-            format!("--listen-address={local}"),
-            format!("--healthz-port={}", self.healthz),
-            format!("--healthz-listen-address={local}"),
-            format!("--metrics-port={}", self.metrics),
-            format!("--metrics-listen-address={local}"),
-        ]
+    fn flags(&self) -> CommandLine {
+        CommandLine::default()
+            .listen("127.0.0.1", self.port)
+            .monitoring_ports(self.healthz, self.metrics)
+            .local_monitoring()
     }
 }
 
@@ -144,9 +139,8 @@ impl Service {
         site: &Site,
         dependencies: Option<&Dependencies>,
     ) -> Launch {
-        let mut arguments = site.flags();
+        let mut arguments: Vec<_> = site.flags().with(self.flags(site)).into_iter().collect();
         let mut environment = environment();
-        arguments.extend(self.flags(site));
         if let Some(dependencies) = dependencies {
             arguments.extend(self.dependency_flags(dependencies));
             environment.extend(self.variables(dependencies));
@@ -162,50 +156,37 @@ impl Service {
         }
     }
 
-    fn flags(self, site: &Site) -> Vec<String> {
-        let folder = site.folder.display();
+    fn flags(self, site: &Site) -> CommandLine {
+        let folder = &site.folder;
+        let secondary = format!("127.0.0.1:{}", site.secondary);
         match self {
-            Self::Sentry => vec![
-                format!("--issuer-credentials={folder}"),
-                format!("--config={folder}/config.yaml"),
-                format!("--trust-domain={TRUST_DOMAIN}"),
-            ],
-            Self::Placement => vec![
-                "--id=bench".into(),
-                format!("--initial-cluster=bench=127.0.0.1:{}", site.secondary),
-            ],
-            Self::Injector => vec![],
-            Self::Operator => vec![
-                format!("--webhook-server-port={}", site.secondary),
-                "--webhook-server-listen-address=127.0.0.1".into(),
-                "--disable-leader-election=true".into(),
-            ],
-            Self::Scheduler => vec![
-                format!("--etcd-data-dir={folder}/data"),
-                format!("--etcd-client-port={}", site.etcd),
-                format!(
-                    "--etcd-initial-cluster=dapr-scheduler-server-0=https://127.0.0.1:{}",
-                    site.secondary
-                ),
-                format!("--identity-directory-write={folder}/tls"),
-            ],
+            Self::Sentry => {
+                CommandLine::sentry(folder, &folder.join("config.yaml")).trust_domain(TRUST_DOMAIN)
+            }
+            Self::Placement => CommandLine::placement("bench", [("bench", secondary)]),
+            Self::Injector => CommandLine::default(),
+            Self::Operator => CommandLine::operator(site.secondary)
+                .flag("webhook-server-listen-address", "127.0.0.1"),
+            Self::Scheduler => CommandLine::default()
+                .etcd_data(&folder.join("data"))
+                .etcd_client_port(site.etcd)
+                .etcd_peers([("dapr-scheduler-server-0", format!("https://{secondary}"))])
+                .identity_directory(&folder.join("tls")),
         }
     }
 
     /// Returns the flags that connect the service to sentry and the API server.
-    fn dependency_flags(self, dependencies: &Dependencies) -> Vec<String> {
-        let anchors = format!("--trust-anchors-file={}", dependencies.anchors.display());
-        let kubeconfig = format!("--kubeconfig={}", dependencies.kubeconfig.display());
+    fn dependency_flags(self, dependencies: &Dependencies) -> CommandLine {
+        let line = CommandLine::default();
         match self {
-            Self::Sentry => vec![],
-            Self::Placement | Self::Scheduler => vec![
-                "--tls-enabled".into(),
-                format!("--sentry-address={}", dependencies.sentry_address),
-                format!("--trust-domain={TRUST_DOMAIN}"),
-                anchors,
-            ],
-            Self::Injector => vec![kubeconfig],
-            Self::Operator => vec![kubeconfig, anchors],
+            Self::Sentry => line,
+            Self::Placement | Self::Scheduler => line
+                .mtls(&dependencies.sentry_address, &dependencies.anchors)
+                .trust_domain(TRUST_DOMAIN),
+            Self::Injector => line.kubeconfig(&dependencies.kubeconfig),
+            Self::Operator => line
+                .kubeconfig(&dependencies.kubeconfig)
+                .trust_anchors(&dependencies.anchors),
         }
     }
 
@@ -215,19 +196,14 @@ impl Service {
         if self != Self::Injector {
             return vec![];
         }
-        let anchors = dependencies.anchors.display().to_string();
-        vec![
-            ("SIDECAR_IMAGE".into(), "daprio/daprd:1.18.2".into()),
-            ("DAPR_TRUST_ANCHORS_FILE".into(), anchors),
-            (
-                "DAPR_CONTROL_PLANE_TRUST_DOMAIN".into(),
-                TRUST_DOMAIN.into(),
-            ),
-            (
-                "DAPR_SENTRY_ADDRESS".into(),
-                dependencies.sentry_address.clone(),
-            ),
-        ]
+        let sentry = &dependencies.sentry_address;
+        injector_environment(
+            "daprio/daprd:1.18.2",
+            TRUST_DOMAIN,
+            sentry,
+            &dependencies.anchors,
+        )
+        .into()
     }
 }
 

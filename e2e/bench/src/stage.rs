@@ -8,11 +8,12 @@ use std::{
 
 use anyhow::{Context, Result};
 use tempfile::TempDir;
+use trilby_test_process::Process;
 use trilby_test_tools::ApiServer;
 
 use crate::{
+    launch::Launch,
     manifests,
-    running::{Launch, Running},
     service::{Dependencies, Implementation, Service, Site},
 };
 
@@ -20,7 +21,7 @@ use crate::{
 /// declaration order, so the folder is removed last.
 #[derive(Debug)]
 pub(crate) struct Stage {
-    _sentry: Running,
+    _sentry: Process,
     api_server: ApiServer,
     dependencies: Dependencies,
     daprd: PathBuf,

@@ -12,7 +12,8 @@ use futures::future::join_all;
 use prost::Message;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
-use trilby_testbed::{Http, Node, Testbed, eventually, port};
+use trilby_test_process::Http;
+use trilby_testbed::{Node, Testbed, eventually, port};
 
 pub(crate) use self::apps::serve_apps;
 use crate::{

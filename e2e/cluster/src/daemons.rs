@@ -1,14 +1,13 @@
 use crate::paths::{Paths, RUN};
 use anyhow::{Context, Result, bail};
-use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 use trilby_packaging::command::tail;
 use trilby_packaging::files;
-use trilby_test_process::until;
+use trilby_test_process::{Process, Signal, until};
 
 /// How long a process may take to exit after SIGTERM. This is less than an API server may need,
 /// because it can wait over ten seconds for its clients. Killing a process early is safe, because
@@ -53,21 +52,29 @@ impl Record {
     }
 
     fn signal(&self, signal: Signal) {
-        let pid = Pid::from_raw(self.pid).filter(|_| self.alive());
-        // Ignore errors: the process may exit between the check and the signal.
-        pid.map(|pid| kill_process(pid, signal).ok());
+        if self.alive() {
+            // A failure shows as a process that does not exit.
+            let _ = trilby_test_process::signal(self.pid.cast_unsigned(), signal);
+        }
     }
 }
 
 /// Starts a process and saves a persistent record of it.
 pub(crate) fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
     let log = paths.logs().join(format!("{}.log", daemon.name));
-    let mut child = command(daemon, &log)?
-        .spawn()
+    if log.exists() {
+        fs::rename(&log, log.with_extension("previous.log"))?;
+    }
+    fs::create_dir_all(paths.logs())?;
+    let mut process = Process::start(&mut command(daemon), &log)
         .with_context(|| format!("failed to start {}", daemon.name))?;
-    let pid = i32::try_from(child.id())?;
+    let pid = i32::try_from(process.pid())?;
     let Some(started) = start_time(pid) else {
-        bail!("{} exited immediately: {}", daemon.name, child.wait()?);
+        bail!(
+            "{} exited immediately: {}",
+            daemon.name,
+            process.wait(KILL_TIMEOUT)?
+        );
     };
     let record = Record {
         name: daemon.name.clone(),
@@ -76,17 +83,14 @@ pub(crate) fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
         boot: boot_id(),
         log,
     };
-    files::write(&record_file(&daemon.name), serde_json::to_vec(&record)?)
+    files::write(&record_file(&daemon.name), serde_json::to_vec(&record)?)?;
+    process.detach();
+    Ok(())
 }
 
 /// Builds the command for a daemon. `setsid` and `nsenter` replace themselves with the binary
 /// (`exec`), so the child's PID is the daemon's PID.
-fn command(daemon: &Daemon, log: &Path) -> Result<Command> {
-    if log.exists() {
-        fs::rename(log, log.with_extension("previous.log"))?;
-    }
-    files::write(log, "")?;
-    let output = File::options().append(true).open(log)?;
+fn command(daemon: &Daemon) -> Command {
     let mut command = Command::new("setsid");
     if let Some(netns) = &daemon.netns {
         command
@@ -96,12 +100,8 @@ fn command(daemon: &Daemon, log: &Path) -> Result<Command> {
     command.arg(&daemon.program).args(&daemon.arguments);
     // Trade memory for CPU: the API server spent a third of its time on garbage collection.
     command.env("GOGC", "300");
+    command.current_dir("/");
     command
-        .stdin(Stdio::null())
-        .stdout(output.try_clone()?)
-        .stderr(output)
-        .current_dir("/");
-    Ok(command)
 }
 
 /// Returns all recorded processes, running or not, sorted by name.
@@ -183,7 +183,10 @@ fn start_time(pid: i32) -> Option<u64> {
     // last closing parenthesis.
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     let state = fields.next()?;
-    fields.nth(18)?.parse().ok().filter(|_| state != "Z")
+    if state == "Z" {
+        return None;
+    }
+    fields.nth(18)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -211,15 +214,14 @@ mod tests {
 
     #[test]
     fn zombie_is_not_alive() {
-        let mut child = Command::new("sleep").arg("60").spawn().unwrap();
-        let started = start_time(i32::try_from(child.id()).unwrap()).unwrap();
-        let record = record(child.id(), started);
+        let child = Process::spawn(Command::new("sleep").arg("60")).unwrap();
+        let started = start_time(i32::try_from(child.pid()).unwrap()).unwrap();
+        let record = record(child.pid(), started);
         assert!(record.alive());
-        child.kill().unwrap();
+        child.signal(Signal::KILL).unwrap();
         until("the killed process exits", GRACE_PERIOD, || {
             Ok((!record.alive()).then_some(()))
         })
         .unwrap();
-        child.wait().unwrap();
     }
 }

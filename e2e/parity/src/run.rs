@@ -10,7 +10,8 @@ use std::{
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use trilby_testbed::{DEADLINE, Http, Member, Node, Setup, Testbed, eventually, port};
+use trilby_test_process::{Http, Process, Wait};
+use trilby_testbed::{DEADLINE, Node, Setup, Testbed, eventually, port};
 
 use crate::{outcome::Outcome, paths::Paths};
 
@@ -26,7 +27,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct Run {
     /// Redis and the apps. They run outside the nodes, so no fault affects them.
-    helpers: Vec<Member>,
+    helpers: Vec<Process>,
     pub(crate) testbed: Testbed,
     /// The directory of Dapr's binaries.
     pub(crate) dapr: PathBuf,
@@ -94,17 +95,18 @@ impl Run {
     /// Waits until the journal satisfies `is_done`, or until nothing new has run for [`PATIENCE`].
     pub(crate) async fn wait_until(&self, is_done: impl Fn(&Outcome) -> bool) -> Result<Outcome> {
         let mut ran = 0;
-        let mut deadline = Instant::now() + PATIENCE;
+        let progress = Wait::new("more work runs", PATIENCE).every(POLL_INTERVAL);
         loop {
-            let outcome = self.outcome()?;
-            if is_done(&outcome) || Instant::now() > deadline {
-                return Ok(outcome);
+            let changed = progress.find(async || match self.outcome() {
+                Ok(outcome) if !is_done(&outcome) && outcome.ran <= ran => None,
+                changed => Some(changed),
+            });
+            match changed.await {
+                Ok(Ok(outcome)) if !is_done(&outcome) => ran = outcome.ran,
+                Ok(outcome) => return outcome,
+                // The outcome reports the remaining work as lost.
+                Err(_) => return self.outcome(),
             }
-            if outcome.ran > ran {
-                ran = outcome.ran;
-                deadline = Instant::now() + PATIENCE;
-            }
-            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -146,9 +148,9 @@ impl Run {
         Ok(outcome)
     }
 
-    fn spawn(&mut self, name: &str, command: Command) -> Result<()> {
-        let member = Member::start(command, &self.testbed.log(name))?;
-        self.helpers.push(member);
+    fn spawn(&mut self, name: &str, mut command: Command) -> Result<()> {
+        let process = Process::start(&mut command, &self.testbed.log(name))?;
+        self.helpers.push(process);
         Ok(())
     }
 

@@ -10,7 +10,6 @@
 
 mod databases;
 mod directories;
-mod http;
 mod member;
 mod names;
 pub mod network;
@@ -20,8 +19,7 @@ mod testbed;
 mod transaction;
 
 pub use databases::{DatabaseSetup, Databases};
-pub use http::Http;
-pub use member::{Member, signal};
+pub use member::Member;
 pub use names::{APP_ID, APP_NAMESPACE, CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN};
 pub use node::{Node, port};
 pub use sandbox::sandboxed;

@@ -1,109 +1,63 @@
 //! The process of one node.
 
-use std::{
-    fs::File,
-    path::Path,
-    process::{Child, Command, Stdio},
-    time::Duration,
-};
+use std::{path::PathBuf, process::Command};
 
-use anyhow::{Context, Result};
-use rustix::{
-    io::Errno,
-    process::{Pid, Signal, kill_process},
-};
-use tokio::time::{Instant, sleep};
-
-/// Time between SIGTERM and SIGKILL. This is the default of Kubernetes.
-const GRACE_PERIOD: Duration = Duration::from_secs(30);
-const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
+use anyhow::{Result, ensure};
+use trilby_test_process::{Process, Signal};
 
 /// A process that can be restarted with the same command. Dropping this value kills the process.
 #[derive(Debug)]
 pub struct Member {
     command: Command,
-    /// The running process, or `None` between [`Member::kill`] and [`Member::restart`].
-    child: Option<Child>,
+    log: PathBuf,
+    pub(crate) process: Process,
+    /// True from a kill or a termination until [`Member::restart`].
+    is_down: bool,
 }
 
 impl Member {
     /// Starts the process. After a restart, the process appends to the same log file.
-    pub fn start(mut command: Command, log: &Path) -> Result<Self> {
-        let file = File::options().create(true).append(true).open(log);
-        let file = file.with_context(|| format!("failed to create {}", log.display()))?;
-        command.stdin(Stdio::null());
-        command.stdout(file.try_clone()?).stderr(file);
-        let mut member = Self {
+    pub(crate) fn start(mut command: Command, log: PathBuf) -> Result<Self> {
+        Ok(Self {
+            process: Process::start(&mut command, &log)?,
             command,
-            child: None,
-        };
-        member.restart()?;
-        Ok(member)
+            log,
+            is_down: false,
+        })
     }
 
     /// Returns the process ID. Fails if the process was killed.
     pub fn pid(&self) -> Result<u32> {
-        Ok(self.child.as_ref().context("the process was killed")?.id())
+        ensure!(!self.is_down, "the process was killed");
+        Ok(self.process.pid())
     }
 
     /// Sends SIGKILL. The process stays down until [`Member::restart`].
     pub fn kill(&mut self) -> Result<()> {
-        if let Some(mut child) = self.child.take() {
-            child.kill()?;
-            child.wait()?;
-        }
-        Ok(())
+        self.is_down = true;
+        self.process.kill()
     }
 
-    /// Stops the process as a kubelet does. The process stays down until [`Member::restart`].
-    pub(crate) fn terminate(&mut self) -> impl Future<Output = Result<()>> + use<> {
-        let child = self.child.take();
-        async move {
-            let mut child = child.context("the process was killed")?;
-            signal(child.id(), Signal::TERM)?;
-            let deadline = Instant::now() + GRACE_PERIOD;
-            while child.try_wait()?.is_none() {
-                if Instant::now() > deadline {
-                    child.kill()?;
-                }
-                sleep(EXIT_POLL_INTERVAL).await;
-            }
-            Ok(())
-        }
+    /// Sends SIGTERM. The process stays down until [`Member::restart`].
+    pub(crate) fn terminate(&mut self) -> Result<()> {
+        let pid = self.pid()?;
+        self.is_down = true;
+        trilby_test_process::signal(pid, Signal::TERM)
     }
 
     /// Starts the process again after [`Member::kill`].
     pub fn restart(&mut self) -> Result<()> {
-        let child = self.command.spawn();
-        let program = self.command.get_program().display();
-        self.child = Some(child.with_context(|| format!("failed to run {program}"))?);
+        self.process = Process::start(&mut self.command, &self.log)?;
+        self.is_down = false;
         Ok(())
     }
 
     /// Restarts the process if it has exited by itself. Returns true if it was restarted.
     pub(crate) fn restart_if_exited(&mut self) -> Result<bool> {
-        let status = self.child.as_mut().map(Child::try_wait).transpose()?;
-        let has_exited = status.flatten().is_some();
+        let has_exited = !self.is_down && self.process.exit_status()?.is_some();
         if has_exited {
             self.restart()?;
         }
         Ok(has_exited)
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        // If the kill fails, the kernel kills the process when the test exits.
-        let _ = self.kill();
-    }
-}
-
-/// Sends a signal to a process. A missing process is not an error, because a watchdog may already
-/// have killed the process while it was frozen.
-pub fn signal(pid: u32, signal: Signal) -> Result<()> {
-    let pid = Pid::from_raw(pid.cast_signed()).context("invalid process ID")?;
-    match kill_process(pid, signal) {
-        Ok(()) | Err(Errno::SRCH) => Ok(()),
-        Err(error) => Err(error).context("failed to send a signal"),
     }
 }

@@ -11,19 +11,20 @@ use std::{
 
 use anyhow::{Context, Result};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
-use tokio::time::{Instant, sleep};
-use trilby_test_process::usage;
+use trilby_test_process::{Http, Wait, usage};
 
 use crate::{
     databases::{DatabaseSetup, Databases, URL_FILE},
     directories::Directories,
-    http::Http,
     member::Member,
     network,
     node::Node,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Time between SIGTERM and SIGKILL. This is the default of Kubernetes.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout for a startup or a recovery. The timeout is longer than any retry backoff in daprd or
 /// the control plane services.
 pub const DEADLINE: Duration = Duration::from_mins(2);
@@ -149,7 +150,7 @@ impl Testbed {
         for &node in nodes {
             network::attach(node)?;
             let command = command_lines::command(node, self)?;
-            let member = Member::start(command, &self.log(&node.to_string()))?;
+            let member = Member::start(command, self.log(&node.to_string()))?;
             self.members.lock().insert(node, member);
         }
         Ok(())
@@ -158,8 +159,13 @@ impl Testbed {
     /// Sends SIGTERM to a node's process and waits until it exits. Sends SIGKILL after 30 seconds.
     /// The process stays down until [`Member::restart`].
     pub async fn terminate(&self, node: Node) -> Result<()> {
-        let exit = self.member(node)?.terminate();
-        exit.await
+        self.member(node)?.terminate()?;
+        let wait = Wait::new("the process exits", GRACE_PERIOD).every(EXIT_POLL_INTERVAL);
+        let exit_status = async || self.member(node)?.process.exit_status();
+        if wait.poll(exit_status).await.is_err() {
+            self.member(node)?.kill()?;
+        }
+        Ok(())
     }
 
     /// Returns the configured scheduler replicas.
@@ -270,14 +276,9 @@ impl Drop for Testbed {
 
 /// Repeats `check` until it succeeds. If [`DEADLINE`] passes first, returns the last error of
 /// `check`.
-pub async fn eventually<T>(mut check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        match check().await {
-            Err(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
-            result => return result.with_context(|| format!("timed out after {DEADLINE:?}")),
-        }
-    }
+pub async fn eventually<T>(check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let wait = Wait::new("the check passes", DEADLINE).every(POLL_INTERVAL);
+    wait.finish_last_probe().retry(check).await
 }
 
 fn empty_directory(path: &Path) -> Result<PathBuf> {

@@ -5,11 +5,11 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use json_patch::{Patch, PatchOperation};
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_test_process::Process;
 
 use super::cases::{Case, Settings};
 use crate::{
     dialer::Dialer,
-    running::Running,
     service::{Implementation, Service},
     stage::Stage,
     webhook::{Webhook, review},
@@ -34,7 +34,7 @@ const ENVIRONMENT: [(&str, &str); 6] = [
 
 /// A running injector.
 pub(super) struct Injector {
-    _running: Running,
+    _running: Process,
     dialer: Dialer,
 }
 

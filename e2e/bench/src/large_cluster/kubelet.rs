@@ -11,13 +11,13 @@ use anyhow::{Context, Result};
 use k8s_openapi::api::core::v1::{ConfigMap, Container, EnvVar, Pod, PodSpec, Volume};
 use kube::{Api, ResourceExt};
 use serde_json::Value;
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, free_ports};
 use trilby_test_tools::ApiServer;
 
 use super::{HOST_ADDRESS, Paths, admin::Admin, chart, supervisor::Supervised};
 use crate::{
+    launch::Launch,
     poll,
-    running::Launch,
     service::{self, Implementation, NAMESPACE, Service},
 };
 
@@ -65,8 +65,7 @@ impl Kubelet<'_> {
         arguments.push(format!("/var/run/{}", service.name()));
         let chart_flags = container.args.iter().flatten();
         arguments.extend(chart_flags.map(|flag| expand(flag, &environment)));
-        arguments.push(format!("--healthz-port={healthz}"));
-        arguments.push(format!("--metrics-port={metrics}"));
+        arguments.extend(CommandLine::default().monitoring_ports(healthz, metrics));
         arguments.extend(chart::extra_flags(service));
         let launch = Launch {
             program: "/usr/bin/unshare".into(),

@@ -12,6 +12,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
+use trilby_test_process::Wait;
 use trilby_test_tools::ApiServer;
 
 use super::{
@@ -159,9 +160,10 @@ impl Installation {
         once(&self.operator).chain(&self.other_services).collect()
     }
 
-    /// Waits until all sidecars have listed their Components. Callers must set a deadline.
-    async fn await_synced(&self) {
-        until(|| self.sidecars.iter().all(|sidecar| sidecar.is_synced.get())).await;
+    /// Returns the seconds from `start` until all sidecars have listed their Components.
+    async fn seconds_until_synced(&self, start: Instant) -> f64 {
+        let are_synced = async || self.sidecars.iter().all(|sidecar| sidecar.is_synced.get());
+        seconds_until_true(start, POLL_INTERVAL, are_synced).await
     }
 }
 
@@ -202,11 +204,18 @@ async fn seconds_until(start: Instant, event: impl Future) -> f64 {
     result.map_or(TIMED_OUT, |_| start.elapsed().as_secs_f64())
 }
 
-/// Waits until `condition` is true. Callers must set a deadline.
-async fn until(condition: impl Fn() -> bool) {
-    while !condition() {
-        sleep(POLL_INTERVAL).await;
-    }
+/// Returns the seconds from `start` until `condition` is true, or [`TIMED_OUT`].
+async fn seconds_until_true(
+    start: Instant,
+    interval: Duration,
+    condition: impl AsyncFnMut() -> bool,
+) -> f64 {
+    let wait = Wait::new(
+        "the measured event",
+        DEADLINE.saturating_sub(start.elapsed()),
+    );
+    let result = wait.every(interval).holds(condition).await;
+    result.map_or(TIMED_OUT, |()| start.elapsed().as_secs_f64())
 }
 
 fn number(count: usize) -> f64 {

@@ -3,19 +3,14 @@
 use std::{cell::Cell, convert::Infallible, rc::Rc, time::Duration};
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     sync::watch,
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
-use trilby_test_process::usage;
+use trilby_test_process::{Process, Signal, signal, usage};
 
-use crate::{
-    poll,
-    running::{Launch, Running},
-    service::Service,
-};
+use crate::{launch::Launch, poll, service::Service};
 
 /// The interval of readiness probes, and the number of failed probes that make a service unready.
 /// Both charts use these values.
@@ -80,8 +75,7 @@ impl Supervised {
         state.record_memory();
         state.is_terminating.set(true);
         state.is_ready.send_replace(false);
-        let pid = Pid::from_raw(state.pid.get().cast_signed()).context("no process is running")?;
-        kill_process(pid, Signal::TERM)?;
+        signal(state.pid.get(), Signal::TERM)?;
         let condition = format!("{} has restarted", self.service.name());
         let has_restarted = async || Ok(!state.is_terminating.get());
         poll::until(&condition, FAST_PROBE_INTERVAL, has_restarted).await
@@ -126,13 +120,13 @@ impl State {
     }
 
     /// Probes a process until it exits.
-    async fn follow(&self, mut running: Running, healthz: u16) -> Result<Infallible> {
+    async fn follow(&self, mut running: Process, healthz: u16) -> Result<Infallible> {
         self.pid.set(running.pid());
         self.is_terminating.set(false);
         let mut failures = FAILURE_THRESHOLD;
         let mut next_sample = Instant::now();
         loop {
-            running.alive()?;
+            running.check_alive()?;
             if next_sample <= Instant::now() {
                 self.record_memory();
                 next_sample = Instant::now() + PROBE_INTERVAL;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream::select_all};
 use tokio::time::{Instant, sleep_until, timeout};
+use trilby_test_process::Process;
 
 use self::sidecar::{APP, Consumer, Lister, Sidecar};
 use super::callers::{Outcome, drive};
@@ -16,8 +17,8 @@ use crate::{
     dialer::Dialer,
     figures::Figure,
     flags::Flags,
+    launch::Launch,
     poll,
-    running::{Launch, Running},
     service::{Implementation, Service, Site},
     stage::Stage,
     usage,
@@ -46,7 +47,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// for three further tests: restart time, memory usage with many jobs, and a cluster of three
 /// replicas.
 pub(super) async fn run(
-    running: &Running,
+    running: &Process,
     stage: &Stage,
     implementation: Implementation,
     site: &Site,

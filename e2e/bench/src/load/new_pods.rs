@@ -3,20 +3,20 @@
 
 use std::{fs, time::Duration};
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use tokio::time::Instant;
+use trilby_test_process::{CommandLine, Http, local_url};
 
 use super::sidecar_pods::{PODS, app_id, token};
 use crate::{
     figures::Figure,
+    launch::Launch,
     poll,
-    running::Launch,
     service::{NAMESPACE, Site, TRUST_DOMAIN},
     stage::Stage,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const MAX_METRICS_BYTES: usize = 1024 * 1024;
 /// The metric in which both sentry implementations count the certificates that they have issued.
 const SIGNED_METRIC: &str = "dapr_sentry_cert_sign_success_total";
 
@@ -34,7 +34,7 @@ pub(super) async fn run(stage: &Stage, site: &Site) -> Result<Vec<Figure>> {
     let mut processes = processes.collect::<Result<Vec<_>>>()?;
     let is_done = async || {
         for (launch, process) in launches.iter().zip(&mut processes) {
-            if process.alive().is_err() {
+            if process.check_alive().is_err() {
                 *process = launch.start()?;
                 restarts += 1;
             }
@@ -61,13 +61,12 @@ fn daprd(stage: &Stage, site: &Site, number: usize) -> Result<Launch> {
     let directory = stage.folder(&format!("pod-{number}"))?;
     let token_file = directory.join("token");
     fs::write(&token_file, token(stage, number)?)?;
-    let arguments = format!(
-        "--mode=kubernetes --app-id={} --enable-mtls --enable-metrics=false \
-         --sentry-address=127.0.0.1:{} --control-plane-address=127.0.0.1:1",
-        app_id(number),
-        site.port,
-    );
-    let mut launch = Launch::in_directory(stage.daprd(), &directory, &arguments);
+    let arguments = CommandLine::daprd(&app_id(number))
+        .sidecar_mtls(&format!("127.0.0.1:{}", site.port))
+        .flag("mode", "kubernetes")
+        .flag("enable-metrics", false)
+        .flag("control-plane-address", "127.0.0.1:1");
+    let mut launch = Launch::in_directory(stage.daprd(), &directory, arguments);
     let environment = [
         ("DAPR_SENTRY_TOKEN_FILE", token_file.display().to_string()),
         ("DAPR_TRUST_ANCHORS", fs::read_to_string(stage.anchors())?),
@@ -87,10 +86,9 @@ fn daprd(stage: &Stage, site: &Site, number: usize) -> Result<Launch> {
 /// Returns the number of certificates that sentry has issued, according to its metrics. Dapr's
 /// sentry omits this metric until it has issued a certificate.
 async fn signed(site: &Site) -> Result<usize> {
-    let url = format!("http://127.0.0.1:{}/metrics", site.metrics);
-    let response = trilby_net::http_get(&url, MAX_METRICS_BYTES).await;
-    let body = response.map_err(|error| anyhow!(error))?.into_body();
-    let mut lines = str::from_utf8(&body)?.lines();
+    let url = local_url(site.metrics, "/metrics");
+    let metrics = Http::with_timeout(poll::DEADLINE).get(&url).await?;
+    let mut lines = metrics.lines();
     let count = lines.find_map(|line| line.strip_prefix(SIGNED_METRIC)?.rsplit(' ').next());
     Ok(count.map(str::parse).transpose()?.unwrap_or_default())
 }

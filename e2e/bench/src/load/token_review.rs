@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     figures::Figure,
-    running::Launch,
+    launch::{Launch, interrupt},
     service::{Implementation, NAMESPACE, Service, Site},
     stage::Stage,
 };
@@ -35,7 +35,7 @@ pub(super) async fn run(
     let name = format!("token-review-{}", implementation.name());
     let site = Site::new(&stage.folder(&name)?)?;
     let launch = launch(stage, implementation, &site)?;
-    let (mut running, _) = launch.start_healthy(site.healthz).await?;
+    let (running, _) = launch.start_healthy(site.healthz).await?;
     let mut figures = new_pods::run(stage, &site).await?;
     for count in CALLERS {
         let clients = (0..count).map(async |number| starter(stage, &site, number)?.connect().await);
@@ -50,8 +50,7 @@ pub(super) async fn run(
             .await?,
         );
     }
-    running.alive()?;
-    running.interrupt().await?;
+    interrupt(running).await?;
     Ok(figures)
 }
 
@@ -70,9 +69,7 @@ fn launch(stage: &Stage, implementation: Implementation, site: &Site) -> Result<
     }
     let program = stage.binary(Service::Sentry, implementation);
     let mut launch = Service::Sentry.launch(program, site, None);
-    launch
-        .arguments
-        .retain(|flag| !flag.starts_with("-config="));
+    // The later `-config` replaces the file with the name of a Configuration.
     launch.arguments.extend([
         "-mode=kubernetes".to_owned(),
         "-config=daprsystem".to_owned(),

@@ -5,12 +5,9 @@ use std::{fs, path::Path, time::Duration};
 use anyhow::Result;
 use futures::future::try_join_all;
 use trilby_test_postgres::Postgres;
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, Process, free_ports};
 
-use crate::{
-    running::{Launch, Running},
-    usage,
-};
+use crate::{launch::Launch, usage};
 
 /// The programs that serve placement and the scheduler.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +23,7 @@ pub(super) enum ControlPlane {
 /// A running control plane. It is killed when this value is dropped.
 #[derive(Debug)]
 pub(super) struct RunningControlPlane {
-    processes: Vec<Running>,
+    processes: Vec<Process>,
     pub(super) ports: Ports,
 }
 
@@ -39,7 +36,7 @@ pub(super) struct Ports {
 }
 
 /// The name of a program, and its arguments.
-type Command = (&'static str, String);
+type Command = (&'static str, CommandLine);
 
 const DAPR_PROGRAMS: &str = ".cache/bin/original";
 const TRILBY_PROGRAMS: &str = "target/release";
@@ -55,9 +52,13 @@ impl ControlPlane {
         directory: &Path,
     ) -> Result<RunningControlPlane> {
         let ports = Ports::free()?;
+        let etcd = CommandLine::default();
         let (programs, commands) = match self {
-            Self::Dapr(replicas) => (DAPR_PROGRAMS, services(directory, ports, replicas, "")?),
-            Self::Trilby(replicas) => (TRILBY_PROGRAMS, services(directory, ports, replicas, "")?),
+            Self::Dapr(replicas) => (DAPR_PROGRAMS, services(directory, ports, replicas, &etcd)?),
+            Self::Trilby(replicas) => (
+                TRILBY_PROGRAMS,
+                services(directory, ports, replicas, &etcd)?,
+            ),
             Self::TrilbyDev => (TRILBY_PROGRAMS, vec![dev(directory, ports)?]),
         };
         // Trilby's scheduler looks for etcd in its own directory.
@@ -69,59 +70,57 @@ impl ControlPlane {
     }
 }
 
-async fn start(directory: &Path, (name, arguments): Command) -> Result<Running> {
+async fn start(directory: &Path, (name, arguments): Command) -> Result<Process> {
     let [healthz, metrics] = free_ports()?;
-    let arguments = format!("{arguments} --healthz-port={healthz} --metrics-port={metrics}");
+    let arguments = arguments.monitoring_ports(healthz, metrics);
     let launch = Launch {
         log: directory.join(format!("{name}-{healthz}.log")),
-        ..Launch::in_directory(&directory.join(name), directory, &arguments)
+        ..Launch::in_directory(&directory.join(name), directory, arguments)
     };
     Ok(launch.start_healthy(healthz).await?.0)
 }
 
 fn dev(directory: &Path, ports: Ports) -> Result<Command> {
-    let Ports {
-        placement,
-        scheduler,
-    } = ports;
     let [etcd] = free_ports()?;
-    let directory = directory.display();
-    let arguments = format!(
-        "dev --data-dir={directory}/data --placement-port={placement} \
-         --scheduler-port={scheduler} --etcd-port={etcd}"
-    );
+    let arguments = CommandLine::default()
+        .with(["dev"])
+        .flag("data-dir", directory.join("data").display())
+        .flag("placement-port", ports.placement)
+        .flag("scheduler-port", ports.scheduler)
+        .flag("etcd-port", etcd);
     Ok(("trilby", arguments))
 }
 
 /// Returns the commands that start the scheduler replicas and placement. Each scheduler also gets
-/// `scheduler_flags`.
+/// the flags `store`.
 fn services(
     directory: &Path,
-    Ports {
-        placement,
-        scheduler,
-    }: Ports,
+    ports: Ports,
     replicas: usize,
-    scheduler_flags: &str,
+    store: &CommandLine,
 ) -> Result<Vec<Command>> {
     let [raft] = free_ports()?;
-    let directory = directory.display();
-    let ports = (0..replicas).map(|_| free_ports());
-    let ports: Vec<[u16; 3]> = ports.collect::<Result<_>>()?;
-    let peers = ports.iter().enumerate();
-    let peers = peers.map(|(id, [_, _, peer])| format!("s{id}=http://127.0.0.1:{peer}"));
-    let peers = peers.collect::<Vec<_>>().join(",");
-    let schedulers = ports.iter().enumerate().map(|(id, &[port, etcd, _])| {
-        let port = if id == 0 { scheduler } else { port };
-        let arguments = format!(
-            "--id=s{id} --port={port} --override-broadcast-host-port=127.0.0.1:{port} \
-             --etcd-initial-cluster={peers} --etcd-data-dir={directory}/data-{id} \
-             --etcd-client-port={etcd} {scheduler_flags}"
-        );
+    let replicas = (0..replicas).map(|_| free_ports());
+    let replicas: Vec<[u16; 3]> = replicas.collect::<Result<_>>()?;
+    let peers = replicas.iter().enumerate();
+    let peers =
+        peers.map(|(id, [_, _, peer])| (format!("s{id}"), format!("http://127.0.0.1:{peer}")));
+    let schedulers = replicas.iter().enumerate().map(|(id, &[port, etcd, _])| {
+        let port = if id == 0 { ports.scheduler } else { port };
+        let arguments = store
+            .clone()
+            .id(&format!("s{id}"))
+            .port(port)
+            .advertise_local(port)
+            .etcd_peers(peers.clone())
+            .etcd_data(&directory.join(format!("data-{id}")))
+            .etcd_client_port(etcd);
         ("scheduler", arguments)
     });
-    let arguments = format!("--port={placement} --id=a --initial-cluster=a=127.0.0.1:{raft}");
-    Ok(schedulers.chain([("placement", arguments)]).collect())
+    let placement = CommandLine::placement("a", [("a", format!("127.0.0.1:{raft}"))]);
+    Ok(schedulers
+        .chain([("placement", placement.port(ports.placement))])
+        .collect())
 }
 
 // === impl Ports ===
@@ -147,11 +146,7 @@ impl RunningControlPlane {
     ) -> Result<Self> {
         let url_file = directory.join("postgres-url");
         fs::write(&url_file, database.url())?;
-        let flags = format!(
-            "--postgres-url-file={} --postgres-ca-file={}",
-            url_file.display(),
-            database.ca_file().display()
-        );
+        let flags = CommandLine::default().postgres(&url_file, &database.ca_file());
         let ports = Ports::free()?;
         let commands = services(directory, ports, 1, &flags)?;
         Self::start(&workspace.join(TRILBY_PROGRAMS), directory, commands, ports).await

@@ -10,8 +10,9 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use dapr_durabletask_proto::{HistoryEvent, OrchestrationStatus, history_event::EventType};
 use prost::Message;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use trilby_test_postgres::{Options, Postgres};
+use trilby_test_process::Wait;
 use trilby_test_tools::Progress;
 
 use crate::{
@@ -83,9 +84,16 @@ async fn resume(workspace: &Path, database: &Postgres, point: &str) -> Result<us
     ensure!(total > 0, "no workflow was running at {point}");
     let start = Instant::now();
     let _installation = Installation::start(workspace, database).await?;
-    while !remaining.is_empty() && start.elapsed() < 2 * poll::DEADLINE {
-        sleep(POLL_INTERVAL).await;
+    let wait = Wait::new(
+        "all workflows complete",
+        (2 * poll::DEADLINE).saturating_sub(start.elapsed()),
+    );
+    let finished = wait.every(POLL_INTERVAL).poll(async || {
         remaining = &remaining & &unfinished(database)?;
+        Ok(remaining.is_empty().then_some(()))
+    });
+    if let Err(error) = finished.await {
+        eprintln!("{error:#}");
     }
     let completed = total - remaining.len();
     let seconds = start.elapsed().as_secs();

@@ -2,24 +2,17 @@
 
 use std::{cell::Cell, fs, path::Path, time::Duration};
 
-use anyhow::{Result, ensure};
-use bytes::Bytes;
+use anyhow::Result;
 use dapr_durabletask_proto::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
-use http::{Method, Request, header::CONTENT_TYPE};
-use http_body_util::{BodyExt, Full};
-use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use serde_json::{Value, json};
-use tokio::time::timeout;
 use tonic::transport::Channel;
-use trilby_net::http2::Windows;
 use trilby_test_postgres::Postgres;
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, Http, Process, free_ports, local_url};
 
 use super::control_plane::RunningControlPlane;
 use crate::{
-    poll,
-    running::{Launch, Running},
-    usage,
+    launch::{Launch, interrupt},
+    poll, usage,
 };
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -35,11 +28,11 @@ pub(super) enum StateStore<'p> {
 /// A running daprd and its app. Both are killed when this value is dropped.
 #[derive(Debug)]
 pub(super) struct Sidecar {
-    daprd: Running,
-    _app: Running,
+    daprd: Process,
+    _app: Process,
     app_port: u16,
     http_port: u16,
-    http: Client<HttpConnector, Full<Bytes>>,
+    http: Http,
     grpc: Channel,
     next_id: Cell<u64>,
 }
@@ -92,18 +85,20 @@ impl Sidecar {
             resources.join("store.yaml"),
             serde_yaml::to_string(&state_store.manifest())?,
         )?;
-        let ports =
-            format!("--app-port={app_port} --dapr-http-port={http_port} --dapr-grpc-port={grpc}");
-        let daprd = format!(
-            "--app-id=travel --log-level=warn --resources-path={} {ports} \
-             --placement-host-address=127.0.0.1:{} --scheduler-host-address=127.0.0.1:{} \
-             --dapr-internal-grpc-port={internal} --metrics-port={metrics}",
-            resources.display(),
-            control_plane.ports.placement,
-            control_plane.ports.scheduler,
-        );
-        let app = format!("--host-workflows={hosts_workflows} {ports}");
-        let start = |program: &str, arguments: &str| {
+        let daprd = CommandLine::daprd("travel")
+            .flag("log-level", "warn")
+            .resources(&resources)
+            .app_port(app_port)
+            .sidecar_ports(http_port, grpc, internal)
+            .placement_addresses(&[format!("127.0.0.1:{}", control_plane.ports.placement)])
+            .scheduler_addresses(&[format!("127.0.0.1:{}", control_plane.ports.scheduler)])
+            .flag("metrics-port", metrics);
+        let app = CommandLine::default()
+            .flag("host-workflows", hosts_workflows)
+            .app_port(app_port)
+            .flag("dapr-http-port", http_port)
+            .flag("dapr-grpc-port", grpc);
+        let start = |program: &str, arguments| {
             let mut launch = Launch::in_directory(&workspace.join(program), &directory, arguments);
             launch
                 .environment
@@ -112,20 +107,18 @@ impl Sidecar {
         };
         let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{grpc}"))?;
         let mut sidecar = Self {
-            _app: start("target/release/testapp", &app)?,
-            daprd: start(state_store.daprd(), &daprd)?,
+            _app: start("target/release/testapp", app)?,
+            daprd: start(state_store.daprd(), daprd)?,
             app_port,
             http_port,
-            http: Windows::CLIENT.client().build_http(),
+            http: Http::with_timeout(poll::DEADLINE),
             grpc: endpoint.timeout(poll::DEADLINE).connect_lazy(),
             next_id: Cell::new(0),
         };
         let is_healthy = async || {
-            sidecar.daprd.alive()?;
-            Ok(sidecar
-                .send(Method::GET, http_port, "v1.0/healthz", "")
-                .await
-                .is_ok())
+            sidecar.daprd.check_alive()?;
+            let url = local_url(http_port, "/v1.0/healthz");
+            Ok(sidecar.http.get(&url).await.is_ok())
         };
         poll::until("daprd is healthy", RETRY_INTERVAL, is_healthy).await?;
         Ok(sidecar)
@@ -133,7 +126,7 @@ impl Sidecar {
 
     /// Shuts daprd down gracefully, then kills the app.
     pub(super) async fn stop(self) -> Result<()> {
-        self.daprd.interrupt().await
+        interrupt(self.daprd).await
     }
 
     /// Returns an ID that this sidecar has not used yet.
@@ -146,43 +139,19 @@ impl Sidecar {
     }
 
     /// Posts a JSON body to daprd's HTTP API. `path` is relative to `/v1.0/`.
-    pub(super) async fn post(&self, path: &str, body: &'static str) -> Result<()> {
-        let path = format!("v1.0/{path}");
-        self.send(Method::POST, self.http_port, &path, body)
-            .await
-            .map(drop)
+    pub(super) async fn post(&self, path: &str, body: &str) -> Result<()> {
+        let url = local_url(self.http_port, &format!("/v1.0/{path}"));
+        self.http.call("POST", &url, body).await.map(drop)
     }
 
     /// Returns the number of activities and reminders that the app has received.
     pub(super) async fn received(&self) -> Result<usize> {
-        let count = self.send(Method::GET, self.app_port, "received/count", "");
-        Ok(serde_json::from_slice(&count.await?)?)
+        let url = local_url(self.app_port, "/received/count");
+        Ok(serde_json::from_str(&self.http.get(&url).await?)?)
     }
 
     /// Returns the CPU time of daprd so far.
     pub(super) fn cpu(&self) -> Result<Duration> {
         usage::cpu(self.daprd.pid())
-    }
-
-    async fn send(
-        &self,
-        method: Method,
-        port: u16,
-        path: &str,
-        body: &'static str,
-    ) -> Result<Bytes> {
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("http://127.0.0.1:{port}/{path}"));
-        let request = request
-            .header(CONTENT_TYPE, "application/json")
-            .body(body.into())?;
-        let response = timeout(poll::DEADLINE, self.http.request(request)).await??;
-        let status = response.status();
-        let body = timeout(poll::DEADLINE, response.collect())
-            .await??
-            .to_bytes();
-        ensure!(status.is_success(), "/{path} returned {status}: {body:?}");
-        Ok(body)
     }
 }

@@ -3,10 +3,9 @@
 use std::{fmt, fs, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result};
-use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
-use trilby_test_process::output;
-use trilby_testbed::{Node, Testbed, signal};
+use trilby_test_process::{Signal, output, signal};
+use trilby_testbed::{Node, Testbed};
 
 use super::{
     database::DatabaseFault,

@@ -6,8 +6,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tokio::{
     process::Command,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
+use trilby_test_process::Wait;
 use trilby_testbed::{Node, Testbed, port};
 
 use super::{bulk, figures::Figures, memory, report};
@@ -84,15 +85,14 @@ impl Cluster<'_> {
         deadline: Instant,
         mut check: impl AsyncFnMut() -> Result<T>,
     ) -> Result<T> {
-        loop {
-            memory::check_available()?;
-            match check().await {
-                Err(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
-                result => {
-                    return result.with_context(|| format!("timed out after {:?}", self.timeout()));
-                }
-            }
-        }
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let wait = Wait::new("the check passes", timeout).every(POLL_INTERVAL);
+        // A lack of memory is the inner error, which is not retried.
+        let guarded = async || match memory::check_available() {
+            Ok(()) => check().await.map(Ok),
+            Err(error) => Ok(Err(error)),
+        };
+        wait.finish_last_probe().retry(guarded).await?
     }
 
     /// Fails unless every replica that can report it has loaded all bulk jobs.

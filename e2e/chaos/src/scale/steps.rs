@@ -4,9 +4,9 @@ use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
-use rustix::process::Signal;
 use tokio::time::sleep;
-use trilby_testbed::{Node, signal};
+use trilby_test_process::{Signal, signal};
+use trilby_testbed::Node;
 
 use super::{bulk, cluster::Cluster, report};
 use crate::workload::{etcd, steady};

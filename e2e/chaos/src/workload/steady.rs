@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use tokio::{task::JoinSet, time::interval};
-use trilby_testbed::{Http, Node, eventually, port};
+use trilby_test_process::Http;
+use trilby_testbed::{Node, eventually, port};
 
 use super::{Client, ONE_SHOT_DELAYS, REPEATING_JOBS, repeating_job};
 use crate::history::{Event, History, Ticks};
@@ -42,7 +43,7 @@ impl SteadyLoad {
         self.requests.shutdown().await;
         for job in (0..REPEATING_JOBS).map(repeating_job) {
             let url = SIDECAR.url(port::SIDECAR_HTTP, &format!("/v1.0-alpha1/jobs/{job}"));
-            self.client.http.delete(&url).await?;
+            self.client.http.call("DELETE", &url, "").await?;
         }
         Ok(())
     }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use rustix::process::Signal;
 use serde_json::json;
 use tokio::time::sleep;
-use trilby_testbed::{Node, Testbed, port, signal};
+use trilby_test_process::{Signal, signal};
+use trilby_testbed::{Node, Testbed, port};
 
 use crate::{outcome::Outcome, run::Run};
 

@@ -1,8 +1,9 @@
 //! The command line of each node. mTLS is enabled, and the other settings match the Helm chart.
 
-use std::{fs, process::Command};
+use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, bail};
+use trilby_test_process::CommandLine;
 
 use super::Testbed;
 use crate::{
@@ -51,92 +52,70 @@ pub(crate) fn command(node: Node, testbed: &Testbed) -> Result<Command> {
 
 /// Returns sentry's flags for standalone mode. In this mode, sentry issues a certificate for any
 /// identity that a client requests.
-fn sentry(testbed: &Testbed) -> Vec<String> {
-    let credentials = testbed.volume(Node::Sentry);
-    vec![
-        "--config=sentry.yaml".into(),
-        format!("--issuer-credentials={}", credentials.display()),
-        format!("--trust-domain={TRUST_DOMAIN}"),
-    ]
+fn sentry(testbed: &Testbed) -> CommandLine {
+    CommandLine::sentry(&testbed.volume(Node::Sentry), Path::new("sentry.yaml"))
+        .trust_domain(TRUST_DOMAIN)
 }
 
-fn scheduler(node: Node, testbed: &Testbed) -> Vec<String> {
-    let mut own = match testbed.postgres_ca_file() {
-        Some(ca_file) => vec![
-            format!("--postgres-url-file={URL_FILE}"),
-            format!("--postgres-ca-file={}", ca_file.display()),
-        ],
-        None => etcd(node, testbed),
+fn scheduler(node: Node, testbed: &Testbed) -> CommandLine {
+    let line = mtls(testbed).id(&id(node));
+    let mut line = match testbed.postgres_ca_file() {
+        Some(ca_file) => line.postgres(Path::new(URL_FILE), ca_file),
+        None => line.with(etcd(node, testbed)),
     };
     if testbed.setup.has_admin_sockets {
-        let socket = testbed.admin_socket(node);
-        own.push(format!("--admin-socket={}", socket.display()));
+        line = line.admin_socket(&testbed.admin_socket(node));
     }
-    let extra = testbed.setup.scheduler_flags.clone();
-    [replica(node, testbed), own, extra].concat()
+    line.with(&testbed.setup.scheduler_flags)
 }
 
 /// Returns the flags of a scheduler that runs an etcd member.
-fn etcd(node: Node, testbed: &Testbed) -> Vec<String> {
-    let peers = list(testbed.schedulers(), |peer| {
-        format!("{}=https://{}:2380", id(peer), dns_name(peer))
-    });
-    vec![
-        format!("--etcd-initial-cluster={peers}"),
-        format!("--etcd-data-dir={}", testbed.volume(node).display()),
-        format!("--identity-directory-write={node}-tls"),
+fn etcd(node: Node, testbed: &Testbed) -> CommandLine {
+    let peer = |&peer: &Node| (id(peer), format!("https://{}:2380", dns_name(peer)));
+    CommandLine::default()
+        .etcd_peers(testbed.schedulers().iter().map(peer))
+        .etcd_data(&testbed.volume(node))
+        .identity_directory(Path::new(&format!("{node}-tls")))
         // The test watches the stored counters.
-        "--etcd-client-listen-address=0.0.0.0".into(),
-    ]
+        .flag("etcd-client-listen-address", "0.0.0.0")
 }
 
-fn placement(node: Node, testbed: &Testbed) -> Vec<String> {
-    let peers = list(&testbed.setup.placements, |peer| {
-        format!("{}={}", id(peer), peer.address(8201))
-    });
-    let own = vec![format!("--initial-cluster={peers}")];
-    let extra = testbed.setup.placement_flags.clone();
-    [replica(node, testbed), own, extra].concat()
+fn placement(node: Node, testbed: &Testbed) -> CommandLine {
+    let peers = testbed.setup.placements.iter();
+    CommandLine::placement(&id(node), peers.map(|&peer| (id(peer), peer.address(8201))))
+        .with(mtls(testbed))
+        .with(&testbed.setup.placement_flags)
 }
 
 /// Returns the flags that the scheduler and placement share.
-fn replica(node: Node, testbed: &Testbed) -> Vec<String> {
-    vec![
-        format!("--id={}", id(node)),
-        "--tls-enabled".into(),
-        format!("--trust-domain={TRUST_DOMAIN}"),
-        format!("--trust-anchors-file={}", testbed.trust_anchors().display()),
-        format!("--sentry-address={}", Node::Sentry.address(port::SENTRY)),
-    ]
+fn mtls(testbed: &Testbed) -> CommandLine {
+    CommandLine::default()
+        .mtls(
+            &Node::Sentry.address(port::SENTRY),
+            &testbed.trust_anchors(),
+        )
+        .trust_domain(TRUST_DOMAIN)
 }
 
-fn sidecar(node: Node, testbed: &Testbed) -> Vec<String> {
-    let schedulers = list(testbed.schedulers(), |node| node.address(port::SCHEDULER));
-    let placements = list(&testbed.setup.placements, |node| {
-        node.address(port::PLACEMENT)
-    });
-    let mut flags = vec![
-        format!("--app-id={APP_ID}"),
-        format!("--app-channel-address={}", node.gateway()),
-        format!("--app-port={}", node.app_port()),
-        "--dapr-listen-addresses=0.0.0.0".into(),
+fn sidecar(node: Node, testbed: &Testbed) -> CommandLine {
+    let line = CommandLine::daprd(APP_ID)
+        .flag("app-channel-address", node.gateway())
+        .app_port(node.app_port())
+        .flag("dapr-listen-addresses", "0.0.0.0")
         // A restarted sidecar keeps its address, as a restarted container does.
-        "--dapr-internal-grpc-port=50002".into(),
-        "--resources-path=resources".into(),
-        "--enable-mtls".into(),
-        "--enable-metrics=false".into(),
-        format!("--sentry-address={}", Node::Sentry.address(port::SENTRY)),
-        format!("--control-plane-namespace={CONTROL_PLANE_NAMESPACE}"),
-        format!("--control-plane-trust-domain={TRUST_DOMAIN}"),
-        format!("--scheduler-host-address={schedulers}"),
-    ];
-    if !placements.is_empty() {
-        flags.push(format!("--placement-host-address={placements}"));
+        .flag("dapr-internal-grpc-port", 50002)
+        .resources(Path::new("resources"))
+        .flag("enable-metrics", false)
+        .sidecar_mtls(&Node::Sentry.address(port::SENTRY))
+        .flag("control-plane-namespace", CONTROL_PLANE_NAMESPACE)
+        .flag("control-plane-trust-domain", TRUST_DOMAIN)
+        .scheduler_addresses(&addresses(testbed.schedulers(), port::SCHEDULER));
+    match &*testbed.setup.placements {
+        [] => line,
+        placements => line.placement_addresses(&addresses(placements, port::PLACEMENT)),
     }
-    flags
 }
 
-fn list(nodes: &[Node], entry: impl Fn(Node) -> String) -> String {
-    let entries: Vec<_> = nodes.iter().copied().map(entry).collect();
-    entries.join(",")
+fn addresses(nodes: &[Node], port: u16) -> Vec<String> {
+    nodes.iter().map(|node| node.address(port)).collect()
 }

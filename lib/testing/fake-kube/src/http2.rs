@@ -1,21 +1,10 @@
 //! An HTTP/2 client that writes raw frames, for traffic that no library would send in one burst.
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-
-// Frame types, flags and settings (RFC 9113, section 6).
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const SETTINGS: u8 = 4;
-const PING: u8 = 6;
-const GOAWAY: u8 = 7;
-const WINDOW_UPDATE: u8 = 8;
-const ACK: u8 = 1;
-const END_HEADERS: u8 = 4;
-const MAX_CONCURRENT_STREAMS: u16 = 3;
-const INITIAL_WINDOW_SIZE: u16 = 4;
-const DEFAULT_WINDOW: u32 = 65_535;
-const CANCEL: u32 = 8;
+use trilby_test_process::http2::{
+    ACK, CANCEL, DATA, DEFAULT_WINDOW, END_HEADERS, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE,
+    MAX_CONCURRENT_STREAMS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE, frame,
+};
 
 /// A gRPC message without fields.
 const EMPTY_MESSAGE: [u8; 5] = [0; 5];
@@ -40,7 +29,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RawClient<S> {
             stream_window: DEFAULT_WINDOW,
             connection_window: DEFAULT_WINDOW,
             next_stream: 1,
-            unsent: b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
+            unsent: PREFACE.to_vec(),
         };
         client.queue(SETTINGS, 0, 0, &[]);
         // The second round trip acknowledges the server's settings.
@@ -95,10 +84,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RawClient<S> {
     }
 
     fn queue(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
-        let length = u8::try_from(payload.len()).expect("the frame should be small");
-        self.unsent.extend([0, 0, length, kind, flags]);
-        self.unsent.extend(stream.to_be_bytes());
-        self.unsent.extend(payload);
+        frame(&mut self.unsent, kind, flags, stream, payload);
     }
 
     /// Sends the queued frames, and waits until the server has processed them.

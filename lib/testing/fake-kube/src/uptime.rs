@@ -23,10 +23,11 @@ use tokio::{
     runtime::Handle,
     sync::oneshot,
     task::spawn_blocking,
-    time::{advance, sleep},
+    time::{advance, sleep, timeout},
 };
 use trilby_identity::{TrustAnchors, tls};
 use trilby_runtime::{BoxError, Health, Process, Service, supervise};
+use trilby_test_process::{CommandLine, Wait, free_ports};
 
 use crate::ApiServer;
 
@@ -37,6 +38,7 @@ static HEAP: PeakAlloc = PeakAlloc;
 const EXECUTION_MODE: &str = "NEXTEST_EXECUTION_MODE";
 const PROCESS_PER_TEST: &str = "process-per-test";
 
+const READY_INTERVAL: Duration = Duration::from_millis(20);
 const DAYS_PER_MONTH: usize = 30;
 const DAYS: usize = 2 * DAYS_PER_MONTH;
 /// How long the clock auto-advances on each simulated day. Afterward, the clock jumps forward by
@@ -83,19 +85,8 @@ pub async fn sixty_days<F, Fut, E>(
     if !is_only_test_in_process() {
         return run_in_own_process();
     }
-    let (sender, health) = oneshot::channel();
-    let running = supervise(service, |process| {
-        let _ = sender.send(process.health().clone());
-        start(process)
-    });
-    let passing = async {
-        let health = health.await.expect("the service did not start");
-        each_day(server, &health, check).await
-    };
-    let usage = tokio::select! {
-        result = running => panic!("the service exited: {result:?}"),
-        usage = passing => usage,
-    };
+    let days = async |health| each_day(server, &health, check).await;
+    let usage = while_running(service, start, days).await;
     let bytes: Vec<_> = usage.iter().map(|usage| usage.bytes).collect();
     assert!(!leaks(&bytes), "the heap leaks: {bytes:?}");
     for month in usage.chunks(DAYS_PER_MONTH) {
@@ -116,22 +107,37 @@ where
     Fut: Future<Output = Result<(), E>> + Send + 'static,
     E: Into<BoxError>,
 {
+    let testing = while_running(service, start, async |health| {
+        let wait = Wait::new("the service is ready", DAY_TIMEOUT).every(READY_INTERVAL);
+        let ready = wait.holds(async || health.is_healthy()).await;
+        ready.expect("the service must become ready");
+        test().await;
+    });
+    timeout(DAY_TIMEOUT, testing)
+        .await
+        .expect("the test timed out");
+}
+
+/// Starts a service, and runs `test` with the service's health. Panics if the service exits first.
+async fn while_running<F, Fut, E, T>(
+    service: Service,
+    start: F,
+    test: impl AsyncFnOnce(Health) -> T,
+) -> T
+where
+    F: FnOnce(Process) -> Fut,
+    Fut: Future<Output = Result<(), E>> + Send + 'static,
+    E: Into<BoxError>,
+{
     let (sender, health) = oneshot::channel();
     let running = supervise(service, |process| {
         let _ = sender.send(process.health().clone());
         start(process)
     });
-    let testing = async {
-        let health = health.await.expect("the service did not start");
-        while !health.is_healthy() {
-            sleep(Duration::from_millis(20)).await;
-        }
-        test().await;
-    };
+    let testing = async { test(health.await.expect("the service did not start")).await };
     tokio::select! {
         result = running => panic!("the service exited: {result:?}"),
-        () = sleep(DAY_TIMEOUT) => panic!("the test timed out"),
-        () = testing => {}
+        result = testing => result,
     }
 }
 
@@ -231,14 +237,9 @@ pub fn hold_clock() -> PipeWriter {
 /// Returns a service's command line: flags that serve health and metrics on ephemeral ports,
 /// followed by `flags`.
 pub fn command_line(flags: &[&str]) -> Vec<OsString> {
-    const PROCESS: [&str; 5] = [
-        "service",
-        "--healthz-port=0",
-        "--healthz-listen-address=127.0.0.1",
-        "--metrics-port=0",
-        "--metrics-listen-address=127.0.0.1",
-    ];
-    PROCESS.iter().chain(flags).map(OsString::from).collect()
+    let line = CommandLine::default().with(["service"]);
+    let line = line.monitoring_ports(0, 0).local_monitoring().with(flags);
+    line.into_iter().map(OsString::from).collect()
 }
 
 /// Returns a free TCP port.
@@ -246,7 +247,7 @@ pub fn command_line(flags: &[&str]) -> Vec<OsString> {
 /// # Panics
 /// Panics if no port is free.
 pub fn free_port() -> u16 {
-    let [port] = trilby_test_process::free_ports().expect("failed to find a free port");
+    let [port] = free_ports().expect("failed to find a free port");
     port
 }
 

@@ -1,26 +1,18 @@
 //! A server process that does not outlive the test.
 
 use std::{
-    fs::{self, File},
+    fs,
     os::unix::process::CommandExt,
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    path::Path,
+    process::{Command, Stdio},
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail};
-use rustix::{
-    io::Errno,
-    process::{Pid, Signal, kill_process},
-};
-use trilby_packaging::command::tail;
-
-use trilby_test_process::{until, usage};
+use anyhow::Result;
+use trilby_test_process::{Process, Signal, signal as send, until, usage};
 
 /// Maximum time for a start or a stop. Long enough for a crash recovery on a loaded host.
 pub(crate) const TIMEOUT: Duration = Duration::from_mins(2);
-/// Number of log lines that an error includes when the server exits.
-const LAST_LINES: usize = 8;
 /// Waits until its input closes, which happens however the test exits, and then kills the server.
 /// A parent death signal would not do, because it is sent when the starting thread exits.
 const WATCHDOG: &str = "read -r _; kill -KILL $(cat /proc/$0/task/$0/children) $0";
@@ -28,9 +20,8 @@ const WATCHDOG: &str = "read -r _; kill -KILL $(cat /proc/$0/task/$0/children) $
 /// A running server. Dropping this value kills the server and its child processes.
 #[derive(Debug)]
 pub(crate) struct Server {
-    child: Child,
-    watchdog: Child,
-    log: PathBuf,
+    process: Process,
+    watchdog: Process,
 }
 
 impl Server {
@@ -40,28 +31,24 @@ impl Server {
         log: &Path,
         is_ready: impl Fn() -> bool,
     ) -> Result<Self> {
-        let file = File::options().create(true).append(true).open(log)?;
-        command.stdin(Stdio::null());
-        command.stdout(file.try_clone()?).stderr(file);
-        let child = command.spawn().context("failed to start the server")?;
+        let process = Process::start(&mut command, log)?;
         let mut watchdog = Command::new("sh");
-        watchdog.args(["-c", WATCHDOG, &child.id().to_string()]);
+        watchdog.args(["-c", WATCHDOG, &process.pid().to_string()]);
         watchdog.stdin(Stdio::piped()).process_group(0);
         watchdog.stdout(Stdio::null()).stderr(Stdio::null());
         let mut server = Self {
-            child,
-            watchdog: watchdog.spawn()?,
-            log: log.to_owned(),
+            process,
+            watchdog: Process::spawn(&mut watchdog)?,
         };
         until("the database server is ready", TIMEOUT, || {
-            server.check_alive()?;
+            server.process.check_alive()?;
             Ok(is_ready().then_some(()))
         })?;
         Ok(server)
     }
 
     pub(crate) fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
     }
 
     /// Sends a signal to the server and all its child processes, and returns their IDs.
@@ -77,29 +64,17 @@ impl Server {
     pub(crate) fn shut_down(mut self, signal: Signal) -> Result<()> {
         self.signal_all(Signal::CONT)?;
         send(self.pid(), signal)?;
-        until("the database server has exited", TIMEOUT, || {
-            Ok(self.child.try_wait()?)
-        })
-        .map(drop)
-    }
-
-    fn check_alive(&mut self) -> Result<()> {
-        let Some(status) = self.child.try_wait()? else {
-            return Ok(());
-        };
-        let log = fs::read_to_string(&self.log).unwrap_or_default();
-        let last = tail(&log, LAST_LINES);
-        bail!("the database server exited unexpectedly ({status}):\n{last}")
+        self.process.wait(TIMEOUT).map(drop)
     }
 
     /// Kills all processes and waits until they have exited. PostgreSQL refuses to start while a
     /// process of the previous server is attached to its shared memory.
     fn kill(&mut self) -> Result<()> {
-        if self.child.try_wait()?.is_some() {
+        if self.process.exit_status()?.is_some() {
             return Ok(());
         }
         let family = self.signal_all(Signal::KILL)?;
-        self.child.wait()?;
+        self.process.kill()?;
         // A process without memory has no executable, even before its parent collects it.
         let has_exited = |pid: &u32| fs::read_link(format!("/proc/{pid}/exe")).is_err();
         until("the database processes have exited", TIMEOUT, || {
@@ -112,15 +87,6 @@ impl Drop for Server {
     fn drop(&mut self) {
         // These calls only fail if a process has already exited.
         let _ = self.watchdog.kill();
-        let _ = self.watchdog.wait();
         let _ = self.kill();
-    }
-}
-
-fn send(pid: u32, signal: Signal) -> Result<()> {
-    let pid = Pid::from_raw(pid.cast_signed()).context("invalid process ID")?;
-    match kill_process(pid, signal) {
-        Ok(()) | Err(Errno::SRCH) => Ok(()),
-        Err(error) => Err(error).context("failed to send a signal"),
     }
 }

@@ -3,13 +3,13 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Child, Stdio},
+    process::Stdio,
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result};
 
 use crate::{DATABASE, Postgres, ROLE, programs, server::TIMEOUT};
-use trilby_test_process::until;
+use trilby_test_process::{Process, until};
 
 /// Mounts the file system in a private mount namespace, which needs no root. The namespace exists
 /// until the script's input closes, so the mount cannot outlive the test.
@@ -20,7 +20,7 @@ const MOUNT: &str = "mount -t tmpfs -o size=8m tmpfs $0 && mkdir $0/tables &&
 /// on the server's own volume.
 #[derive(Debug)]
 pub struct SmallVolume {
-    holder: Child,
+    holder: Process,
     path: PathBuf,
 }
 
@@ -31,15 +31,15 @@ impl SmallVolume {
         fs::create_dir(&mount_point)?;
         let mut unshare = programs::unprivileged(Path::new("unshare"), None);
         unshare.args(["--map-root-user", "--mount", "sh", "-c", MOUNT]);
-        let holder = unshare.arg(&mount_point).stdin(Stdio::piped()).spawn()?;
-        let path = format!("/proc/{}/root{}", holder.id(), mount_point.display());
+        let holder = Process::spawn(unshare.arg(&mount_point).stdin(Stdio::piped()))?;
+        let path = format!("/proc/{}/root{}", holder.pid(), mount_point.display());
         let mut volume = Self {
             holder,
             path: path.into(),
         };
         until("the small volume is mounted", TIMEOUT, || {
-            let has_failed = volume.holder.try_wait()?.is_some();
-            ensure!(!has_failed, "failed to mount the small volume");
+            let is_alive = volume.holder.check_alive();
+            is_alive.context("failed to mount the small volume")?;
             Ok(volume.path.join("ready").exists().then_some(()))
         })?;
         let path = volume.path.display();
@@ -55,12 +55,5 @@ impl SmallVolume {
     /// Adds 4 MiB of free space.
     pub fn enlarge(&self) -> Result<()> {
         Ok(fs::remove_file(self.path.join("reserve"))?)
-    }
-}
-
-impl Drop for SmallVolume {
-    fn drop(&mut self) {
-        // This closes the holder's input. It fails only if the holder was already collected.
-        let _ = self.holder.wait();
     }
 }

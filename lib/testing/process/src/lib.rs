@@ -1,11 +1,29 @@
-//! Starts, polls and measures the processes of tests and benchmarks.
+//! Starts, calls, polls and measures the processes of tests and benchmarks.
+//!
+//! A test builds a [`CommandLine`] with [`free_ports`], starts a [`Process`], and uses a [`Wait`]
+//! until the process responds. None of these needs root.
 
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "any error fails the test, so callers do not distinguish errors"
+)]
+
+mod command_line;
+#[cfg(feature = "async")]
+mod http;
+pub mod http2;
 pub mod parallel;
 mod ports;
+mod process;
 pub mod trend;
 pub mod usage;
 mod wait;
 
+pub use command_line::{CommandLine, injector_environment};
+#[cfg(feature = "async")]
+pub use http::{Http, Response, local_url};
 pub use ports::free_ports;
+pub use process::{Process, signal};
+pub use rustix::process::Signal;
 pub use trilby_packaging::command::{output, stream_stderr};
-pub use wait::until;
+pub use wait::{Wait, until};

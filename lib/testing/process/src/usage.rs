@@ -107,7 +107,10 @@ fn parse_stat(stat: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
+    use crate::Process;
 
     #[test]
     fn parses_memory_from_status() {
@@ -136,13 +139,8 @@ mod tests {
 
     #[test]
     fn family_includes_child_processes() {
-        let mut child = std::process::Command::new("sleep")
-            .arg("60")
-            .spawn()
-            .unwrap();
+        let child = Process::spawn(Command::new("sleep").arg("60")).unwrap();
         let family = family(std::process::id()).unwrap();
-        child.kill().unwrap();
-        child.wait().unwrap();
-        assert!(family.contains(&child.id()), "{family:?}");
+        assert!(family.contains(&child.pid()), "{family:?}");
     }
 }

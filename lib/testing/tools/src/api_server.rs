@@ -1,24 +1,23 @@
 //! A temporary Kubernetes API for tests: etcd and kube-apiserver, without nodes or controllers.
 
 use crate::certificates::Certificates;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use serde_json::{Value, json};
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
-use trilby_packaging::command::{output, tail};
-use trilby_test_process::{free_ports, until};
+use trilby_packaging::command::output;
+use trilby_test_process::{CommandLine, Process, free_ports, until};
 
 /// Maximum time to wait for readiness. Long enough for a large cluster on a heavily loaded host.
 const READY_TIMEOUT: Duration = Duration::from_mins(3);
-/// Number of log lines that an error includes when a process exits.
-const LAST_LINES: usize = 8;
 /// The administrator's bearer token. The token is only sent over loopback, and only this server
 /// accepts it.
 const TOKEN: &str = "admin";
 /// The subfolder for the data and logs of both processes.
 const SUBFOLDER: &str = "kubernetes";
+const LOG_FILE: &str = "kube-apiserver.log";
 const CA_FILE: &str = "apiserver.crt";
 
 /// A running API server, independent of the local cluster. Dropping it stops the API server first,
@@ -27,18 +26,12 @@ const CA_FILE: &str = "apiserver.crt";
 pub struct ApiServer {
     server: Process,
     _etcd: Process,
+    /// The command that starts the API server.
+    command: Command,
     bin: PathBuf,
     folder: PathBuf,
     kubeconfig: PathBuf,
     port: u16,
-}
-
-/// A child process that is killed on drop.
-#[derive(Debug)]
-struct Process {
-    command: Command,
-    child: Child,
-    log: PathBuf,
 }
 
 // === impl ApiServer ===
@@ -65,19 +58,25 @@ impl ApiServer {
         let folder = folder.join(SUBFOLDER);
         fs::create_dir_all(&folder)?;
         let [clients, peers, port] = free_ports()?;
-        let arguments = etcd_arguments(&folder, clients, peers);
-        let etcd = Process::start(&bin, &folder, "etcd", arguments)?;
+        let arguments = CommandLine::etcd(&folder.join("etcd"), clients, peers);
+        let arguments = arguments.with(["--unsafe-no-fsync", "--log-level=warn"]);
+        let etcd = Process::start(
+            &mut command(&bin, "etcd", arguments),
+            &folder.join("etcd.log"),
+        )?;
         Certificates::in_folder(&folder).create_signing_key("accounts")?;
         let user = format!("{TOKEN},admin,admin,\"system:masters\"\n");
         fs::write(folder.join("tokens.csv"), user)?;
         let mut arguments = server_arguments(&folder, clients, port);
         arguments.extend(flags.iter().map(ToString::to_string));
-        let server = Process::start(&bin, &folder, "kube-apiserver", arguments)?;
+        let mut command = command(&bin, "kube-apiserver", arguments);
+        let server = Process::start(&mut command, &folder.join(LOG_FILE))?;
         let kubeconfig = folder.join("kubeconfig");
         fs::write(&kubeconfig, admin_kubeconfig(&folder, port).to_string())?;
         let mut started = Self {
             server,
             _etcd: etcd,
+            command,
             bin,
             folder,
             kubeconfig,
@@ -109,13 +108,13 @@ impl ApiServer {
     /// # Errors
     /// Fails if the process cannot be started.
     pub fn start_again(&mut self) -> Result<()> {
-        self.server.child = self.server.command.spawn()?;
+        self.server = Process::start(&mut self.command, &self.folder.join(LOG_FILE))?;
         Ok(())
     }
 
     /// Returns the process ID of the API server.
     pub fn pid(&self) -> u32 {
-        self.server.child.id()
+        self.server.pid()
     }
 
     /// Returns the port on which the API server listens at 127.0.0.1.
@@ -205,71 +204,17 @@ impl ApiServer {
     }
 
     fn is_ready(&mut self) -> Result<Option<()>> {
-        self.server.alive()?;
+        self.server.check_alive()?;
         let probe = ["get", "--raw=/readyz", "--request-timeout=2s"];
         Ok(output(self.kubectl().args(probe)).is_ok().then_some(()))
     }
 }
 
-// === impl Process ===
-
-impl Process {
-    fn start(bin: &Path, folder: &Path, name: &str, arguments: Vec<String>) -> Result<Self> {
-        let log = folder.join(name).with_extension("log");
-        let log_file = File::create(&log)
-            .with_context(|| format!("failed to create the log file of {name}"))?;
-        let mut command = Command::new(bin.join(name));
-        command.args(arguments).env_clear().stdin(Stdio::null());
-        command.stdout(log_file.try_clone()?).stderr(log_file);
-        let child = command
-            .spawn()
-            .with_context(|| format!("failed to start {name}"))?;
-        Ok(Self {
-            command,
-            child,
-            log,
-        })
-    }
-
-    fn kill(&mut self) -> Result<()> {
-        self.child.kill()?;
-        self.child.wait()?;
-        Ok(())
-    }
-
-    /// Checks that the process is still running. If it has exited, returns an error that includes
-    /// its last log lines.
-    fn alive(&mut self) -> Result<()> {
-        let Some(status) = self.child.try_wait()? else {
-            return Ok(());
-        };
-        let log = fs::read_to_string(&self.log).unwrap_or_default();
-        let name = self.log.display();
-        let last = tail(&log, LAST_LINES);
-        bail!("process exited unexpectedly ({status}); last lines of {name}:\n{last}")
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // This only fails if the process has already exited.
-        let _ = self.kill();
-    }
-}
-
-fn etcd_arguments(folder: &Path, clients: u16, peers: u16) -> Vec<String> {
-    let clients = format!("http://127.0.0.1:{clients}");
-    let peers = format!("http://127.0.0.1:{peers}");
-    vec![
-        format!("--data-dir={}/etcd", folder.display()),
-        format!("--listen-client-urls={clients}"),
-        format!("--advertise-client-urls={clients}"),
-        format!("--listen-peer-urls={peers}"),
-        format!("--initial-advertise-peer-urls={peers}"),
-        format!("--initial-cluster=default={peers}"),
-        "--unsafe-no-fsync".into(),
-        "--log-level=warn".into(),
-    ]
+/// Returns the command for a program in `bin`, with an empty environment.
+fn command(bin: &Path, name: &str, arguments: impl IntoIterator<Item = String>) -> Command {
+    let mut command = Command::new(bin.join(name));
+    command.args(arguments).env_clear();
+    command
 }
 
 /// Returns the API server's flags. The API server generates its own serving certificate and writes

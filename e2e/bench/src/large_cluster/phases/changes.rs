@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::{AS_FAST_AS_DAPR, Cluster, Installation, PROMPT, seconds_until, until};
+use super::{AS_FAST_AS_DAPR, Cluster, Installation, POLL_INTERVAL, PROMPT, seconds_until_true};
 use crate::large_cluster::{
     admin::for_each, journal::Kind, layout::REPLICAS, objects, verdict::Goal,
 };
@@ -24,11 +24,11 @@ impl Cluster {
         let changed = self.size.apps();
         let changed = changed.filter_map(|app| objects::configuration(&app, "1"));
         // Trilby restarts the replicas of an app one after another, so the goal is about the first.
-        let all_apps = until(|| {
+        let all_apps = async || {
             let mut apps = sidecars.chunks(REPLICAS);
             apps.all(|replicas| replicas.iter().any(|sidecar| sidecar.is_reconfigured.get()))
-        });
-        let all_replicas = until(|| sidecars.iter().all(|sidecar| sidecar.is_reconfigured.get()));
+        };
+        let all_replicas = async || sidecars.iter().all(|sidecar| sidecar.is_reconfigured.get());
         let start = Instant::now();
         let write = async {
             for_each(changed, async |object| self.admin.update(&object).await).await?;
@@ -36,8 +36,8 @@ impl Cluster {
         };
         let (written, apps, replicas) = tokio::join!(
             write,
-            seconds_until(start, all_apps),
-            seconds_until(start, all_replicas),
+            seconds_until_true(start, POLL_INTERVAL, all_apps),
+            seconds_until_true(start, POLL_INTERVAL, all_replicas),
         );
         let results = &mut self.results;
         results.seconds(
@@ -83,11 +83,6 @@ impl Cluster {
         is_rotated().await;
         let secret = objects::secret(&sidecar.app, &name, version);
         self.admin.update(&secret).await?;
-        let rotated = async {
-            while !is_rotated().await {
-                sleep(ROTATION_POLL_INTERVAL).await;
-            }
-        };
-        Ok(seconds_until(Instant::now(), rotated).await)
+        Ok(seconds_until_true(Instant::now(), ROTATION_POLL_INTERVAL, is_rotated).await)
     }
 }

@@ -109,7 +109,7 @@ impl Cluster {
         for sidecar in &installation.sidecars {
             installation.tasks.spawn_local(sidecar.clone().run());
         }
-        let seconds = seconds_until(start, installation.await_synced()).await;
+        let seconds = installation.seconds_until_synced(start).await;
         let calls = || installation.fleet.journal.take();
         ensure!(
             seconds.is_finite(),

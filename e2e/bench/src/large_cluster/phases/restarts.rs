@@ -13,6 +13,7 @@ use trilby_test_process::usage;
 
 use super::{
     AS_FAST_AS_DAPR, Cluster, Installation, PROMPT, components, has_status, seconds_until,
+    seconds_until_true,
 };
 use crate::large_cluster::{audit::Class, journal::Kind, objects, verdict::Goal};
 
@@ -42,7 +43,7 @@ impl Cluster {
         }
         let cpu_before = self.cpu_of_environment()?;
         let synced = async {
-            let seconds = seconds_until(start, installation.await_synced()).await;
+            let seconds = installation.seconds_until_synced(start).await;
             Ok((seconds, operator.cpu()?, self.cpu_of_environment()?))
         };
         let ready = async {
@@ -156,12 +157,8 @@ impl Cluster {
         let start = Instant::now();
         sleep(DOWNTIME).await;
         self.server.start_again()?;
-        let ready = async {
-            while !self.admin.is_ready().await.unwrap_or_default() {
-                sleep(READY_POLL_INTERVAL).await;
-            }
-        };
-        let outage = seconds_until(start, ready).await;
+        let is_ready = async || self.admin.is_ready().await.unwrap_or_default();
+        let outage = seconds_until_true(start, READY_POLL_INTERVAL, is_ready).await;
         ensure!(outage.is_finite(), "timed out waiting for the API server");
         self.pause(RECOVERY_TIME).await;
         Ok(outage)

@@ -3,6 +3,11 @@
 //! A full client library would decode every table for thousands of sidecars, and would use more CPU
 //! than the server under test.
 
+use trilby_test_process::http2::{
+    ACK, DATA, DEFAULT_WINDOW, END_HEADERS, END_STREAM, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE, PING,
+    PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE, frame,
+};
+
 /// The operation of a placement order: lock, update or unlock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
@@ -29,16 +34,6 @@ pub(super) struct Connection {
     unacknowledged: usize,
 }
 
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
-const SETTINGS: u8 = 4;
-const PING: u8 = 6;
-const GOAWAY: u8 = 7;
-const WINDOW_UPDATE: u8 = 8;
-const ACK: u8 = 1;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
 const STREAM: u32 = 1;
 /// Size of the HTTP/2 receive window, in bytes.
 const WINDOW: u32 = 8 << 20;
@@ -48,13 +43,12 @@ const WINDOW_UPDATE_THRESHOLD: usize = 1 << 20;
 /// field number and the wire type.
 const OPERATION: u64 = 2 << 3 | 2;
 const VERSION: u64 = 3 << 3;
-const SETTINGS_INITIAL_WINDOW_SIZE: [u8; 2] = [0, 4];
 
 /// Returns the bytes that a client sends to open the connection and its stream. The bytes include
 /// `report` as the first message.
 pub(super) fn open(report: &[u8]) -> Vec<u8> {
-    let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-    let mut setting = SETTINGS_INITIAL_WINDOW_SIZE.to_vec();
+    let mut out = PREFACE.to_vec();
+    let mut setting = INITIAL_WINDOW_SIZE.to_be_bytes().to_vec();
     setting.extend(WINDOW.to_be_bytes());
     frame(&mut out, SETTINGS, 0, 0, &setting);
     frame(
@@ -62,7 +56,7 @@ pub(super) fn open(report: &[u8]) -> Vec<u8> {
         WINDOW_UPDATE,
         0,
         0,
-        &(WINDOW - 65_535).to_be_bytes(),
+        &(WINDOW - DEFAULT_WINDOW).to_be_bytes(),
     );
     let mut headers = vec![];
     for (name, value) in [
@@ -93,13 +87,6 @@ pub(super) fn message(out: &mut Vec<u8>, message: &[u8]) {
     body.extend(length(message).to_be_bytes());
     body.extend(message);
     frame(out, DATA, 0, STREAM, &body);
-}
-
-fn frame(out: &mut Vec<u8>, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
-    out.extend(&length(payload).to_be_bytes()[1..]);
-    out.extend([kind, flags]);
-    out.extend(stream.to_be_bytes());
-    out.extend(payload);
 }
 
 // === impl Connection ===

@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
+use trilby_test_process::CommandLine;
 
 use super::{launch, measure_delivery, wait_until_accepting};
 use crate::{
-    dialer::Dialer, figures::Figure, running::Launch, service::Implementation, stage::Stage,
+    dialer::Dialer, figures::Figure, launch::Launch, service::Implementation, stage::Stage,
 };
 
 const REPLICAS: usize = 3;
@@ -62,18 +63,13 @@ fn cluster(
         .collect::<Result<Vec<_>>>()?;
     let peers = replicas
         .iter()
-        .map(|((_, site), id)| format!("{id}=http://127.0.0.1:{}", site.secondary));
-    let peers = format!(
-        "--etcd-initial-cluster={}",
-        peers.collect::<Vec<_>>().join(",")
-    );
+        .map(|((_, site), id)| (id, format!("http://127.0.0.1:{}", site.secondary)));
+    let peers = CommandLine::default().etcd_peers(peers);
     let replicas = replicas.into_iter().map(|((mut launch, site), id)| {
         launch
             .arguments
             .retain(|argument| !argument.starts_with("--etcd-initial-cluster"));
-        launch
-            .arguments
-            .extend([format!("--id={id}"), peers.clone()]);
+        launch.arguments.extend(peers.clone().id(&id));
         (launch, dialer.at(site.port))
     });
     Ok(replicas.unzip())

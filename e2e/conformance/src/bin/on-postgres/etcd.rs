@@ -2,10 +2,12 @@
 //!
 //! Every case waits for the leadership key of its scheduler, and many cases list the stored jobs.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    time::Duration,
+};
 
 use anyhow::Result;
-use tokio::time::sleep;
 use tokio_postgres::Client;
 use tonic::{Request, Response, Status, transport::server::TcpIncoming};
 use trilby_net::http2::Windows;
@@ -14,8 +16,11 @@ use trilby_proto::etcd::{
     PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
     kv_server::{Kv, KvServer},
 };
+use trilby_test_process::Wait;
 
 use crate::{POLL_INTERVAL, database::Database};
+
+const BIND_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Returns the keys in `[$2, $3)` with their values. The leadership key of the replica `$1` exists
 /// while any replica holds the lease.
@@ -39,12 +44,9 @@ pub(crate) async fn serve(port: u16, replica: String, database: &Database) -> Re
     let client = database.connect().await?;
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     // After a restart, the previous helper may still have the port.
-    let incoming = loop {
-        match TcpIncoming::bind(address) {
-            Ok(incoming) => break incoming.with_nodelay(Some(true)),
-            Err(_) => sleep(POLL_INTERVAL).await,
-        }
-    };
+    let wait = Wait::new("etcd's port is free", BIND_TIMEOUT).every(POLL_INTERVAL);
+    let incoming = wait.retry(async || TcpIncoming::bind(address)).await?;
+    let incoming = incoming.with_nodelay(Some(true));
     let server = Windows::CLIENT
         .grpc_server()
         .add_service(KvServer::new(View { client, replica }));
