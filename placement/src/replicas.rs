@@ -257,6 +257,7 @@ mod tests {
     };
     use rstest::rstest;
     use tokio::{net::TcpStream, sync::watch, time::timeout};
+    use trilby_test_process::Wait;
 
     use super::{
         message::{Reply, Request},
@@ -267,18 +268,18 @@ mod tests {
 
     /// Waits until there is exactly one leader and it is not `former`. Returns the leader's index.
     async fn sole_leader(roles: &[watch::Receiver<Role>], former: Option<usize>) -> usize {
-        let deadline = Instant::now() + Duration::from_mins(1);
-        loop {
+        let sole = async || {
             let leads = |replica: &usize| *roles[*replica].borrow() == Role::Leader;
             match (0..roles.len()).filter(leads).collect::<Vec<_>>()[..] {
-                [leader] if Some(leader) != former => return leader,
-                _ => assert!(
-                    Instant::now() < deadline,
-                    "timed out waiting for a new leader"
-                ),
+                [leader] if Some(leader) != former => Some(leader),
+                _ => None,
             }
-            sleep(HEARTBEAT_INTERVAL).await;
-        }
+        };
+        wait("a new leader is elected").find(sole).await.unwrap()
+    }
+
+    fn wait(condition: &str) -> Wait<'_> {
+        Wait::new(condition, Duration::from_mins(1)).every(HEARTBEAT_INTERVAL)
     }
 
     /// Three replicas on loopback, which start one by one.
@@ -348,15 +349,14 @@ mod tests {
             peer.send(request.clone()).await.ok()?;
             message::read(&peer.next().await?.ok()?).ok()
         };
-        let handled = async {
-            loop {
-                match send().await {
-                    Some(Reply::Append(result)) => return result,
-                    _ => sleep(HEARTBEAT_INTERVAL).await,
-                }
-            }
+        let handled = async || match send().await {
+            Some(Reply::Append(result)) => Some(result),
+            _ => None,
         };
-        timeout(Duration::from_mins(1), handled).await.unwrap()
+        wait("the replica handles the request")
+            .find(handled)
+            .await
+            .unwrap()
     }
 
     /// Returns the request with which the leader of term 1 replicates and commits `indexes`.

@@ -2,9 +2,9 @@
 
 use std::{path::Path, process::Command};
 
+use anyhow::{Context, Result, anyhow, ensure};
 use trilby_cluster::Cluster;
 use trilby_test_process::output;
-use anyhow::{Context, Result, anyhow, ensure};
 
 use crate::helpers::on_path;
 

@@ -12,6 +12,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bi
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use trilby_fake_kube::{ApiServer, Reaction};
+use trilby_test_process::Wait;
 
 /// Runs `trilby` without environment variables. The command therefore connects to a cluster only if
 /// `args` selects one.
@@ -252,14 +253,16 @@ async fn waits_for_control_plane() {
     let server = &servers.servers[0];
     let start = async {
         let mut attempts = 0;
-        while attempts < 2 {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+        let has_retried = async || {
             let requests = server.take_requests();
             attempts += requests
                 .iter()
                 .filter(|request| request.path == "/version")
                 .count();
-        }
+            attempts >= 2
+        };
+        let wait = Wait::new("the check tries again", Duration::from_mins(2));
+        wait.holds(has_retried).await.unwrap();
         install(server);
     };
     let (output, ()) = tokio::join!(servers.check(&["--wait", "2m"]), start);

@@ -9,6 +9,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use trilby_injector::mtls;
+use trilby_test_process::Wait;
 
 use crate::common::{Call, kubernetes};
 
@@ -51,9 +52,9 @@ async fn polls_mtls_and_keeps_value_after_failed_read() {
     let follow = mtls::follow(api, "ns".into(), enabled, stopping.clone());
     let observe = async {
         assert!(!*seen.wait_for(|on| !on).await.unwrap());
-        while count.load(Ordering::Relaxed) < 4 {
-            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-        }
+        let wait = Wait::new("the fourth request", std::time::Duration::from_hours(1));
+        let has_asked = async || count.load(Ordering::Relaxed) >= 4;
+        wait.holds(has_asked).await.unwrap();
         assert!(!*seen.borrow());
         stopping.cancel();
     };

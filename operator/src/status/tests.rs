@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use trilby_fake_kube::{ApiServer, Reaction};
 use trilby_k8s::{Events, testing::scripted_api};
 use trilby_runtime::CapturedLog;
+use trilby_test_process::Wait;
 
 use super::*;
 use crate::watch::follow;
@@ -53,16 +54,18 @@ async fn await_reasons(server: &ApiServer, name: &str, expected: &[&str]) {
 
 async fn await_reasons_at(server: &ApiServer, path: &str, expected: &[&str]) {
     let mut conditions = Value::Null;
-    for _ in 0..100_000 {
+    let has_reasons = async || {
         conditions = server.get(path).unwrap()["status"]["conditions"].take();
         let found = conditions.as_array().into_iter().flatten();
         let found = found.filter(|condition| condition["type"] != "Ready");
-        if found.map(|condition| &condition["reason"]).eq(expected) {
-            return;
-        }
-        sleep(Duration::from_millis(10)).await;
-    }
-    panic!("{path}: expected reasons {expected:?}, got {conditions}")
+        found.map(|condition| &condition["reason"]).eq(expected)
+    };
+    let wait = Wait::new(path, Duration::from_secs(1000)).every(Duration::from_millis(10));
+    let waited = wait.holds(has_reasons).await;
+    assert!(
+        waited.is_ok(),
+        "{path}: expected reasons {expected:?}, got {conditions}"
+    );
 }
 
 /// Returns the reasons of the Events published for objects with the UID `u`.

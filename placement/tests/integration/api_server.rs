@@ -1,7 +1,7 @@
 //! Checks that sidecars do not depend on the Kubernetes API server, whose pods placement follows.
 
 use rstest::rstest;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use trilby_fake_kube::{
     ApiServer, Reaction,
     uptime::{command_line, free_port},
@@ -10,7 +10,7 @@ use trilby_placement::{Flags, Placement};
 use trilby_proto::placement::v1::placement_client::PlacementClient;
 use trilby_runtime::supervise;
 
-use crate::common::{Client, TEST_TIMEOUT, host};
+use crate::common::{Client, TEST_TIMEOUT, host, wait};
 
 #[rstest]
 #[case::forbidden(|| Reaction::Reject { code: 403, retry_after: None })]
@@ -34,9 +34,9 @@ async fn sidecars_get_tables_while_the_api_server_fails(#[case] reaction: fn() -
     let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
     let placement = Placement::new(flags);
     let visit = async {
-        while api.take_requests().is_empty() {
-            sleep(TEST_TIMEOUT / 100).await;
-        }
+        let has_asked = async || !api.take_requests().is_empty();
+        let asked = wait("placement calls the API server").every(TEST_TIMEOUT / 100);
+        asked.holds(has_asked).await.unwrap();
         let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{port}")).unwrap();
         let mut client = PlacementClient::new(endpoint.connect_lazy());
         let sidecar = Client::open(&mut client, host("cart", &["cart"]));

@@ -36,6 +36,7 @@ use trilby_placement_core::Settings;
 use trilby_proto::placement::v1::{
     Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
 };
+use trilby_test_process::Wait;
 
 /// The timeout for any wait in a test. It is reached only if the test fails.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -198,12 +199,9 @@ impl Server {
 
     /// Waits until the namespace `default` lists exactly these hosts.
     pub(crate) async fn wait_for_hosts(&self, names: &[&str]) {
-        let listed = async {
-            while self.names().await != names {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        let waited = timeout(TEST_TIMEOUT, listed).await;
+        let waited = wait("the hosts are listed")
+            .holds(async || self.names().await == names)
+            .await;
         assert!(
             waited.is_ok(),
             "expected {names:?}, state {}",
@@ -384,4 +382,9 @@ pub(crate) fn sample(server: &Server, name: &str) -> Option<String> {
     let prefix = format!("{name}{{host_namespace=\"default\"}} ");
     text.lines()
         .find_map(|line| line.strip_prefix(&prefix).map(ToOwned::to_owned))
+}
+
+/// Returns a wait that polls often, and that fails after [`TEST_TIMEOUT`].
+pub(crate) fn wait(condition: &str) -> Wait<'_> {
+    Wait::new(condition, TEST_TIMEOUT).every(Duration::from_millis(5))
 }

@@ -9,7 +9,7 @@ use tonic::Code;
 use trilby_fake_kube::RawClient;
 use trilby_proto::placement::v1::{Host, HostOperation, PlacementOrder};
 
-use crate::common::{Client, Server, TEST_TIMEOUT, host, sample};
+use crate::common::{Client, Server, TEST_TIMEOUT, host, sample, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -74,9 +74,11 @@ async fn a_client_that_does_not_read_does_not_delay_other_namespaces() {
         assert_eq!(server.state().await["tables"]["other"]["version"], 1);
         other.close();
         other.end().await;
-        while server.state().await["tables"].get("other").is_some() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        let is_removed = async || server.state().await["tables"].get("other").is_none();
+        wait("the table is removed")
+            .holds(is_removed)
+            .await
+            .unwrap();
     };
     let done = timeout(TIMEOUT / 2, elsewhere).await;
     done.expect("the other namespace must not be blocked");

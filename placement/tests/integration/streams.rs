@@ -14,7 +14,7 @@ use tower::ServiceExt;
 use trilby_placement::Role;
 use trilby_proto::placement::v1::{Host, HostOperation};
 
-use crate::common::{Client, Server, TEST_TIMEOUT, host, sample};
+use crate::common::{Client, Server, TEST_TIMEOUT, host, sample, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 const SHORT: Duration = Duration::from_secs(1);
@@ -256,14 +256,11 @@ async fn streams_are_counted() {
     assert_eq!(gauge(&server, "actor_runtimes"), Some("1".into()));
     drop(client);
     server.wait_for_hosts(&[]).await;
-    let zero = async {
-        while gauge(&server, "runtimes") != Some("0".into()) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    timeout(TEST_TIMEOUT, zero)
+    let is_zero = async || gauge(&server, "runtimes") == Some("0".into());
+    wait("the gauge remains and drops to 0")
+        .holds(is_zero)
         .await
-        .expect("the gauge must remain and drop to 0");
+        .unwrap();
 }
 
 /// Checks that the response headers announce gzip compression if the sidecar accepts gzip.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use trilby_test_process::Wait;
 
 use crate::{
     replica::{DEADLINE, Replica},
@@ -11,13 +11,9 @@ use crate::{
 
 const DUE: u64 = 60;
 
-async fn until(condition: &str, mut check: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !check().await {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(DEADLINE, poll).await.expect(condition);
+async fn until(condition: &str, check: impl AsyncFnMut() -> bool) {
+    let wait = Wait::new(condition, DEADLINE).every(Duration::from_millis(10));
+    wait.holds(check).await.unwrap();
 }
 
 #[tokio::test]

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use rstest::rstest;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::{Code, transport::Channel};
 use trilby_proto::scheduler::v1::{
     DeleteByNamePrefixRequest, Job, ScheduleJobRequest, scheduler_client::SchedulerClient,
 };
+use trilby_test_process::Wait;
 
 use crate::{
     replica::{DEADLINE, Replica},
@@ -141,14 +142,14 @@ async fn assert_recovers_after_deletes(replica: &Replica) {
 }
 
 async fn schedule_once_there_is_space(client: &mut Client, request: ScheduleJobRequest) {
-    let accepted = async {
-        while let Err(status) = client.schedule_job(request.clone()).await {
-            let retryable = [Code::ResourceExhausted, Code::Cancelled];
-            assert!(retryable.contains(&status.code()), "{status}");
-            sleep(Duration::from_millis(200)).await;
-        }
+    let accepted = async || {
+        let retryable = [Code::ResourceExhausted, Code::Cancelled];
+        let result = client.schedule_job(request.clone()).await;
+        result.inspect_err(|status| assert!(retryable.contains(&status.code()), "{status}"))
     };
-    timeout(DEADLINE, accepted)
+    let wait = Wait::new("the store accepts the job once space is freed", DEADLINE);
+    wait.every(Duration::from_millis(200))
+        .retry(accepted)
         .await
-        .expect("the store should accept the job once space is freed");
+        .unwrap();
 }

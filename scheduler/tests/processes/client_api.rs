@@ -3,10 +3,10 @@
 use std::net::TcpStream;
 
 use rstest::rstest;
-use trilby_test_process::free_ports;
+use trilby_test_process::{Http, free_ports, local_url};
 
 use crate::{
-    replica::{Replica, http},
+    replica::{DEADLINE, Replica},
     sidecar::{Jobs, job},
 };
 
@@ -15,9 +15,10 @@ async fn etcd_has_no_json_gateway() {
     let [port] = free_ports().unwrap();
     let [replica] = Replica::cluster(&[&format!("--etcd-client-port={port}")]);
     replica.wait_for_health(200).await;
-    let response = http(port, "POST /v3/kv/range", r#"{"key":"AA=="}"#).await;
-    let response = response.unwrap();
-    assert!(response.starts_with("HTTP/1.1 404 "), "{response}");
+    let url = local_url(port, "/v3/kv/range");
+    let http = Http::with_timeout(DEADLINE);
+    let response = http.send("POST", &url, r#"{"key":"AA=="}"#).await.unwrap();
+    assert_eq!(response.status, 404, "{response:?}");
 }
 
 #[rstest]

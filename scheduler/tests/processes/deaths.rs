@@ -15,6 +15,7 @@ use tokio::{
 };
 use tonic::transport::Endpoint;
 use trilby_proto::scheduler::v1::scheduler_client::SchedulerClient;
+use trilby_test_process::Wait;
 
 use crate::{
     replica::{DEADLINE, Replica},
@@ -125,12 +126,8 @@ async fn no_job_is_lost_or_early_when_replicas_die() {
         disturb(&mut replicas[random_range(0..3)]).await;
     }
     drop(scheduling);
-    let all = async {
-        while outcome.lock().missing() > 0 {
-            sleep(INTERVAL).await;
-        }
-    };
-    let in_time = timeout(DEADLINE, all).await;
+    let wait = Wait::new("all jobs are delivered", DEADLINE).every(INTERVAL);
+    let in_time = wait.holds(async || outcome.lock().missing() == 0).await;
     let outcome = outcome.lock();
     let accepted = outcome.accepted.len();
     let missing = outcome.missing();

@@ -4,7 +4,6 @@ use std::{fs, net::IpAddr, ops::Range, path::PathBuf, sync::Arc, time::Duration}
 
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use trilby_fake_kube::{ApiServer, Authority, Sentry};
 use trilby_identity::{Identity, tls};
@@ -12,7 +11,7 @@ use trilby_proto::{
     etcd::{Member, MemberListRequest, cluster_client::ClusterClient},
     scheduler::v1::{ListJobsRequest, scheduler_client::SchedulerClient},
 };
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, Wait, free_ports};
 
 use crate::{
     replica::{DEADLINE, Replica},
@@ -28,7 +27,7 @@ pub(crate) struct Deployment {
     pub(crate) replicas: [Option<Replica>; MAX_REPLICAS],
     authority: Arc<Authority>,
     /// The flags that all replicas share.
-    flags: Vec<String>,
+    flags: CommandLine,
     port: u16,
     peer_ports: [u16; MAX_REPLICAS],
     client_ports: [u16; MAX_REPLICAS],
@@ -41,16 +40,10 @@ fn host(index: usize) -> IpAddr {
     [127, 0, 0, u8::try_from(index).unwrap() + 1].into()
 }
 
-pub(crate) async fn eventually<T>(condition: &str, mut check: impl AsyncFnMut() -> Option<T>) -> T {
-    let checked = timeout(DEADLINE, async {
-        loop {
-            match check().await {
-                Some(found) => return found,
-                None => sleep(Duration::from_millis(100)).await,
-            }
-        }
-    });
-    checked.await.expect(condition)
+/// Waits until `check` returns a value. Panics after [`DEADLINE`].
+pub(crate) async fn eventually<T>(condition: &str, check: impl AsyncFnMut() -> Option<T>) -> T {
+    let wait = Wait::new(condition, DEADLINE).every(Duration::from_millis(100));
+    wait.find(check).await.unwrap()
 }
 
 impl Deployment {
@@ -67,12 +60,9 @@ impl Deployment {
         Self {
             replicas: Default::default(),
             authority,
-            flags: vec![
-                "--tls-enabled".to_owned(),
-                format!("--trust-anchors-file={}", anchors.display()),
-                format!("--sentry-address={}", sentry.address),
-                format!("--port={port}"),
-            ],
+            flags: CommandLine::default()
+                .mtls(&sentry.address.to_string(), &anchors)
+                .port(port),
             port,
             peer_ports: free_ports().unwrap(),
             client_ports: free_ports().unwrap(),
@@ -85,18 +75,18 @@ impl Deployment {
     pub(crate) async fn in_kubernetes(mut self, api: &ApiServer) -> Self {
         let kubeconfig = self.folder.path().join("kubeconfig");
         fs::write(&kubeconfig, api.kubeconfig(api.listen().await)).unwrap();
-        self.flags.extend([
-            "--mode=kubernetes".to_owned(),
-            "--follow-namespaces=false".to_owned(),
-            "--etcd-stateful-set=scheduler".to_owned(),
-            format!("--kubeconfig={}", kubeconfig.display()),
-        ]);
+        self.flags = self
+            .flags
+            .flag("mode", "kubernetes")
+            .flag("follow-namespaces", false)
+            .flag("etcd-stateful-set", "scheduler")
+            .kubeconfig(&kubeconfig);
         self
     }
 
     /// Passes additional flags to the replicas.
-    pub(crate) fn with_flags(mut self, flags: Vec<String>) -> Self {
-        self.flags.extend(flags);
+    pub(crate) fn with_flags(mut self, flags: CommandLine) -> Self {
+        self.flags = self.flags.with(flags);
         self
     }
 
@@ -104,28 +94,21 @@ impl Deployment {
     /// data.
     pub(crate) fn start(&mut self, index: usize, count: usize) {
         let entry = |peer| {
-            format!(
-                "scheduler-{peer}=https://{}:{}",
-                host(peer),
-                self.peer_ports[peer]
-            )
+            let url = format!("https://{}:{}", host(peer), self.peer_ports[peer]);
+            (format!("scheduler-{peer}"), url)
         };
-        let peers: Vec<_> = (0..count).map(entry).collect();
-        let peers = format!("--etcd-initial-cluster={}", peers.join(","));
+        let peers = CommandLine::default().etcd_peers((0..count).map(entry));
         if let Some(replica) = &mut self.replicas[index] {
-            return replica.restart_with(&peers);
+            return replica.restart_with(&peers.into_iter().collect::<String>());
         }
         let name = format!("scheduler-{index}");
-        let identity = self.folder.path().join(&name);
-        let mut flags = self.flags.clone();
-        flags.extend([
-            peers,
-            format!("--id={name}"),
-            format!("--listen-address={}", host(index)),
-            format!("--etcd-client-port={}", self.client_ports[index]),
-            format!("--admin-socket={}", self.admin_socket(index).display()),
-            format!("--identity-directory-write={}", identity.display()),
-        ]);
+        let flags = peers
+            .with(self.flags.clone())
+            .id(&name)
+            .flag("listen-address", host(index))
+            .etcd_client_port(self.client_ports[index])
+            .admin_socket(&self.admin_socket(index))
+            .identity_directory(&self.folder.path().join(&name));
         let environment = [
             ("DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK", "true"),
             ("NAMESPACE", "default"),

@@ -8,7 +8,7 @@ use trilby_scheduler_core::etcd::keys::COUNTERS;
 use trilby_test_process::free_ports;
 
 use crate::{
-    replica::{Replica, http},
+    replica::{Replica, get},
     sidecar::{Jobs, job, later, metadata},
 };
 
@@ -62,7 +62,7 @@ async fn slow_down_loading(port: u16) {
 
 /// Returns the number of events that the etcd at `port` has sent to watches since its start.
 async fn watch_events(port: u16) -> usize {
-    let metrics = http(port, "GET /metrics", "").await.unwrap();
+    let metrics = get(port, "/metrics").await.body;
     let mut lines = metrics.lines();
     let count = lines.find_map(|line| line.strip_prefix("etcd_debugging_mvcc_events_total "));
     count.unwrap().parse().unwrap()

@@ -27,10 +27,10 @@ mod scaling;
 mod sidecar;
 mod small_messages;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use rstest::rstest;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::Code;
 use trilby_proto::scheduler::v1::{
     DeleteJobRequest, GetJobRequest, Job, ListJobsRequest, WatchHostsRequest,
@@ -38,6 +38,8 @@ use trilby_proto::scheduler::v1::{
 
 use replica::{DEADLINE, Replica};
 use sidecar::{Jobs, job, later, metadata};
+
+use crate::deployment::eventually;
 
 #[rstest]
 #[case::etcd(&[])]
@@ -67,23 +69,11 @@ async fn stores_delivers_and_deletes_jobs(#[case] flags: &[&str]) {
     let list = ListJobsRequest {
         metadata: Some(metadata("app")),
     };
-    let remaining = async {
-        loop {
-            let remaining = client
-                .list_jobs(list.clone())
-                .await
-                .unwrap()
-                .into_inner()
-                .jobs;
-            if remaining.len() == 1 {
-                return remaining;
-            }
-            sleep(Duration::from_millis(5)).await;
-        }
-    };
-    let remaining = timeout(DEADLINE, remaining)
-        .await
-        .expect("the completed job should be deleted");
+    let remaining = eventually("the completed job is deleted", async || {
+        let listed = client.list_jobs(list.clone()).await.unwrap().into_inner();
+        (listed.jobs.len() == 1).then_some(listed.jobs)
+    })
+    .await;
     assert_eq!(remaining[0].name, "later");
     let delete = DeleteJobRequest {
         name: "later".into(),

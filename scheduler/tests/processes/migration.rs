@@ -1,14 +1,12 @@
 //! Tests the migration of jobs from the in-process store to etcd.
 
-use std::time::Duration;
-
 use futures::future::try_join_all;
-use tokio::time::{sleep, timeout};
 use tonic::Code;
 use trilby_proto::scheduler::v1::{DeleteJobRequest, GetJobRequest, ListJobsRequest};
 
 use crate::{
-    replica::{DEADLINE, Replica},
+    deployment::eventually,
+    replica::Replica,
     sidecar::{job, later, metadata},
 };
 
@@ -42,12 +40,8 @@ async fn migration_neither_replaces_newer_jobs_nor_restores_deleted_ones() {
     while let Err(status) = client.delete_job(delete.clone()).await {
         assert_eq!(status.code(), Code::Cancelled, "{status}");
     }
-    let moved = async {
-        while store.exists() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(DEADLINE, moved).await.unwrap();
+    let is_moved = async || (!store.exists()).then_some(());
+    eventually("the file store is moved away", is_moved).await;
 
     replica.wait_for_hosts(1).await;
     let mut client = replica.client().await;

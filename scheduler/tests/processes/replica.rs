@@ -1,29 +1,30 @@
 //! Runs scheduler replicas as child processes, each with its own etcd unless it uses PostgreSQL.
 
 use std::{
-    fs, iter,
+    fs,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
-use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-    time::{Instant, sleep, timeout},
-};
+use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use trilby_proto::scheduler::v1::{Host, WatchHostsRequest, scheduler_client::SchedulerClient};
-use trilby_test_process::{free_ports, output, until};
+use trilby_test_process::{
+    CommandLine, Http, Process, Response, Signal, Wait, free_ports, local_url, output, signal,
+    until, usage,
+};
 use trilby_test_tools::{Group, Progress, Tools};
 
 /// Timeout for every wait in these tests. It is long enough for a heavily loaded host.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A scheduler process and the configuration needed to restart it.
 pub(crate) struct Replica {
+    // Fields are dropped in order, so the process is killed before its folder is removed.
+    process: Option<Process>,
     folder: TempDir,
     flags: Vec<String>,
     environment: Vec<(String, String)>,
@@ -31,28 +32,22 @@ pub(crate) struct Replica {
     healthz: u16,
     metrics: u16,
     backlog: u16,
-    child: Option<Child>,
 }
 
 impl Replica {
     /// Starts a cluster of `N` replicas, passing `extra_flags` to each.
     pub(crate) fn cluster<const N: usize>(extra_flags: &[&str]) -> [Self; N] {
         let peers: [u16; N] = free_ports().unwrap();
-        let cluster = peers.iter().enumerate();
-        let cluster =
-            cluster.map(|(index, port)| format!("scheduler-{index}=http://127.0.0.1:{port}"));
-        let cluster = cluster.collect::<Vec<_>>().join(",");
-        std::array::from_fn(|index| {
-            let mut flags = vec![format!("--id=scheduler-{index}")];
-            flags.push(format!("--etcd-initial-cluster={cluster}"));
-            flags.extend(extra_flags.iter().map(ToString::to_string));
-            Self::with(flags, &[])
-        })
+        let id = |index| format!("scheduler-{index}");
+        let peers = (0..N).map(|index| (id(index), local_url(peers[index], "")));
+        let flags = CommandLine::default().etcd_peers(peers).with(extra_flags);
+        std::array::from_fn(|index| Self::with(flags.clone().id(&id(index)), &[]))
     }
 
     /// Starts a replica with these flags and environment variables. The flags override the default
     /// ports.
-    pub(crate) fn with(given: Vec<String>, environment: &[(&str, &str)]) -> Self {
+    pub(crate) fn with(given: CommandLine, environment: &[(&str, &str)]) -> Self {
+        let given: Vec<_> = given.into_iter().collect();
         let folder = tempfile::tempdir().unwrap();
         let [port, healthz, metrics, backlog, client] = free_ports().unwrap();
         // The scheduler looks for the etcd binary in its own directory.
@@ -61,26 +56,23 @@ impl Replica {
             programs.push(etcd());
         }
         copy(&programs, folder.path());
-        let mut flags = vec![
-            format!("--port={port}"),
-            "--listen-address=127.0.0.1".to_owned(),
-            format!("--healthz-port={healthz}"),
-            format!("--metrics-port={metrics}"),
-            format!("--backlog-port={backlog}"),
-            format!("--etcd-data-dir={}", folder.path().join("data").display()),
-            format!("--etcd-client-port={client}"),
-        ];
-        flags.extend(given);
+        let flags = CommandLine::default()
+            .listen("127.0.0.1", port)
+            .monitoring_ports(healthz, metrics)
+            .flag("backlog-port", backlog)
+            .etcd_data(&folder.path().join("data"))
+            .etcd_client_port(client)
+            .with(given);
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let mut replica = Self {
+            process: None,
             folder,
-            flags,
+            flags: flags.into_iter().collect(),
             environment: environment.iter().map(owned).collect(),
             port,
             healthz,
             metrics,
             backlog,
-            child: None,
         };
         replica.restart();
         replica
@@ -97,7 +89,7 @@ impl Replica {
             .envs(self.environment.clone())
             .stdin(Stdio::null())
             .stdout(Stdio::null());
-        self.child = Some(command.spawn().unwrap());
+        self.process = Some(Process::spawn(&mut command).unwrap());
     }
 
     /// Restarts the scheduler with an additional flag, which replaces any earlier flag of the same
@@ -116,34 +108,24 @@ impl Replica {
     }
 
     pub(crate) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().unwrap();
-            child.wait().unwrap();
-        }
+        self.process = None;
     }
 
     /// Returns true once the process has exited.
     pub(crate) fn has_exited(&mut self) -> bool {
-        self.child.as_mut().unwrap().try_wait().unwrap().is_some()
+        let process = self.process.as_mut().unwrap();
+        process.exit_status().unwrap().is_some()
     }
 
     /// Sends SIGTERM to the scheduler.
     pub(crate) fn terminate(&self) {
-        let id = self.child.as_ref().unwrap().id().cast_signed();
-        kill_process(Pid::from_raw(id).unwrap(), Signal::TERM).unwrap();
+        self.process.as_ref().unwrap().signal(Signal::TERM).unwrap();
     }
 
     /// Suspends the scheduler and its etcd with SIGSTOP until the returned guard is dropped.
     pub(crate) fn freeze(&self) -> Frozen {
-        let id = self.child.as_ref().unwrap().id();
-        let threads = fs::read_dir(format!("/proc/{id}/task")).unwrap();
-        let children = threads.map(|thread| thread.unwrap().path().join("children"));
-        let children: String = children
-            .map(|file| fs::read_to_string(file).unwrap())
-            .collect();
-        let children = children.split_whitespace().map(|id| id.parse().unwrap());
-        let all = iter::once(id.cast_signed()).chain(children);
-        let frozen = Frozen(all.filter_map(Pid::from_raw).collect());
+        let id = self.process.as_ref().unwrap().pid();
+        let frozen = Frozen(usage::family(id).unwrap());
         frozen.send(Signal::STOP);
         // The other threads keep serving requests until one thread has handled the signal.
         let is_stopped = |thread: fs::DirEntry| {
@@ -181,53 +163,36 @@ impl Replica {
     /// Connects to the replica as soon as it listens.
     pub(crate) async fn channel(&self) -> Channel {
         let endpoint = self.endpoint();
-        let until = Instant::now() + DEADLINE;
-        loop {
-            match endpoint.connect().await {
-                Ok(channel) => return channel,
-                Err(error) => assert!(Instant::now() < until, "{error}"),
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
+        let wait = Wait::new("the replica listens", DEADLINE).every(POLL_INTERVAL);
+        wait.retry(async || endpoint.connect().await).await.unwrap()
     }
 
     /// Waits until `/healthz` responds with this HTTP status.
     pub(crate) async fn wait_for_health(&self, status: u16) {
-        let expected = format!("HTTP/1.1 {status} ");
-        let poll = async {
-            while !self
-                .health()
-                .await
-                .is_ok_and(|response| response.starts_with(&expected))
-            {
-                sleep(Duration::from_millis(20)).await;
-            }
+        let url = local_url(self.healthz, "/healthz");
+        let has_status = async || {
+            let response = Http::with_timeout(DEADLINE).send("GET", &url, "").await;
+            response.is_ok_and(|response| response.status == status)
         };
-        timeout(DEADLINE, poll)
-            .await
-            .expect("/healthz should return the expected status in time");
+        let condition = format!("/healthz returns {status}");
+        let wait = Wait::new(&condition, DEADLINE).every(POLL_INTERVAL);
+        wait.holds(has_status).await.unwrap();
     }
 
-    async fn health(&self) -> std::io::Result<String> {
-        http(self.healthz, "GET /healthz", "").await
-    }
-
-    /// Returns the HTTP response from the replica's metrics endpoint.
+    /// Returns the text of the replica's metrics endpoint.
     pub(crate) async fn metrics(&self) -> String {
-        http(self.metrics, "GET /metrics", "").await.unwrap()
+        get(self.metrics, "/metrics").await.body
     }
 
     /// Returns the backlog of an app in the namespace `default`, or `None` if the replica responds
     /// with status 503.
     pub(crate) async fn backlog(&self, app_id: &str) -> Option<u64> {
-        let request = format!("GET /backlog/default/{app_id}");
-        let response = http(self.backlog, &request, "").await.unwrap();
-        if response.starts_with("HTTP/1.1 503 ") {
+        let response = get(self.backlog, &format!("/backlog/default/{app_id}")).await;
+        if response.status == 503 {
             return None;
         }
-        let (_, body) = response.split_once("\r\n\r\n").unwrap();
-        let body: serde_json::Value = serde_json::from_str(body).expect(&response);
-        Some(body["backlog"].as_u64().expect(&response))
+        let body: serde_json::Value = serde_json::from_str(&response.body).expect(&response.body);
+        Some(body["backlog"].as_u64().expect(&response.body))
     }
 
     /// Waits until the replica advertises exactly `count` replicas through `WatchHosts`.
@@ -257,12 +222,12 @@ impl Replica {
 }
 
 /// Holds suspended processes, and resumes them when it is dropped.
-pub(crate) struct Frozen(Vec<Pid>);
+pub(crate) struct Frozen(Vec<u32>);
 
 impl Frozen {
-    fn send(&self, signal: Signal) {
+    fn send(&self, kind: Signal) {
         for id in &self.0 {
-            kill_process(*id, signal).unwrap();
+            signal(*id, kind).unwrap();
         }
     }
 }
@@ -273,24 +238,10 @@ impl Drop for Frozen {
     }
 }
 
-impl Drop for Replica {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-/// Sends an HTTP/1.1 request such as `GET /healthz` to a loopback port, and returns the response.
-pub(crate) async fn http(port: u16, request: &str, body: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
-    let length = body.len();
-    let request = format!(
-        "{request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-         Content-Length: {length}\r\n\r\n{body}"
-    );
-    stream.write_all(request.as_bytes()).await?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response).await?;
-    Ok(response)
+/// Sends a GET request to a loopback port on a new connection.
+pub(crate) async fn get(port: u16, path: &str) -> Response {
+    let http = Http::with_timeout(DEADLINE);
+    http.send("GET", &local_url(port, path), "").await.unwrap()
 }
 
 /// Returns the path of the etcd binary, and builds the binary if it is missing.

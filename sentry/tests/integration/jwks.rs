@@ -18,6 +18,7 @@ use trilby_sentry::{jwks::Jwks, random::SystemRandom};
 use trilby_sentry_core::{
     Random as _, key, key_source::KeySource, settings::Method, validator::SigningCaller,
 };
+use trilby_test_process::Wait;
 
 use crate::{
     cluster::config,
@@ -85,12 +86,10 @@ async fn open_with_refresh(options: KeySource) -> Jwks {
 }
 
 async fn until_accepted(jwks: &Jwks, token: &str) {
-    let accepted = async {
-        while authenticate(jwks, token).is_err() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(10), accepted)
+    let wait = Wait::new("the token is accepted", Duration::from_secs(10));
+    let is_accepted = async || authenticate(jwks, token).is_ok();
+    wait.every(Duration::from_millis(10))
+        .holds(is_accepted)
         .await
         .unwrap();
 }

@@ -20,6 +20,7 @@ use trilby_sentry::{
     oidc::{CertificateFiles, Server, routes},
 };
 use trilby_sentry_core::oidc::Oidc;
+use trilby_test_process::Wait;
 
 use crate::{cluster::open_files, server::with_tokens};
 
@@ -134,12 +135,13 @@ async fn presents_certificate(port: u16, known: &[u8]) -> Option<bool> {
 }
 
 async fn wait_for_certificate(port: u16, known: &[u8]) {
-    let seen = async {
-        while presents_certificate(port, known).await != Some(true) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(10), seen)
+    let wait = Wait::new(
+        "the server presents the certificate",
+        Duration::from_secs(10),
+    );
+    let is_presented = async || presents_certificate(port, known).await == Some(true);
+    wait.every(Duration::from_millis(20))
+        .holds(is_presented)
         .await
         .unwrap();
 }

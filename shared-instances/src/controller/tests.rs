@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 use trilby_k8s::testing::scripted_api;
 use trilby_shared_instances_core::{ObjectKind, Settings};
+use trilby_test_process::Wait;
 
 use super::*;
 use crate::fixtures::{app, context_with_anchors, not_found, with_instance};
@@ -38,14 +39,12 @@ async fn unlistable_third_party_kind_does_not_block_reconciliation() {
         Registry::new(Settings::default()),
         None,
     );
-    let created = async {
-        while !script.calls().contains(&"POST trilby-shared".to_owned()) {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
-    };
+    let wait = Wait::new("the instance is created", Duration::from_mins(1));
+    let is_created = async || script.calls().contains(&"POST trilby-shared".to_owned());
+    let created = wait.every(Duration::from_secs(1)).holds(is_created);
     tokio::select! {
         () = running => unreachable!("the control loop never returns"),
-        created = tokio::time::timeout(Duration::from_mins(1), created) => created.unwrap(),
+        created = created => created.unwrap(),
     }
 }
 

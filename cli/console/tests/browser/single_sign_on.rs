@@ -4,14 +4,14 @@
 use std::fs;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::Duration;
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use trilby_test_process::{free_ports, output, until};
+use trilby_test_process::{Process, free_ports, output, until};
 use trilby_test_tools::{ApiServer, browser};
 
 use crate::support::{SCRIPTS, console, login_listener, run_browser_tests};
@@ -20,9 +20,6 @@ const GUIDE: &str = include_str!("../../../../docs/guides/console.md");
 
 /// The guide's section on single sign-on, with the addresses and paths of this test.
 struct Recipe(String);
-
-/// A child process that is killed on drop.
-struct Server(Child);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn recipe_in_the_guide_gives_each_user_their_own_rights() {
@@ -47,10 +44,10 @@ async fn recipe_in_the_guide_gives_each_user_their_own_rights() {
     let mut provider = Command::new("node");
     provider.arg(format!("{SCRIPTS}/provider.js"));
     provider.args([&issuer, &proxy]).current_dir(folder);
-    let _provider = Server::start(provider, provider_port);
+    let _provider = start_server(provider, provider_port);
     let api = start_api_server(&recipe, folder);
     let address = console(client_of_the_console(&api).await, Some(listener)).await;
-    let _proxy = Server::start(recipe.proxy_command(), proxy_port);
+    let _proxy = start_server(recipe.proxy_command(), proxy_port);
 
     let variables = [
         ("CONSOLE", address),
@@ -167,25 +164,13 @@ impl Recipe {
     }
 }
 
-// === impl Server ===
-
-impl Server {
-    /// Runs `command`, and waits until it listens on `port`.
-    fn start(mut command: Command, port: u16) -> Self {
-        let mut server = Self(command.spawn().unwrap());
-        let is_listening = || {
-            assert_eq!(server.0.try_wait()?, None, "{command:?} exited");
-            Ok(TcpStream::connect(("127.0.0.1", port)).ok())
-        };
-        until("the server listens", Duration::from_mins(1), is_listening).unwrap();
-        server
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Both calls only fail if the process has already exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Runs `command`, and waits until it listens on `port`.
+fn start_server(mut command: Command, port: u16) -> Process {
+    let mut server = Process::spawn(&mut command).unwrap();
+    let is_listening = || {
+        server.check_alive()?;
+        Ok(TcpStream::connect(("127.0.0.1", port)).ok())
+    };
+    until("the server listens", Duration::from_mins(1), is_listening).unwrap();
+    server
 }

@@ -3,8 +3,8 @@
 use std::{
     fs,
     os::unix::process::CommandExt,
-    path::PathBuf,
-    process::{Child, Command, Stdio},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
     time::Duration,
 };
 
@@ -25,7 +25,7 @@ use trilby_scheduler_core::{
     record::{self, Counter, JobTargetMetadata, Target, TargetJob},
     restore::plan::progress,
 };
-use trilby_test_process::{free_ports, output, until};
+use trilby_test_process::{CommandLine, Process, free_ports, output, until};
 use trilby_test_tools::{Group, Progress, Tools};
 
 pub(super) const TRILBY: &str = env!("CARGO_BIN_EXE_trilby");
@@ -34,22 +34,12 @@ pub(super) const HOUR: SignedDuration = SignedDuration::from_hours(1);
 pub(super) const IN_PROCESS: &str = "--etcd-in-process";
 pub(super) const PAUSED: [&str; 2] = [IN_PROCESS, "--paused"];
 
-/// A child process that is killed when it is dropped.
-pub(super) struct Process(pub(super) Child);
-
 /// A scheduler, and the directory in which the commands run.
 pub(super) struct Scheduler {
     process: Option<Process>,
     folder: TempDir,
     /// The gRPC port, and the ports of etcd.
     pub(super) ports: [u16; 3],
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
 }
 
 impl Scheduler {
@@ -72,22 +62,23 @@ impl Scheduler {
         } else {
             TRILBY.into()
         });
-        command
-            .arg0("scheduler")
-            .args(["--healthz-port=0", "--metrics-port=0"])
-            .args(["--listen-address=127.0.0.1", "--etcd-data-dir=data"])
-            .arg(format!("--port={port}"))
-            .arg(format!("--override-broadcast-host-port=127.0.0.1:{port}"))
-            .arg(format!("--etcd-client-port={client}"))
-            .arg("--admin-socket")
-            .arg(self.socket())
-            .args(flags);
+        let mut line = CommandLine::default()
+            .listen("127.0.0.1", port)
+            .monitoring_ports(0, 0)
+            .advertise_local(port)
+            .etcd_data(Path::new("data"))
+            .etcd_client_port(client)
+            .admin_socket(&self.socket())
+            .with(flags);
         if uses_etcd {
-            let member = format!("dapr-scheduler-server-0=http://127.0.0.1:{peer}");
-            command.arg(format!("--etcd-initial-cluster={member}"));
+            line = line.etcd_peers([(
+                "dapr-scheduler-server-0",
+                format!("http://127.0.0.1:{peer}"),
+            )]);
         }
+        command.arg0("scheduler").args(line);
         command.current_dir(&self.folder).stdout(Stdio::null());
-        self.process = Some(Process(command.spawn().unwrap()));
+        self.process = Some(Process::spawn(&mut command).unwrap());
         until("the scheduler listens", DEADLINE, || {
             let error = self.run("abort-restore --dry-run").err();
             let is_down = error.is_some_and(|error| error.contains("failed to connect"));

@@ -1,6 +1,6 @@
 //! Tests of damaged files, full stores, interrupted restores and aborts.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use rstest::rstest;
 use tonic::{Code, Status};
@@ -9,8 +9,9 @@ use trilby_proto::{
     scheduler::v1::{self as api, scheduler_client::SchedulerClient},
 };
 use trilby_runtime::now;
+use trilby_test_process::{Process, Wait};
 
-use super::fixture::{HOUR, IN_PROCESS, PAUSED, Scheduler, hourly, identities, jobs};
+use super::fixture::{DEADLINE, HOUR, IN_PROCESS, PAUSED, Scheduler, hourly, identities, jobs};
 
 /// Begins the restore that a command would begin, and stores only these jobs, one at a time.
 #[tokio::main]
@@ -194,15 +195,16 @@ fn a_killed_restore_resumes_and_skips_nothing(#[case] existing: u32, #[case] lin
         scheduler.run("restore stale").unwrap();
     }
 
-    let mut restore = scheduler.command(line).spawn().unwrap();
+    let mut restore = Process::spawn(&mut scheduler.command(line)).unwrap();
     let unfinished = |scheduler: &Scheduler| {
         let found = scheduler.run("abort-restore --dry-run --max-deleted=9999");
         found.ok().filter(|found| found["finished"] == false)
     };
     let has_stored_jobs = || unfinished(&scheduler).is_some_and(|found| found["deleted"] != 0);
-    while restore.try_wait().unwrap().is_none() && !has_stored_jobs() {}
-    restore.kill().unwrap();
-    restore.wait().unwrap();
+    let wait = Wait::new("the restore has stored jobs", DEADLINE).every(Duration::ZERO);
+    let has_begun = || Ok((restore.exit_status()?.is_some() || has_stored_jobs()).then_some(()));
+    wait.until(has_begun).unwrap();
+    drop(restore);
     scheduler.restart(&PAUSED);
 
     // On a stalled host, the restore can finish before the kill.

@@ -45,7 +45,11 @@ fn api_server_accepts_every_values_file() {
         }
         let applied = api.dry_run("rendered", &manifest);
         let applied = applied.unwrap_or_else(|error| panic!("{}: {error:#}", values.display()));
-        println!("{}: {} new objects", values.display(), applied.lines().count());
+        println!(
+            "{}: {} new objects",
+            values.display(),
+            applied.lines().count()
+        );
     }
     let values = [
         "login.tlsSecret=tls",

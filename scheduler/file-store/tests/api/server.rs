@@ -1,12 +1,14 @@
 //! Starts etcd and the store, and sends requests to either of them.
 
-use std::{fmt::Debug, path::Path, process::Stdio, time::Duration};
+use std::{
+    fmt::Debug,
+    path::Path,
+    process::{Command, Stdio},
+    time::Duration,
+};
 
 use futures::{StreamExt, stream};
-use tokio::{
-    process::Command,
-    time::{Instant, sleep, timeout},
-};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming, transport::Channel};
 use trilby_identity::Listener;
@@ -17,7 +19,7 @@ use trilby_proto::etcd::{
     watch_client::WatchClient, watch_request::RequestUnion,
 };
 use trilby_scheduler_file_store::{Store, serve};
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, Process, Wait, free_ports, local_url};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::requests::TestRequest;
@@ -37,26 +39,12 @@ pub(crate) async fn with_store_and_etcd(test: impl AsyncFnOnce(Server, Server)) 
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let tools = Tools::ensure(&workspace, &[Group::Etcd], Progress).unwrap();
     let [client, peer] = free_ports().unwrap();
-    let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
-    let _etcd = Command::new(tools.path("scheduler/etcd"))
-        .arg(format!(
-            "--data-dir={}",
-            folder.path().join("etcd").display()
-        ))
-        .args([
-            format!("--listen-client-urls={client}"),
-            format!("--advertise-client-urls={client}"),
-            format!("--listen-peer-urls={peer}"),
-            format!("--initial-advertise-peer-urls={peer}"),
-            format!("--initial-cluster=default={peer}"),
-        ])
-        .stderr(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
+    let mut etcd = Command::new(tools.path("scheduler/etcd"));
+    etcd.args(CommandLine::etcd(&folder.path().join("etcd"), client, peer));
+    let _etcd = Process::spawn(etcd.stderr(Stdio::null())).unwrap();
     let store = Store::open(&folder.path().join("store"), u64::MAX).unwrap();
     serving(store, async |store| {
-        test(store, Server::at(client).await).await;
+        test(store, Server::at(local_url(client, "")).await).await;
     })
     .await;
 }
@@ -80,14 +68,8 @@ pub(crate) async fn serving(store: Store, test: impl AsyncFnOnce(Server)) {
 impl Server {
     async fn at(url: String) -> Self {
         let endpoint = trilby_net::http2::endpoint(url).unwrap();
-        let until = Instant::now() + DEADLINE;
-        let channel = loop {
-            match endpoint.connect().await {
-                Ok(channel) => break channel,
-                Err(error) => assert!(Instant::now() < until, "{error}"),
-            }
-            sleep(Duration::from_millis(20)).await;
-        };
+        let wait = Wait::new("the server listens", DEADLINE).every(Duration::from_millis(20));
+        let channel = wait.retry(async || endpoint.connect().await).await.unwrap();
         Self {
             channel,
             revision: 1,

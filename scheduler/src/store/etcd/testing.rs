@@ -1,9 +1,12 @@
 //! Starts the store for tests.
 
-use std::{path::Path, process::Stdio, sync::Arc};
+use std::{
+    path::Path,
+    process::{Command, Stdio},
+    sync::Arc,
+};
 
-use tokio::process::Command;
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, Process, free_ports, local_url};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use super::{
@@ -28,19 +31,15 @@ pub(crate) async fn with_server(test: impl AsyncFnOnce(Store)) {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let tools = Tools::ensure(&workspace, &[Group::Etcd], Progress).unwrap();
     let directory = tempfile::tempdir().unwrap();
-    let [client, peer] = free_ports()
-        .unwrap()
-        .map(|port| format!("http://127.0.0.1:{port}"));
-    let _etcd = Command::new(tools.path("scheduler/etcd"))
-        .current_dir(&directory)
-        .arg(format!("--listen-client-urls={client}"))
-        .arg(format!("--advertise-client-urls={client}"))
-        .arg(format!("--listen-peer-urls={peer}"))
-        .stderr(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    test(connect(client)).await;
+    let [client, peer] = free_ports().unwrap();
+    let mut etcd = Command::new(tools.path("scheduler/etcd"));
+    etcd.args(CommandLine::etcd(
+        &directory.path().join("etcd"),
+        client,
+        peer,
+    ));
+    let _etcd = Process::spawn(etcd.stderr(Stdio::null())).unwrap();
+    test(connect(local_url(client, ""))).await;
 }
 
 fn connect(endpoint: String) -> Store {

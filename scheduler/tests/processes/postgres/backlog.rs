@@ -8,7 +8,7 @@ use trilby_model::job_list::{JobList, JobSearch};
 use super::installation::{Installation, Scheduler};
 use crate::{
     deployment::eventually,
-    replica::http,
+    replica::get,
     sidecar::{Jobs, job, later},
 };
 
@@ -20,10 +20,8 @@ async fn search(scheduler: &Scheduler, namespace: &str, text: &str) -> JobList {
         namespace: namespace.into(),
         text: text.into(),
     };
-    let request = format!("GET {}", search.path());
-    let response = http(scheduler.job_list_port, &request, "").await.unwrap();
-    let (_, body) = response.split_once("\r\n\r\n").unwrap();
-    serde_json::from_str(body).expect(&response)
+    let body = get(scheduler.job_list_port, &search.path()).await.body;
+    serde_json::from_str(&body).expect(&body)
 }
 
 #[tokio::test]

@@ -180,8 +180,9 @@ async fn in_kubernetes_a_config_map_remembers_the_database() {
     let database = Installation::new();
     let api = ApiServer::new();
     api.put(CONFIG_MAPS, json!({"metadata": {"name": "watermark"}}));
-    let mut flags = database.flags();
-    flags.push("--postgres-watermark-config-map=watermark".to_owned());
+    let flags = database
+        .flags()
+        .flag("postgres-watermark-config-map", "watermark");
     let hosts = Deployment::new().await.in_kubernetes(&api).await;
     let mut hosts = hosts.with_flags(flags);
     hosts.start(0, 1);

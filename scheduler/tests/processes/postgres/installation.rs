@@ -6,14 +6,14 @@ use std::{
     io::{BufRead, BufReader, Write},
     ops::Deref,
     path::{Path, PathBuf},
-    process::{Child, Stdio},
+    process::Stdio,
 };
 
 use tempfile::{NamedTempFile, TempDir};
 use tonic::{Code, Status};
 use trilby_proto::scheduler::v1::{ListJobsRequest, ScheduleJobRequest};
 use trilby_test_postgres::{DATABASE, Options, PASSWORD, Postgres, ROLE};
-use trilby_test_process::{free_ports, until};
+use trilby_test_process::{CommandLine, Process, free_ports, until};
 
 use crate::{
     deployment::eventually,
@@ -34,9 +34,6 @@ pub(super) struct Scheduler {
     pub(super) job_list_port: u16,
     log: NamedTempFile,
 }
-
-/// An open transaction of the scheduler's role. Dropping it rolls it back.
-pub(super) struct Transaction(Child);
 
 pub(super) fn start_server(settings: &[&str]) -> Postgres {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -79,31 +76,24 @@ impl Installation {
         self.folder.path().join("url")
     }
 
-    pub(super) fn flags(&self) -> Vec<String> {
-        vec![
-            format!("--postgres-url-file={}", self.url_file().display()),
-            format!("--postgres-ca-file={}", self.ca_file().display()),
-        ]
+    pub(super) fn flags(&self) -> CommandLine {
+        CommandLine::default().postgres(&self.url_file(), &self.ca_file())
     }
 
     pub(super) fn sql(&self, statements: &str) -> String {
         self.postgres.sql(statements).unwrap()
     }
 
-    /// Executes statements in a transaction that stays open.
-    pub(super) fn begin(&self, statements: &str) -> Transaction {
+    /// Executes statements in a transaction that stays open. Dropping the process rolls it back.
+    pub(super) fn begin(&self, statements: &str) -> Process {
         let mut psql = self.postgres.client("psql");
         psql.args(["--quiet", "--set=ON_ERROR_STOP=1", DATABASE, ROLE]);
-        let mut psql = psql
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let mut psql = Process::spawn(psql.stdin(Stdio::piped()).stdout(Stdio::piped())).unwrap();
         let script = format!("\\o /dev/null\nBEGIN; {statements};\n\\echo done");
-        writeln!(psql.stdin.as_mut().unwrap(), "{script}").unwrap();
-        let mut lines = BufReader::new(psql.stdout.take().unwrap()).lines();
+        writeln!(psql.stdin().unwrap(), "{script}").unwrap();
+        let mut lines = BufReader::new(psql.take_stdout().unwrap()).lines();
         assert_eq!(lines.next().unwrap().unwrap(), "done");
-        Transaction(psql)
+        psql
     }
 
     /// Returns the number of terms so far.
@@ -134,14 +124,13 @@ impl Installation {
     pub(super) fn launch_with(&self, extra_flags: &[&str]) -> Scheduler {
         let log = NamedTempFile::new().unwrap();
         let [admin_port, job_list_port] = free_ports().unwrap();
-        let mut flags = self.flags();
-        flags.extend([
-            "--log-level=debug".to_owned(),
-            format!("--log-file={}", log.path().display()),
-            format!("--admin-port={admin_port}"),
-            format!("--job-list-port={job_list_port}"),
-        ]);
-        flags.extend(extra_flags.iter().map(ToString::to_string));
+        let flags = self
+            .flags()
+            .flag("log-level", "debug")
+            .flag("log-file", log.path().display())
+            .flag("admin-port", admin_port)
+            .flag("job-list-port", job_list_port)
+            .with(extra_flags);
         Scheduler {
             replica: Replica::with(flags, &[]),
             admin_port,
@@ -220,13 +209,6 @@ impl Scheduler {
 
     pub(super) fn log(&self) -> String {
         fs::read_to_string(self.log.path()).unwrap()
-    }
-}
-
-impl Drop for Transaction {
-    fn drop(&mut self) {
-        // `wait` closes the input, which makes psql exit.
-        let _ = self.0.wait();
     }
 }
 

@@ -1,26 +1,16 @@
 use std::{
     net::SocketAddr,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
 };
 
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use trilby_test_process::{Process, Signal};
 
 use crate::{
     backend::{Backend, unused_address},
     client::{Caller, Http},
-    setup::until,
+    setup::{DEADLINE, until},
 };
-
-/// A running proxy process, which is killed when this value is dropped.
-struct Program(Child);
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// Returns a loopback address whose port was recently free.
 async fn port() -> SocketAddr {
@@ -37,7 +27,8 @@ fn program() -> Command {
 async fn runs_drains_and_stops() {
     let app = Backend::echo().await;
     let [forwarder, guard, health] = [port().await, port().await, port().await];
-    let child = program()
+    let mut command = program();
+    command
         .arg(format!("--app-address={}", app.address))
         .arg(format!("--forwarder-port={}", forwarder.port()))
         .arg(format!("--http-port={}", guard.port()))
@@ -47,10 +38,8 @@ async fn runs_drains_and_stops() {
             "--guard-listen-address=127.0.0.1",
             "--grpc-port=0",
             "--enable-metrics=false",
-        ])
-        .spawn()
-        .unwrap();
-    let mut running = Program(child);
+        ]);
+    let mut running = Process::spawn(&mut command).unwrap();
     let connects = async |to| tokio::net::TcpStream::connect(to).await.is_ok();
     until("the ports are open", async || {
         connects(guard).await && connects(health).await
@@ -72,7 +61,7 @@ async fn runs_drains_and_stops() {
     })
     .await;
 
-    let process = running.0.id();
+    let process = running.pid();
     let drain_status = program()
         .arg(format!("--drain={process}"))
         .status()
@@ -88,10 +77,8 @@ async fn runs_drains_and_stops() {
         "the proxy still serves while draining"
     );
 
-    let pid = Pid::from_raw(i32::try_from(process).unwrap()).unwrap();
-    kill_process(pid, Signal::TERM).unwrap();
-    let exit = tokio::task::spawn_blocking(move || running.0.wait()).await;
-    assert!(exit.unwrap().unwrap().success());
+    running.signal(Signal::TERM).unwrap();
+    assert!(running.exited(DEADLINE).await.unwrap().success());
 }
 
 #[test]

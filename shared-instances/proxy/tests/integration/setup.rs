@@ -1,11 +1,7 @@
 //! Helpers that start one side of the proxy on a free port: the forwarder (calls to the app) or the
 //! guard (calls to daprd).
 
-use std::{
-    net::SocketAddr,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -20,6 +16,7 @@ use trilby_proxy::{
     server::ConnectionLifetime,
 };
 use trilby_proxy_core::{endpoint::Endpoint, hold_queue::Bounds, limits, pool::Locality};
+use trilby_test_process::Wait;
 
 /// Timeout for operations that are expected to succeed.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
@@ -167,12 +164,6 @@ pub(crate) fn port(max_idle: usize) -> Listener {
 
 /// Polls `condition` until it is true. Panics after [`DEADLINE`].
 pub(crate) async fn until(what: &str, condition: impl AsyncFn() -> bool) {
-    let started = Instant::now();
-    while !condition().await {
-        assert!(
-            started.elapsed() < DEADLINE,
-            "timed out waiting until {what}"
-        );
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    let wait = Wait::new(what, DEADLINE).every(Duration::from_millis(5));
+    wait.holds(condition).await.unwrap();
 }

@@ -3,6 +3,7 @@
 use std::{
     fs,
     os::unix::process::CommandExt,
+    path::Path,
     process::{Command, Stdio},
 };
 
@@ -13,11 +14,11 @@ use dapr_durabletask_proto::{
 use serde_json::json;
 use tokio::{runtime::Runtime, sync::watch};
 use tonic::Status;
-use trilby_test_process::{free_ports, until};
+use trilby_test_process::{CommandLine, Process, free_ports, until};
 use trilby_test_tools::Group;
 
 use super::worker::{self, Client, Stalled};
-use crate::scheduler::fixture::{DEADLINE, IN_PROCESS, Process, Scheduler, TRILBY, tool};
+use crate::scheduler::fixture::{DEADLINE, IN_PROCESS, Scheduler, TRILBY, tool};
 
 pub(super) struct Apps {
     /// The sidecar of `shop`, while it runs.
@@ -40,18 +41,15 @@ impl Apps {
     pub(super) fn start() -> Self {
         let [placement_port, peer] = free_ports().unwrap();
         let mut placement = Command::new(TRILBY);
-        placement
-            .arg0("placement")
-            .args(["--healthz-port=0", "--metrics-port=0"])
-            .arg("--listen-address=127.0.0.1")
-            .arg(format!("--port={placement_port}"))
-            .arg(format!(
-                "--initial-cluster=dapr-placement-0=127.0.0.1:{peer}"
-            ));
+        let id = "dapr-placement-0";
+        let line = CommandLine::placement(id, [(id, format!("127.0.0.1:{peer}"))])
+            .listen("127.0.0.1", placement_port)
+            .monitoring_ports(0, 0);
+        placement.arg0("placement").args(line);
         let mut apps = Self {
             shop: None,
             _remote: None,
-            _placement: Process(placement.stdout(Stdio::null()).spawn().unwrap()),
+            _placement: Process::spawn(placement.stdout(Stdio::null())).unwrap(),
             placement_port,
             scheduler: Scheduler::start(&[IN_PROCESS]),
             stalled: watch::Sender::default(),
@@ -153,28 +151,19 @@ impl Apps {
         let [http_port, grpc_port, internal_port] = free_ports().unwrap();
         self.write_resources(app_id);
         let mut daprd = Command::new(tool(Group::Daprd, "daprd"));
-        let scheduler_port = self.scheduler.ports[0];
-        let placement_port = self.placement_port;
+        let line = CommandLine::daprd(app_id)
+            .flag("enable-metrics", false)
+            .flag("log-level", "warn")
+            .resources(Path::new("resources"))
+            .flag("config", "config.yaml")
+            .sidecar_ports(http_port, grpc_port, internal_port)
+            .placement_addresses(&[format!("127.0.0.1:{}", self.placement_port)])
+            .scheduler_addresses(&[format!("127.0.0.1:{}", self.scheduler.ports[0])]);
         daprd
-            .args([
-                "--app-id",
-                app_id,
-                "--enable-metrics=false",
-                "--log-level=warn",
-            ])
-            .args(["--resources-path=resources", "--config=config.yaml"])
-            .arg(format!("--dapr-http-port={http_port}"))
-            .arg(format!("--dapr-grpc-port={grpc_port}"))
-            .arg(format!("--dapr-internal-grpc-port={internal_port}"))
-            .arg(format!(
-                "--placement-host-address=127.0.0.1:{placement_port}"
-            ))
-            .arg(format!(
-                "--scheduler-host-address=127.0.0.1:{scheduler_port}"
-            ))
+            .args(line)
             .env("DAPR_HOST_IP", "127.0.0.1")
             .current_dir(self.scheduler.path(app_id));
-        let process = Process(daprd.spawn().unwrap());
+        let process = Process::spawn(&mut daprd).unwrap();
         let address = format!("http://127.0.0.1:{grpc_port}");
         let connect = || Ok(self.runtime.block_on(Client::connect(address.clone())).ok());
         let client = until("the sidecar listens", DEADLINE, connect).unwrap();
