@@ -4,7 +4,7 @@ use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
-use trilby_test_tools::{Group, Progress, Tools};
+use trilby_test_tools::{Group, Progress, Tools, debian};
 
 use crate::build::{self, Profile};
 
@@ -30,12 +30,20 @@ pub(crate) struct Bench {
 enum Mode {
     /// Restore a PostgreSQL database to ten points in time, and fail if a workflow stalls
     Recovery,
+    /// Measure restarts, backups and a recovery of a scheduler with many jobs. Requires root
+    #[command(disable_help_flag = true)]
+    Scale {
+        /// Options to pass to the benchmark, such as --help
+        #[arg(allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
 }
 
 /// Builds the binaries and runs the benchmark.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     let arguments = match &bench.mode {
         Some(Mode::Recovery) => vec!["recovery".into()],
+        Some(Mode::Scale { options }) => return scale(workspace, options),
         None if bench.check => vec!["--quick".into(), "--check".into()],
         None => {
             let services = bench
@@ -70,14 +78,38 @@ fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
         Progress,
     )?;
     build::services(workspace, Profile::Release, Progress)?;
-    build::programs(
+    build_and_run(workspace, Profile::Release, &["bench"], arguments)
+}
+
+/// Runs the scale benchmark (docs/testing/scale.md), which needs no Kubernetes.
+fn scale(workspace: &Path, options: &[String]) -> Result<()> {
+    let arguments = [&["scale".into()], options].concat();
+    let has = |flag: &str| options.iter().any(|option| option == flag);
+    if has("--help") || has("-h") {
+        return build_and_run(workspace, Profile::Dev, &["bench"], &arguments);
+    }
+    Tools::ensure(
         workspace,
-        Profile::Release,
-        "the benchmark",
-        &["bench"],
+        &[Group::Daprd, Group::Etcd, Group::Originals],
         Progress,
     )?;
-    let mut bench = Command::new(Profile::Release.folder(workspace).join("bench"));
+    debian::ensure(&[("/usr/sbin/ip", "iproute2")], Progress)?;
+    if has("--postgres") {
+        // The benchmark has no access to the network.
+        trilby_test_postgres::ensure(workspace)?;
+    }
+    let programs = ["bench", "placement", "scheduler", "sentry", "trilby"];
+    build_and_run(workspace, Profile::Release, &programs, &arguments)
+}
+
+fn build_and_run(
+    workspace: &Path,
+    profile: Profile,
+    programs: &[&str],
+    arguments: &[String],
+) -> Result<()> {
+    build::programs(workspace, profile, "the benchmark", programs, Progress)?;
+    let mut bench = Command::new(profile.folder(workspace).join("bench"));
     bench.current_dir(workspace).args(arguments);
     let status = bench.status().context("failed to start the benchmark")?;
     ensure!(

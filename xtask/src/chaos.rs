@@ -24,13 +24,6 @@ pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
     let wants_help = |option: &String| option == "--help" || option == "-h";
     let (profile, programs): (_, &[_]) = if chaos.options.iter().any(wants_help) {
         (Profile::Dev, &["chaos"])
-    } else if chaos.options.iter().any(|option| option == "--scale") {
-        let groups = [Group::Daprd, Group::Etcd, Group::Originals];
-        Tools::ensure(workspace, &groups, Progress)?;
-        (
-            Profile::Release,
-            &["chaos", "placement", "scheduler", "sentry", "trilby"],
-        )
     } else {
         Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
         (

@@ -67,7 +67,7 @@ enum Command {
     Compare,
     /// Run hours of changes and traffic to detect leaks, busy loops and failed calls
     Soak(soak::Soak),
-    /// Test real replicas with faults or a hostile tenant, or measure them with a million jobs
+    /// Test real replicas with faults or a hostile tenant
     Chaos(chaos::Chaos),
     /// Run coverage-guided fuzzing on the code that reads untrusted input
     Fuzz(fuzz::Fuzz),

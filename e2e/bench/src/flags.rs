@@ -6,6 +6,7 @@ use clap::{Parser, Subcommand};
 
 use crate::{
     large_cluster::Size,
+    scale,
     service::{Implementation, Service},
 };
 
@@ -51,6 +52,8 @@ pub(crate) enum Mode {
     /// Restore a PostgreSQL database with workflow state and jobs to ten points in time, and fail
     /// if a workflow stalls
     Recovery,
+    /// Measure restarts, backups and a recovery of a scheduler with many jobs
+    Scale(scale::Flags),
     /// Compare both control planes in a large cluster, and fail if Trilby misses a goal
     LargeCluster(LargeClusterFlags),
 }

@@ -8,6 +8,7 @@
 //!
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
 //! recovery: Trilby on PostgreSQL, restored to points in time -> the workflows that stall
+//! scale: restarts, backups and recovery of a scheduler with a million jobs, on the testbed
 //! large-cluster: both charts in a large cluster with simulated sidecars, for `cargo xtask parity`
 //! ```
 //!
@@ -27,36 +28,46 @@ mod manifests;
 mod measure;
 mod poll;
 mod report;
+mod scale;
 mod service;
 mod stage;
 mod webhook;
 mod workloads;
 
+use std::process::ExitCode;
+
 use anyhow::{Result, bail};
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
-use trilby_test_process::{Process, usage};
+use trilby_test_process::usage;
+use trilby_testbed::sandboxed;
+
+use crate::flags::Mode;
 
 /// Runs the selected benchmarks. Uses a single thread, so that the load generator leaves the other
 /// cores to the process under test.
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<()> {
+async fn main() -> Result<ExitCode> {
     trilby_identity::install_crypto_provider();
     let flags = flags::Flags::parse();
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        result = run(&flags) => result,
-        _ = interrupt.recv() => bail!("interrupted; all child processes were stopped"),
-        _ = terminate.recv() => bail!("terminated; all child processes were stopped"),
+    match &flags.mode {
+        Some(Mode::Compare) => interruptible(compare::run(&flags.workspace)).await,
+        Some(Mode::Recovery) => interruptible(workloads::recovery::run(&flags)).await,
+        Some(Mode::Scale(args)) => sandboxed(scale::run(args)).await,
+        Some(Mode::LargeCluster(args)) => {
+            interruptible(large_cluster::run(&flags.workspace, args)).await
+        }
+        None => interruptible(report::run(&flags)).await,
     }
 }
 
-async fn run(flags: &flags::Flags) -> Result<()> {
-    match &flags.mode {
-        Some(flags::Mode::Compare) => compare::run(&flags.workspace).await,
-        Some(flags::Mode::Recovery) => workloads::recovery::run(flags).await,
-        Some(flags::Mode::LargeCluster(args)) => large_cluster::run(&flags.workspace, args).await,
-        None => report::run(flags).await,
+/// Runs a benchmark, and drops it with its child processes if a signal arrives.
+async fn interruptible(benchmark: impl Future<Output = Result<()>>) -> Result<ExitCode> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        result = benchmark => result.map(|()| ExitCode::SUCCESS),
+        _ = interrupt.recv() => bail!("interrupted; all child processes were stopped"),
+        _ = terminate.recv() => bail!("terminated; all child processes were stopped"),
     }
 }

@@ -1,4 +1,4 @@
-//! The faults, attacks and benchmark steps that can be selected on the command line.
+//! The faults and attacks that can be selected on the command line.
 
 /// A kind of fault that affects one process or one network link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -59,27 +59,16 @@ pub(crate) enum Kind {
     IsolateSidecar,
 }
 
-/// The store in which the schedulers keep their jobs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Store {
-    Etcd,
-    Postgres,
-}
-
-/// A fault or a step that may need a particular store.
-pub(crate) trait Selectable: clap::ValueEnum + Copy {
-    /// Returns the store that this value needs, or `None` if it works with both.
-    fn store(self) -> Option<Store>;
-}
-
-impl Selectable for Kind {
-    fn store(self) -> Option<Store> {
+impl Kind {
+    /// Returns true if the fault can be injected with PostgreSQL, or with etcd if `postgres` is
+    /// false.
+    pub(crate) fn works_with(self, postgres: bool) -> bool {
         match self {
             Self::KillEtcd
             | Self::FreezeEtcd
             | Self::PartitionEtcd
             | Self::CutEtcdLink
-            | Self::FillDisk => Some(Store::Etcd),
+            | Self::FillDisk => !postgres,
             Self::CutSchedulerDatabase
             | Self::KillDatabase
             | Self::FreezeDatabase
@@ -89,8 +78,8 @@ impl Selectable for Kind {
             | Self::PromoteStandby
             | Self::SplitDatabase
             | Self::LongTransaction
-            | Self::LockedRow => Some(Store::Postgres),
-            _ => None,
+            | Self::LockedRow => postgres,
+            _ => true,
         }
     }
 }
@@ -134,43 +123,6 @@ impl Attack {
             Self::FillQuota | Self::UnreadLists => "fill-quota",
             Self::BulkDelete => "bulk-delete",
             Self::Flood => "flood",
-        }
-    }
-}
-
-/// A step of the scale benchmark. The steps run in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Step {
-    /// Restore a generated backup into one replica, and save its volume for the other steps
-    Restore,
-    /// Restart one replica
-    Restart,
-    /// Take a backup from one replica
-    Backup,
-    /// Restart one replica of Dapr's scheduler
-    DaprRestart,
-    /// Restart three replicas, or two with --postgres, one at a time
-    RollingUpdate,
-    /// Destroy two of three replicas and their volumes, and recover
-    Recover,
-    /// Restart three replicas of Dapr's scheduler, one at a time
-    DaprRollingUpdate,
-    /// Kill the leader of two replicas that use PostgreSQL
-    KillLeader,
-    /// Deliver a backlog of restored jobs from PostgreSQL
-    Backlog,
-    /// Deliver a backlog of jobs from PostgreSQL that became due while their app was down
-    OutageBacklog,
-}
-
-impl Selectable for Step {
-    fn store(self) -> Option<Store> {
-        match self {
-            Self::Restore | Self::Restart | Self::RollingUpdate => None,
-            Self::KillLeader | Self::Backlog | Self::OutageBacklog => Some(Store::Postgres),
-            Self::Backup | Self::DaprRestart | Self::Recover | Self::DaprRollingUpdate => {
-                Some(Store::Etcd)
-            }
         }
     }
 }

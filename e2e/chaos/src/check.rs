@@ -9,8 +9,9 @@ mod report;
 mod tests;
 
 pub(crate) use self::report::{Report, Rule};
+use trilby_testbed::workload::{Entry, Event};
+
 use self::{actors::Actors, harmless::Harmless, jobs::Jobs};
-use crate::history::{Entry, Event};
 
 /// Checks a test run's history against all rules. The entries must be sorted by the time of their
 /// observation.

@@ -11,14 +11,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use tokio::time::{Instant, sleep};
-use trilby_testbed::{Node, Testbed, eventually, port};
+use trilby_testbed::{
+    Node, Testbed, eventually, port, schedulers,
+    workload::{Event, History},
+};
 
 use self::kind::Roles;
 use crate::{
     catalog::Kind,
     check::check,
     flags::{Flags, name},
-    history::{Event, History},
     workload::{Workload, etcd, postgres},
 };
 
@@ -43,7 +45,7 @@ struct Run<'r> {
 pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> Result<bool> {
     let seed = flags.seed.unwrap_or_else(|| rand::random::<u32>().into());
     println!("seed: {seed}");
-    let kinds = flags.for_store(&flags.faults)?;
+    let kinds = flags.selected_faults()?;
     let mut run = Run {
         flags,
         testbed,
@@ -117,7 +119,7 @@ impl Run<'_> {
         schedulers.shuffle(&mut self.random);
         let databases = self.testbed.databases();
         if databases.is_some() {
-            let leader = eventually(async || postgres::leader(self.testbed).await).await?;
+            let leader = eventually(async || schedulers::leader(self.testbed).await).await?;
             schedulers.sort_by_key(|&replica| replica != leader);
         }
         let mut placements = Node::PLACEMENTS;
@@ -190,7 +192,7 @@ impl Run<'_> {
     async fn check_store(&self) -> Result<()> {
         if let Some(databases) = self.testbed.databases() {
             postgres::record_term(databases, self.history).await?;
-            postgres::leader(self.testbed).await?;
+            schedulers::leader(self.testbed).await?;
             return postgres::check_standby(databases).await;
         }
         for scheduler in Node::SCHEDULERS {

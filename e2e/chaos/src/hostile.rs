@@ -10,13 +10,12 @@ use std::{thread, time::Duration};
 use anyhow::{Context, Result};
 use tokio::{runtime, sync::oneshot, time::sleep};
 use tokio_util::sync::CancellationToken;
-use trilby_testbed::{Node, Testbed};
+use trilby_testbed::{Node, Testbed, workload::History};
 
 use self::{client::Tally, growth::Growth};
 use crate::{
     check::Report,
     flags::{Flags, or_all},
-    history::History,
     workload::Workload,
 };
 

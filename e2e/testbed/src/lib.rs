@@ -1,7 +1,7 @@
 //! Runs a control plane and sidecars with mTLS, each in its own network namespace.
 //!
-//! The command lines work with both Trilby's and Dapr's binaries. The fault test and the parity
-//! suite use this testbed. Both need root, but no Kubernetes.
+//! The command lines work with both Trilby's and Dapr's binaries. The fault test, the parity suite
+//! and the scale benchmark use this testbed. They need root, but no Kubernetes.
 
 #![expect(
     clippy::missing_errors_doc,
@@ -15,8 +15,10 @@ mod names;
 pub mod network;
 mod node;
 mod sandbox;
+pub mod schedulers;
 mod testbed;
 mod transaction;
+pub mod workload;
 
 pub use databases::{DatabaseSetup, Databases};
 pub use member::Member;

@@ -7,10 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use trilby_testbed::Node;
+use trilby_testbed::{Node, workload::Event};
 
 use super::{Report, Rule};
-use crate::history::Event;
 
 /// The state of all actors.
 #[derive(Debug, Default)]

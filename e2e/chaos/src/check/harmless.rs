@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use trilby_testbed::workload::{Event, Impact};
+
 use super::{Report, Rule};
-use crate::history::{Event, Impact};
 
 /// The longest time by which a harmless fault may delay a job.
 const MAX_DELAY: Duration = Duration::from_secs(2);

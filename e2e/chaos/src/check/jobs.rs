@@ -6,8 +6,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use trilby_testbed::workload::{Event, Ticks};
+
 use super::{Report, Rule, harmless::Harmless};
-use crate::history::{Event, Ticks};
 
 /// How many duplicate deliveries of a job are allowed during one fault.
 ///

@@ -1,9 +1,11 @@
 use std::time::Duration;
 
-use trilby_testbed::Node;
+use trilby_testbed::{
+    Node,
+    workload::{Event, Impact, Ticks},
+};
 
 use super::{Report, Rule, check};
-use crate::history::{Event, Impact, Ticks};
 
 /// Runs the checker on `events`. Each event is paired with its time in seconds.
 fn report(events: impl IntoIterator<Item = (u64, Event)>) -> Report {

@@ -5,14 +5,16 @@ use std::{fmt, fs, path::Path, process::Command, time::Duration};
 use anyhow::{Context, Result};
 use tokio::time::{Instant, sleep};
 use trilby_test_process::{Signal, output, signal};
-use trilby_testbed::{Node, Testbed};
+use trilby_testbed::{
+    Node, Testbed,
+    workload::{Event, History, Impact},
+};
 
 use super::{
     database::DatabaseFault,
     host::{cut, fill, isolate},
     transaction::{hold_snapshot, lock_row},
 };
-use crate::history::{Event, History, Impact};
 
 /// The size of a scheduler's volume. The volume is stored in memory, so filling it uses this much
 /// of the host's memory.

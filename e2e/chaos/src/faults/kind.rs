@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use trilby_testbed::Node;
+use trilby_testbed::{Node, workload::repeating_job};
 
 use super::{database::DatabaseFault, fault::Fault};
-use crate::{catalog::Kind, workload::repeating_job};
+use crate::catalog::Kind;
 
 /// Default duration of a scheduler fault. A scheduler kills an unresponsive etcd after 60 s, and
 /// the fault lasts longer than that.

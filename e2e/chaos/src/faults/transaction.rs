@@ -10,12 +10,10 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use trilby_proto::scheduler::v1::Job;
-use trilby_testbed::{DEADLINE, Databases, JOB_PREFIX, Node, Testbed};
-
-use crate::{
-    direct::{App, JobStream},
-    history::{Event, History},
-    workload::postgres::leader,
+use trilby_testbed::{
+    DEADLINE, Databases, JOB_PREFIX, Node, Testbed,
+    schedulers::leader,
+    workload::{App, Event, History, JobStream},
 };
 
 /// The app that leaves the dead rows. Its names are short, because each row contains them.

@@ -13,9 +13,9 @@ use trilby_proto::scheduler::v1::{
     DeleteByMetadataRequest, DeleteByNamePrefixRequest, Job, ListJobsRequest, ListJobsResponse,
     scheduler_client::SchedulerClient,
 };
-use trilby_testbed::Node;
+use trilby_testbed::{Node, workload::App};
 
-use crate::{catalog::Attack, direct::App, flags::name};
+use crate::{catalog::Attack, flags::name};
 
 /// Pause after a failed call. Without the pause, the attackers would saturate the CPU of a small
 /// host. The test would then measure the kernel's CPU scheduling instead of the scheduler service.

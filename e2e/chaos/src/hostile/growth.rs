@@ -6,9 +6,9 @@ use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 use anyhow::Result;
 use tokio::time::{Instant, interval};
 use trilby_test_process::usage;
-use trilby_testbed::{Node, Testbed};
+use trilby_testbed::{Node, Testbed, workload::History};
 
-use crate::{check::check, history::History};
+use crate::check::check;
 
 /// Percentage by which the peak in the last third of a run may exceed the earlier peak. Peaks vary
 /// because of garbage collection and compaction. Steady growth adds 50%.

@@ -6,18 +6,18 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use futures::{StreamExt, stream};
 use tokio::time::sleep;
-use tonic::transport::Channel;
 use trilby_proto::etcd::{
-    KeyValue, RangeRequest, StatusRequest, WatchCreateRequest, WatchRequest, event::EventType,
-    kv_client::KvClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
-    watch_request::RequestUnion,
+    KeyValue, RangeRequest, WatchCreateRequest, WatchRequest, event::EventType,
+    kv_client::KvClient, watch_client::WatchClient, watch_request::RequestUnion,
 };
-use trilby_testbed::{JOB_PREFIX, Node, port};
+use trilby_testbed::{
+    JOB_PREFIX, Node,
+    schedulers::connect_to_etcd,
+    workload::{Event, History},
+};
 
 use super::stored_count;
-use crate::history::{Event, History};
 
-const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Watches the etcd member of `scheduler`, and records every write to a job's counter. Continues to
@@ -42,7 +42,7 @@ async fn watch(scheduler: Node, history: &History, next_revision: &mut i64) -> R
         })),
     };
     let requests = stream::iter([request]).chain(stream::pending());
-    let mut client = WatchClient::new(connect(scheduler).await?);
+    let mut client = WatchClient::new(connect_to_etcd(scheduler).await?);
     let mut responses = client.watch(requests).await?.into_inner();
     while let Some(response) = responses.message().await? {
         *next_revision = response.compact_revision.max(*next_revision);
@@ -76,27 +76,13 @@ pub(crate) async fn check_membership(scheduler: Node) -> Result<()> {
         count_only: true,
         ..RangeRequest::default()
     };
-    let mut client = KvClient::new(connect(scheduler).await?);
+    let mut client = KvClient::new(connect_to_etcd(scheduler).await?);
     let replicas = client.range(request).await?.into_inner().count;
     ensure!(
         usize::try_from(replicas) == Ok(Node::SCHEDULERS.len()),
         "only {replicas} replicas are registered to own jobs"
     );
     Ok(())
-}
-
-/// Returns true if the etcd of the node `scheduler` is the Raft leader.
-pub(crate) async fn is_leader(scheduler: Node) -> Result<bool> {
-    let mut client = MaintenanceClient::new(connect(scheduler).await?);
-    let status = client.status(StatusRequest {}).await?.into_inner();
-    let member = status.header.map(|header| header.member_id);
-    Ok(member == Some(status.leader))
-}
-
-async fn connect(scheduler: Node) -> Result<Channel> {
-    let endpoint = trilby_net::http2::endpoint(scheduler.url(port::ETCD, ""))?;
-    let endpoint = endpoint.connect_timeout(TIMEOUT).timeout(TIMEOUT);
-    Ok(endpoint.connect().await?)
 }
 
 /// Returns the end key for an etcd range query by prefix. The end key is greater than every ASCII

@@ -9,10 +9,12 @@ use std::{collections::HashSet, time::Duration};
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use tokio::time::sleep;
-use trilby_testbed::{Databases, JOB_PREFIX, Node, Testbed, port};
+use trilby_testbed::{
+    Databases, JOB_PREFIX,
+    workload::{Event, History},
+};
 
 use super::stored_count;
-use crate::history::{Event, History};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -71,23 +73,6 @@ fn counted(row: &str) -> Option<(Timestamp, Event)> {
 fn from_hex(text: &str) -> Option<Vec<u8>> {
     let byte = |start| u8::from_str_radix(text.get(start..start + 2)?, 16).ok();
     (0..text.len()).step_by(2).map(byte).collect()
-}
-
-/// Returns the scheduler that leads. Fails unless exactly one replica reports that it does.
-pub(crate) async fn leader(testbed: &Testbed) -> Result<Node> {
-    let mut leaders = Vec::new();
-    for &replica in testbed.schedulers() {
-        let url = replica.url(port::METRICS, "/metrics");
-        let metrics = testbed.http.get(&url).await?;
-        if metrics
-            .lines()
-            .any(|line| line == "trilby_scheduler_leader 1")
-        {
-            leaders.push(replica);
-        }
-    }
-    ensure!(leaders.len() < 2, "several schedulers lead: {leaders:?}");
-    leaders.pop().context("the scheduler has no leader")
 }
 
 /// Records the current term of the leader.

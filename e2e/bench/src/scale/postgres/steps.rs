@@ -5,15 +5,13 @@ use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout_at};
 use trilby_proto::backup::v1::{BeginRequest, ImportRequest, Job, restores_client::RestoresClient};
+use trilby_testbed::schedulers::leader;
 
-use crate::{
-    scale::{
-        bulk,
-        cluster::Cluster,
-        report,
-        steps::{FIRST_REPLICA, ONE_SHOT_HORIZON, REST},
-    },
-    workload::postgres::leader,
+use crate::scale::{
+    bulk,
+    cluster::Cluster,
+    report,
+    steps::{FIRST_REPLICA, ONE_SHOT_HORIZON, REST},
 };
 
 /// The number of jobs in one request, as in `trilby scheduler restore`.
@@ -24,7 +22,7 @@ const CONCURRENT_IMPORTS: usize = 6;
 /// Restores the bulk jobs without a backup file, which would need half as much disk as the table.
 pub(super) async fn restore(cluster: &Cluster<'_>) -> Result<()> {
     let now = Timestamp::now();
-    let jobs = (0..cluster.flags.scale.jobs).map(|index| bulk::bulk_job(index, now));
+    let jobs = (0..cluster.flags.jobs).map(|index| bulk::bulk_job(index, now));
     let start = cluster.history.now();
     import(cluster, jobs.chain([bulk::due_job(now)])).await?;
     report::time("duration of the restore", cluster.elapsed(start));

@@ -18,27 +18,35 @@ use trilby_proto::{
     },
     sentry::v1::{SignCertificateRequest, ca_client::CaClient},
 };
-use trilby_testbed::{CONTROL_PLANE_NAMESPACE, DEADLINE, Node, TRUST_DOMAIN, port};
+
+use crate::{
+    names::{CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN},
+    node::{Node, port},
+    testbed::DEADLINE,
+};
 
 /// The identity of an app.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct App {
-    pub(crate) namespace: &'static str,
-    pub(crate) id: &'static str,
+pub struct App {
+    /// The namespace of the app.
+    pub namespace: &'static str,
+    /// The app ID.
+    pub id: &'static str,
 }
 
 /// A stream on which an app receives its jobs. Dropping this value closes the stream.
 #[derive(Debug)]
-pub(crate) struct JobStream {
+pub struct JobStream {
     requests: UnboundedSender<WatchJobsRequest>,
-    pub(crate) jobs: Streaming<WatchJobsResponse>,
+    /// The jobs that the scheduler delivers.
+    pub jobs: Streaming<WatchJobsResponse>,
 }
 
 // === impl App ===
 
 impl App {
     /// Connects to a scheduler replica, using a newly issued certificate.
-    pub(crate) async fn connect(self, replica: Node, anchors: &Path) -> Result<Channel> {
+    pub async fn connect(self, replica: Node, anchors: &Path) -> Result<Channel> {
         let anchors = TrustAnchors::fixed(TrustBundle::from_pem(fs::read(anchors)?)?)?;
         let identity = timeout(DEADLINE, self.identity(&anchors)).await?;
         let identity = identity.context("failed to get a certificate from sentry")?;
@@ -49,12 +57,7 @@ impl App {
     }
 
     /// Creates or overwrites a job.
-    pub(crate) async fn schedule(
-        self,
-        channel: &Channel,
-        name: String,
-        job: Job,
-    ) -> Result<(), Status> {
+    pub async fn schedule(self, channel: &Channel, name: String, job: Job) -> Result<(), Status> {
         let request = ScheduleJobRequest {
             name,
             job: Some(job),
@@ -66,7 +69,7 @@ impl App {
     }
 
     /// Opens a stream for the app's jobs.
-    pub(crate) async fn watch(self, channel: Channel) -> Result<JobStream, Status> {
+    pub async fn watch(self, channel: Channel) -> Result<JobStream, Status> {
         let (requests, receiver) = mpsc::unbounded();
         let initial = WatchJobsRequestInitial {
             app_id: self.id.into(),
@@ -80,14 +83,15 @@ impl App {
     }
 
     /// Opens a stream, and returns it when it has delivered and acknowledged a job.
-    pub(crate) async fn receive_one(self, channel: Channel) -> Result<JobStream> {
+    pub async fn receive_one(self, channel: Channel) -> Result<JobStream> {
         let mut stream = self.watch(channel).await?;
         let job = stream.jobs.message().await?;
         stream.acknowledge(&job.context("the stream was closed")?);
         Ok(stream)
     }
 
-    pub(crate) fn metadata(self) -> JobMetadata {
+    /// Returns the metadata that addresses a job of the app.
+    pub fn metadata(self) -> JobMetadata {
         JobMetadata {
             app_id: self.id.into(),
             namespace: self.namespace.into(),
@@ -125,7 +129,7 @@ impl App {
 
 impl JobStream {
     /// Reports that a job has succeeded.
-    pub(crate) fn acknowledge(&self, job: &WatchJobsResponse) {
+    pub fn acknowledge(&self, job: &WatchJobsResponse) {
         let result = WatchJobsRequestResult {
             id: job.id,
             ..WatchJobsRequestResult::default()

@@ -9,13 +9,17 @@ use tokio::{
     time::{Instant, timeout},
 };
 use trilby_test_process::Wait;
-use trilby_testbed::{Node, Testbed, port};
+use trilby_testbed::{
+    Node, Testbed, port,
+    workload::{Event, History},
+};
 
-use super::{bulk, figures::Figures, memory, report};
-use crate::{
+use super::{
+    bulk,
+    figures::Figures,
     flags::Flags,
-    history::{Event, History},
-    workload::steady::{self, SIDECAR, SteadyLoad},
+    memory, report,
+    steady::{self, SIDECAR, SteadyLoad},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -171,6 +175,6 @@ impl Cluster<'_> {
     }
 
     fn timeout(&self) -> Duration {
-        Duration::from_mins(self.flags.scale.timeout_minutes.into())
+        Duration::from_mins(self.flags.timeout_minutes.into())
     }
 }

@@ -11,14 +11,16 @@ use std::{
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use trilby_testbed::Node;
+
+use crate::node::Node;
 
 /// An observation and its time, measured from the start of the run.
-pub(crate) type Entry = (Duration, Event);
+pub type Entry = (Duration, Event);
 
 /// An event that a client or an observer recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Event {
+#[expect(missing_docs, reason = "each variant describes its fields")]
+pub enum Event {
     /// An app is about to request a new job from its sidecar.
     Requested { job: String, ticks: Ticks },
     /// The sidecar confirmed that the job is stored.
@@ -57,25 +59,28 @@ pub(crate) enum Event {
 
 /// What apps may notice of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Impact {
+pub enum Impact {
     /// Calls may fail, and jobs may be late or repeated.
     Outage,
     /// No call may fail, and only the exempt job may be late or repeated.
-    Harmless { exempt_job: Option<String> },
+    Harmless {
+        /// The job that the fault is allowed to affect.
+        exempt_job: Option<String>,
+    },
 }
 
 /// The due times of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Ticks {
+pub struct Ticks {
     /// The job's first due time, measured from the start of the test run.
-    pub(crate) first: Duration,
+    pub first: Duration,
     /// The non-zero interval of a repeating job.
-    pub(crate) period: Option<Duration>,
+    pub period: Option<Duration>,
 }
 
 /// A shared list of the events in a test run, sorted by time.
 #[derive(Clone, Debug)]
-pub(crate) struct History {
+pub struct History {
     /// The start time of the test run. The time is truncated to a whole second, because `@every`
     /// schedules fire on whole seconds.
     origin: Timestamp,
@@ -86,7 +91,7 @@ pub(crate) struct History {
 
 impl Ticks {
     /// Returns how many times the job is due at or before `time`.
-    pub(crate) fn due_by(self, time: Duration) -> u64 {
+    pub fn due_by(self, time: Duration) -> u64 {
         let Some(elapsed) = time.checked_sub(self.first) else {
             return 0;
         };
@@ -96,7 +101,7 @@ impl Ticks {
 
     /// Returns the next due time of a job that has already fired `count` times. Returns `None` if
     /// the job will not fire again.
-    pub(crate) fn after(self, count: u64) -> Option<Duration> {
+    pub fn after(self, count: u64) -> Option<Duration> {
         if count == 0 {
             return Some(self.first);
         }
@@ -107,7 +112,7 @@ impl Ticks {
 // === impl History ===
 
 impl History {
-    pub(crate) fn new() -> Result<Self> {
+    pub(super) fn new() -> Result<Self> {
         Ok(Self {
             origin: Timestamp::from_second(Timestamp::now().as_second())?,
             entries: Arc::default(),
@@ -115,21 +120,22 @@ impl History {
     }
 
     /// Returns the time since the start of the run, on the clock that the schedulers use.
-    pub(crate) fn now(&self) -> Duration {
+    pub fn now(&self) -> Duration {
         Timestamp::now().duration_since(self.origin).unsigned_abs()
     }
 
     /// Converts a time since the start of the run to a wall-clock time.
-    pub(crate) fn timestamp(&self, time: Duration) -> Timestamp {
+    pub fn timestamp(&self, time: Duration) -> Timestamp {
         self.origin + time
     }
 
-    pub(crate) fn record(&self, event: Event) {
+    /// Records an event that happens now.
+    pub fn record(&self, event: Event) {
         self.entries.lock().push((self.now(), event));
     }
 
     /// Records an event that happened at an earlier wall-clock time.
-    pub(crate) fn record_at(&self, timestamp: Timestamp, event: Event) {
+    pub fn record_at(&self, timestamp: Timestamp, event: Event) {
         let time = timestamp.duration_since(self.origin).unsigned_abs();
         let mut entries = self.entries.lock();
         let position = entries.partition_point(|(other, _)| *other <= time);
@@ -137,19 +143,19 @@ impl History {
     }
 
     /// Records an event and prints it as a progress message.
-    pub(crate) fn announce(&self, event: Event) {
+    pub fn announce(&self, event: Event) {
         println!("{:7.1} s  {event:?}", self.now().as_secs_f64());
         self.record(event);
     }
 
     /// Applies a function to the entries recorded so far.
-    pub(crate) fn read<T>(&self, read: impl FnOnce(&[Entry]) -> T) -> T {
+    pub fn read<T>(&self, read: impl FnOnce(&[Entry]) -> T) -> T {
         read(&self.entries.lock())
     }
 
     /// Writes the history to a file, one entry per line. The file uses wall-clock times, so that it
     /// can be compared with the logs.
-    pub(crate) fn save(&self, path: &Path) -> Result<()> {
+    pub(super) fn save(&self, path: &Path) -> Result<()> {
         let file = File::create(path);
         let file = file.with_context(|| format!("failed to create {}", path.display()))?;
         let mut file = BufWriter::new(file);

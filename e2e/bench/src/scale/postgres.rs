@@ -16,8 +16,10 @@ use anyhow::{Context, Result, ensure};
 use trilby_test_postgres::Postgres;
 use trilby_testbed::{Databases, JOB_PREFIX};
 
-use super::{Benchmark, Scheduler, bulk, cluster::Cluster, has_finished, remove, report};
-use crate::{catalog::Step, workload::steady::SteadyLoad};
+use super::{
+    Benchmark, Scheduler, bulk, cluster::Cluster, flags::Step, has_finished, remove, report,
+    steady::SteadyLoad,
+};
 
 impl Benchmark<'_> {
     /// Runs the selected steps. Returns true if all of them finished.
@@ -27,10 +29,12 @@ impl Benchmark<'_> {
         }
         let mut passed = true;
         if self.includes(&[Step::Restart, Step::Backlog, Step::OutageBacklog]) {
-            passed &= has_finished(self.on_saved_data(1).await);
+            let part = self.on_saved_data(1, async |cluster| self.one_replica_steps(cluster).await);
+            passed &= has_finished(part.await);
         }
         if self.includes(&[Step::RollingUpdate, Step::KillLeader]) {
-            passed &= has_finished(self.on_saved_data(2).await);
+            let part = self.on_saved_data(2, async |cluster| self.two_replica_steps(cluster).await);
+            passed &= has_finished(part.await);
         }
         Ok(passed)
     }
@@ -55,45 +59,43 @@ impl Benchmark<'_> {
         .await
     }
 
-    async fn on_saved_data(&self, replicas: u8) -> Result<()> {
+    async fn one_replica_steps(&self, cluster: &Cluster<'_>) -> Result<()> {
+        if self.includes(&[Step::Restart]) {
+            super::steps::restart(cluster).await?;
+        }
+        if self.includes(&[Step::Backlog]) {
+            backlog::after_restore(cluster).await?;
+        }
+        if self.includes(&[Step::OutageBacklog]) {
+            backlog::after_outage(cluster).await?;
+        }
+        Ok(())
+    }
+
+    async fn two_replica_steps(&self, cluster: &Cluster<'_>) -> Result<()> {
+        if self.includes(&[Step::RollingUpdate]) {
+            super::steps::restart(cluster).await?;
+        }
+        if self.includes(&[Step::KillLeader]) {
+            steps::kill_leader(cluster).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs `steps` under load, on a database with the saved data.
+    async fn on_saved_data(
+        &self,
+        replicas: u8,
+        steps: impl AsyncFnOnce(&Cluster<'_>) -> Result<()>,
+    ) -> Result<()> {
         let name = format!("postgres-{replicas}");
         let setup = self.setup(Scheduler::Trilby, replicas, &name);
         self.on_cluster(setup, None, async |cluster| {
             self.load_data(cluster).await?;
-            let measured = self.measure(cluster).await;
+            let measured = under_load(cluster, steps).await;
             self.save_data(cluster).await.and(measured)
         })
         .await
-    }
-
-    async fn measure(&self, cluster: &Cluster<'_>) -> Result<()> {
-        // An earlier part may have failed before it deleted the jobs of its load.
-        let app = format!("name >= '{JOB_PREFIX}' AND name < '{JOB_PREFIX}~'");
-        let due_job = format!("name = '{JOB_PREFIX}{}'", bulk::DUE_JOB);
-        let delete = format!("DELETE FROM trilby.jobs WHERE {app} AND NOT {due_job}");
-        sql(cluster, &delete).await?;
-        let load = cluster.start_under_load().await?;
-        super::steps::rest(cluster).await;
-        cluster.report_memory()?;
-        let is_single = cluster.testbed.schedulers().len() == 1;
-        let restart = if is_single {
-            Step::Restart
-        } else {
-            Step::RollingUpdate
-        };
-        if self.includes(&[restart]) {
-            super::steps::restart(cluster).await?;
-        }
-        if is_single && self.includes(&[Step::Backlog]) {
-            backlog::after_restore(cluster).await?;
-        }
-        if is_single && self.includes(&[Step::OutageBacklog]) {
-            backlog::after_outage(cluster).await?;
-        }
-        if !is_single && self.includes(&[Step::KillLeader]) {
-            steps::kill_leader(cluster).await?;
-        }
-        cluster.stop(load).await
     }
 
     /// Replaces the data of the server with the saved data.
@@ -111,6 +113,22 @@ impl Benchmark<'_> {
     async fn save_data(&self, cluster: &Cluster<'_>) -> Result<()> {
         Ok(fs::rename(stop_server(cluster).await?, &self.saved_volume)?)
     }
+}
+
+async fn under_load(
+    cluster: &Cluster<'_>,
+    steps: impl AsyncFnOnce(&Cluster<'_>) -> Result<()>,
+) -> Result<()> {
+    // An earlier part may have failed before it deleted the jobs of its load.
+    let app = format!("name >= '{JOB_PREFIX}' AND name < '{JOB_PREFIX}~'");
+    let due_job = format!("name = '{JOB_PREFIX}{}'", bulk::DUE_JOB);
+    let delete = format!("DELETE FROM trilby.jobs WHERE {app} AND NOT {due_job}");
+    sql(cluster, &delete).await?;
+    let load = cluster.start_under_load().await?;
+    super::steps::rest(cluster).await;
+    cluster.report_memory()?;
+    steps(cluster).await?;
+    cluster.stop(load).await
 }
 
 /// Stops PostgreSQL. Returns the path of its data directory outside the mount point of its volume,
@@ -134,7 +152,7 @@ async fn check_bulk_jobs(cluster: &Cluster<'_>) -> Result<()> {
     let prefix = bulk::NAMESPACE_PREFIX;
     let count = format!("SELECT count(*) FROM trilby.jobs WHERE name LIKE '%||{prefix}%'");
     let found: u64 = sql(cluster, &count).await?.parse()?;
-    let expected = cluster.flags.scale.jobs;
+    let expected = cluster.flags.jobs;
     report::figure("bulk jobs in the table", format!("{found} of {expected}"));
     ensure!(found == expected, "the table has a wrong number of jobs");
     Ok(())

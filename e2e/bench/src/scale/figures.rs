@@ -1,11 +1,11 @@
 //! Computes what the app experienced in the last part of a history.
 //!
-//! A delivery does not identify its tick. As in the [checker](crate::check), a delivery counts as a
-//! repeat if no tick of its job is outstanding.
+//! A delivery does not identify its tick. As in the fault test, a delivery counts as a repeat
+//! if no tick of its job is outstanding.
 
 use std::{collections::HashMap, time::Duration};
 
-use crate::history::{Entry, Event, Ticks};
+use trilby_testbed::workload::{Entry, Event, Ticks};
 
 /// A tick counts as lost if it has been due for this long at the end of the history.
 const LOST_AFTER: Duration = Duration::from_secs(2);

@@ -7,20 +7,19 @@ use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout_at};
 use trilby_proto::scheduler::v1::Job;
-use trilby_testbed::{APP_ID, APP_NAMESPACE};
+use trilby_testbed::{
+    APP_ID, APP_NAMESPACE,
+    workload::{App, Entry, Event},
+};
 
 use super::steps::import;
-use crate::{
-    direct::App,
-    history::{Entry, Event},
-    scale::{
-        bulk,
-        cluster::Cluster,
-        figures::Figures,
-        report,
-        steps::{FIRST_REPLICA, ONE_SHOT_HORIZON},
-    },
-    workload::steady::SIDECAR,
+use crate::scale::{
+    bulk,
+    cluster::Cluster,
+    figures::Figures,
+    report,
+    steady::SIDECAR,
+    steps::{FIRST_REPLICA, ONE_SHOT_HORIZON},
 };
 
 /// The number of jobs that are scheduled concurrently.
@@ -28,7 +27,7 @@ const CONCURRENT_CALLS: usize = 256;
 
 /// Restores many due jobs of the sidecar's app. They have their own queue.
 pub(super) async fn after_restore(cluster: &Cluster<'_>) -> Result<()> {
-    let jobs = cluster.flags.scale.backlog_jobs;
+    let jobs = cluster.flags.backlog_jobs;
     println!("Backlog of {jobs} restored jobs");
     let now = Timestamp::now();
     // Restored jobs do not fire until the restore has finished.
@@ -39,7 +38,7 @@ pub(super) async fn after_restore(cluster: &Cluster<'_>) -> Result<()> {
 
 /// Lets many jobs become due while the sidecar is down. They share a queue with the app's new jobs.
 pub(super) async fn after_outage(cluster: &Cluster<'_>) -> Result<()> {
-    let jobs = cluster.flags.scale.backlog_jobs;
+    let jobs = cluster.flags.backlog_jobs;
     println!("Backlog of {jobs} jobs after an outage of the app");
     let testbed = cluster.testbed;
     testbed.terminate(SIDECAR).await?;
@@ -65,7 +64,7 @@ pub(super) async fn after_outage(cluster: &Cluster<'_>) -> Result<()> {
 /// Waits until the app has received each job of the backlog. If that times out, reports what was
 /// observed.
 async fn drain(cluster: &Cluster<'_>) -> Result<()> {
-    let jobs = cluster.flags.scale.backlog_jobs;
+    let jobs = cluster.flags.backlog_jobs;
     let start = cluster.history.now();
     let deliveries = || read_since(cluster, start, |entries| names(entries).count());
     let delivered = || {

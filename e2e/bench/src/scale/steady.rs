@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use tokio::{task::JoinSet, time::interval};
-use trilby_test_process::Http;
-use trilby_testbed::{Node, eventually, port};
-
-use super::{Client, ONE_SHOT_DELAYS, REPEATING_JOBS, repeating_job};
-use crate::history::{Event, History, Ticks};
+use trilby_testbed::{
+    Node, eventually,
+    workload::{Client, Event, History, ONE_SHOT_DELAYS, REPEATING_JOBS, Ticks, repeating_job},
+};
 
 /// The only sidecar.
-pub(crate) const SIDECAR: Node = Node::Sidecar(0);
+pub(super) const SIDECAR: Node = Node::Sidecar(0);
 /// Interval between two requests for a one-shot job.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 /// The load is steady if every one-second job has fired on schedule for this many seconds.
@@ -19,38 +18,31 @@ const STEADY_SECONDS: u64 = 10;
 
 /// The running load. Dropping this value stops the requests for one-shot jobs.
 #[derive(Debug)]
-pub(crate) struct SteadyLoad {
+pub(super) struct SteadyLoad {
     client: Client,
     requests: JoinSet<()>,
 }
 
 impl SteadyLoad {
-    pub(crate) async fn start(history: &History) -> Result<Self> {
-        let client = Client {
-            http: Http::default(),
-            history: history.clone(),
-        };
+    pub(super) async fn start(history: &History) -> Result<Self> {
+        let client = Client::new(history);
         eventually(async || client.reach_scheduler(SIDECAR).await).await?;
         let period = Duration::from_secs(1);
         client.schedule_repeating_jobs(period).await?;
         let mut requests = JoinSet::new();
-        requests.spawn(keep_requesting(client.clone()));
+        requests.spawn(keep_requesting(client.clone(), history.clone()));
         Ok(Self { client, requests })
     }
 
     /// Stops the load, and deletes the one-second jobs so that a later run can create them again.
-    pub(crate) async fn stop(mut self) -> Result<()> {
+    pub(super) async fn stop(mut self) -> Result<()> {
         self.requests.shutdown().await;
-        for job in (0..REPEATING_JOBS).map(repeating_job) {
-            let url = SIDECAR.url(port::SIDECAR_HTTP, &format!("/v1.0-alpha1/jobs/{job}"));
-            self.client.http.call("DELETE", &url, "").await?;
-        }
-        Ok(())
+        self.client.delete_repeating_jobs().await
     }
 }
 
 /// Fails if a one-second job has recently paused or has been catching up on missed ticks.
-pub(crate) fn check_steady(history: &History) -> Result<()> {
+pub(super) fn check_steady(history: &History) -> Result<()> {
     let window = Duration::from_secs(STEADY_SECONDS);
     let since = history.now().saturating_sub(window);
     for name in (0..REPEATING_JOBS).map(repeating_job) {
@@ -70,7 +62,7 @@ pub(crate) fn check_steady(history: &History) -> Result<()> {
 
 /// Requests one-shot jobs without waiting for the responses, so that the rate stays the same while
 /// the scheduler is unavailable.
-async fn keep_requesting(client: Client) {
+async fn keep_requesting(client: Client, history: History) {
     // A saved volume can contain the jobs of an earlier run.
     let run: u32 = rand::random();
     let mut ticker = interval(REQUEST_INTERVAL);
@@ -80,7 +72,7 @@ async fn keep_requesting(client: Client) {
         let client = client.clone();
         let job = format!("once-{run}-{index}");
         let ticks = Ticks {
-            first: client.history.now() + Duration::from_secs(delay),
+            first: history.now() + Duration::from_secs(delay),
             period: None,
         };
         requests.spawn(async move { client.schedule(SIDECAR, job, ticks).await });

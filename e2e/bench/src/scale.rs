@@ -12,9 +12,11 @@
 mod bulk;
 mod cluster;
 mod figures;
+mod flags;
 mod memory;
 mod postgres;
 mod report;
+mod steady;
 mod steps;
 
 use std::{
@@ -25,15 +27,10 @@ use std::{
 
 use anyhow::{Context, Result};
 use trilby_test_process::output;
-use trilby_testbed::{Node, Setup};
+use trilby_testbed::{Node, Setup, workload::on_testbed};
 
-use self::cluster::Cluster;
-use crate::{
-    catalog::{Step, Store},
-    flags::Flags,
-    on_testbed,
-    workload::steady::SteadyLoad,
-};
+pub(crate) use self::flags::Flags;
+use self::{cluster::Cluster, flags::Step, steady::SteadyLoad};
 
 /// The file in the saved volume that holds the size of the bulk jobs.
 const SIZE_FILE: &str = "bulk-bytes";
@@ -47,23 +44,21 @@ enum Scheduler {
 #[derive(Debug)]
 struct Benchmark<'a> {
     flags: &'a Flags,
-    steps: Vec<Step>,
+    steps: &'a [Step],
     /// The volume of one replica right after the restore. It is kept for later runs.
     saved_volume: PathBuf,
 }
 
 /// Runs the selected steps. Returns true if all of them finished, except Dapr's rolling update.
 pub(crate) async fn run(flags: &Flags) -> Result<bool> {
-    let volume = match flags.store() {
-        Store::Etcd => "volume",
-        Store::Postgres => "postgres",
-    };
+    println!("logs and history: {}", flags.output.display());
+    let volume = if flags.postgres { "postgres" } else { "volume" };
     let benchmark = Benchmark {
         flags,
-        steps: flags.for_store(&flags.scale.steps)?,
-        saved_volume: flags.output.join(format!("{volume}-{}", flags.scale.jobs)),
+        steps: flags.steps()?,
+        saved_volume: flags.output.join(format!("{volume}-{}", flags.jobs)),
     };
-    if flags.store() == Store::Postgres {
+    if flags.postgres {
         return benchmark.run_on_postgres().await;
     }
     if benchmark.includes(&[Step::Restore]) {
@@ -90,7 +85,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<bool> {
 
 impl Benchmark<'_> {
     async fn restore(&self) -> Result<()> {
-        let jobs = self.flags.scale.jobs;
+        let jobs = self.flags.jobs;
         println!("Generating {jobs} jobs");
         remove(&self.saved_volume)?;
         fs::create_dir_all(&self.flags.output)?;
@@ -188,7 +183,7 @@ impl Benchmark<'_> {
         setup.output.push(name);
         setup.has_single_scheduler = replicas == 1;
         if scheduler == Scheduler::Dapr {
-            setup.programs.clone_from(&self.flags.scale.dapr);
+            setup.programs.clone_from(&self.flags.dapr);
             // The defaults of Dapr's scheduler equal those of its chart.
             setup.scheduler_flags.clear();
             setup.has_admin_sockets = false;

@@ -6,10 +6,9 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use tokio::time::sleep;
 use trilby_test_process::{Signal, signal};
-use trilby_testbed::Node;
+use trilby_testbed::{Node, schedulers::is_etcd_leader};
 
-use super::{bulk, cluster::Cluster, report};
-use crate::workload::{etcd, steady};
+use super::{bulk, cluster::Cluster, report, steady};
 
 /// How long the delays are observed while nothing else happens.
 pub(super) const REST: Duration = Duration::from_secs(15);
@@ -165,7 +164,7 @@ async fn restart_replicas(cluster: &Cluster<'_>) -> Result<()> {
 
 /// Returns a replica whose etcd is not the leader, and may therefore lack the latest writes.
 async fn follower() -> Result<Node> {
-    let is_leader = etcd::is_leader(FIRST_REPLICA).await?;
+    let is_leader = is_etcd_leader(FIRST_REPLICA).await?;
     Ok(if is_leader {
         Node::Scheduler(1)
     } else {
@@ -203,7 +202,7 @@ async fn check_bulk_jobs(cluster: &Cluster<'_>, file: &Path) -> Result<()> {
     let namespaces = namespaces.context("the report lists no namespaces")?.iter();
     let bulk = namespaces.filter(|(name, _)| name.starts_with(bulk::NAMESPACE_PREFIX));
     let found: u64 = bulk.filter_map(|(_, jobs)| jobs.as_u64()).sum();
-    let expected = cluster.flags.scale.jobs;
+    let expected = cluster.flags.jobs;
     report::figure("bulk jobs in a backup", format!("{found} of {expected}"));
     ensure!(found == expected, "the backup has a wrong number of jobs");
     Ok(())

@@ -13,12 +13,12 @@ use axum::{
 use bytes::Bytes;
 use serde_json::json;
 use tokio::net::TcpListener;
-use trilby_testbed::Node;
 
-use crate::{
-    history::{Event, History},
-    workload::ACTOR_TYPE,
-};
+use super::history::{Event, History};
+use crate::node::Node;
+
+/// The actor type that all sidecars host.
+pub(super) const ACTOR_TYPE: &str = "cart";
 
 #[derive(Clone)]
 struct App {
@@ -27,7 +27,7 @@ struct App {
 }
 
 /// Serves one app per sidecar. Returns only on an error.
-pub(crate) async fn serve_apps(history: &History) -> Result<()> {
+pub(super) async fn serve_apps(history: &History) -> Result<()> {
     let apps = Node::SIDECARS.map(async |sidecar| {
         let history = history.clone();
         let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, sidecar.app_port())).await?;
