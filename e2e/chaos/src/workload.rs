@@ -5,7 +5,7 @@ pub(crate) mod postgres;
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, ensure};
 use prost::Message;
 use tokio::task::JoinSet;
 use trilby_testbed::{
@@ -34,6 +34,11 @@ struct Counter {
 /// Returns the number of completed runs in a stored counter.
 fn stored_count(counter: &[u8]) -> Result<u64> {
     Ok(Counter::decode(counter)?.count.into())
+}
+
+fn unreadable(error: &Error) -> Event {
+    let reason = format!("{error:#}");
+    Event::CountersUnreadable { reason }
 }
 
 impl Workload {

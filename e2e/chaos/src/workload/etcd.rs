@@ -16,7 +16,7 @@ use trilby_testbed::{
     workload::{Event, History},
 };
 
-use super::stored_count;
+use super::{stored_count, unreadable};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -26,7 +26,9 @@ pub(super) async fn watch_counters(scheduler: Node, history: History) {
     let mut next_revision = 1;
     loop {
         // Faults interrupt this watch. The watches on the other members continue meanwhile.
-        let _ = watch(scheduler, &history, &mut next_revision).await;
+        if let Err(error) = watch(scheduler, &history, &mut next_revision).await {
+            history.record(unreadable(&error.context(scheduler)));
+        }
         sleep(RETRY_INTERVAL).await;
     }
 }

@@ -14,7 +14,7 @@ use trilby_testbed::{
     workload::{Event, History},
 };
 
-use super::stored_count;
+use super::{stored_count, unreadable};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -35,9 +35,11 @@ const SELECT_WRITES: &str = "
         convert_from(name, 'UTF8')
     FROM counter_writes WHERE time > now() - interval '5 minutes'";
 
-/// Installs the trigger. A scheduler must have created its schema.
+/// Installs the trigger, and checks that its copies can be read. A scheduler must have created its
+/// schema.
 pub(super) async fn audit_counters(databases: &Databases) -> Result<()> {
-    databases.query(CREATE_TRIGGER).await.map(drop)
+    databases.query(CREATE_TRIGGER).await?;
+    databases.query(SELECT_WRITES).await.map(drop)
 }
 
 /// Records every write to a job's counter, at the time of the write.
@@ -45,29 +47,36 @@ pub(super) async fn watch_counters(databases: Databases, history: History) {
     let mut seen = HashSet::new();
     loop {
         // Faults interrupt the queries. The next successful query returns the writes in between.
-        let rows = databases.query(SELECT_WRITES).await.unwrap_or_default();
-        for row in rows.lines() {
-            if seen.insert(row.to_owned())
-                && let Some((time, event)) = counted(row)
-            {
-                history.record_at(time, event);
+        match databases.query(SELECT_WRITES).await {
+            Ok(rows) => {
+                for row in rows.lines().filter(|row| seen.insert((*row).to_owned())) {
+                    if let Err(error) = record(row, &history) {
+                        history
+                            .announce(unreadable(&error.context(format!("failed to parse {row}"))));
+                    }
+                }
             }
+            Err(error) => history.record(unreadable(&error)),
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Parses a row of [`SELECT_WRITES`]. Returns `None` for a reminder.
-fn counted(row: &str) -> Option<(Timestamp, Event)> {
-    let (microseconds, row) = row.split_once('|')?;
-    let (counter, name) = row.split_once('|')?;
-    let revision = microseconds.parse().ok()?;
-    let event = Event::Counted {
-        job: name.strip_prefix(JOB_PREFIX)?.to_owned(),
-        revision,
-        count: stored_count(&from_hex(counter)?).ok()?,
+/// Records a row of [`SELECT_WRITES`], unless the row belongs to a reminder.
+fn record(row: &str, history: &History) -> Result<()> {
+    let (microseconds, row) = row.split_once('|').context("the counter is missing")?;
+    let (counter, name) = row.split_once('|').context("the name is missing")?;
+    let Some(job) = name.strip_prefix(JOB_PREFIX) else {
+        return Ok(());
     };
-    Some((Timestamp::from_microsecond(revision).ok()?, event))
+    let revision = microseconds.parse()?;
+    let event = Event::Counted {
+        job: job.to_owned(),
+        revision,
+        count: stored_count(&from_hex(counter).context("the counter is not hexadecimal")?)?,
+    };
+    history.record_at(Timestamp::from_microsecond(revision)?, event);
+    Ok(())
 }
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {

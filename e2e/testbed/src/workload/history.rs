@@ -35,6 +35,8 @@ pub enum Event {
         revision: i64,
         count: u64,
     },
+    /// A read of the stored counters failed, which is expected during a fault.
+    CountersUnreadable { reason: String },
     /// A sidecar called an actor in its app. The call activates the actor if necessary.
     Called { actor: String, sidecar: Node },
     /// A sidecar deactivated an actor in its app.
