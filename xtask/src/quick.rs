@@ -9,8 +9,9 @@ use trilby_test_process::output;
 use crate::helpers;
 
 /// The packages whose tests start the services, etcd, PostgreSQL or daprd.
-const PROCESS_TESTS: [&str; 3] = [
+const PROCESS_TESTS: [&str; 4] = [
     "trilby-e2e",
+    "trilby-placement",
     "trilby-scheduler",
     "trilby-scheduler-file-store",
 ];

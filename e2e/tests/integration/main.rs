@@ -1,15 +1,9 @@
 //! Integration tests of Trilby's binaries, charts and packages.
 
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    clippy::unwrap_used,
-    reason = "tests may panic"
-)]
+#![expect(clippy::panic, clippy::unwrap_used, reason = "tests may panic")]
 
 mod chart;
 mod cluster;
 mod dev;
 mod process;
 mod programs;
-mod replicas;

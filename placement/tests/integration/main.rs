@@ -6,6 +6,7 @@ mod api_server;
 mod common;
 mod limits;
 mod mtls;
+mod replicas;
 mod streams;
 mod unreachable;
 mod uptime;

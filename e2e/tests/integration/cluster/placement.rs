@@ -7,7 +7,8 @@ mod replicas;
 
 use std::time::{Duration, Instant};
 
-use trilby_e2e::{Install, LeaderTerms};
+use trilby_e2e::Install;
+use trilby_test_process::LeaderTerms;
 
 use self::{
     calls::Calls,

@@ -12,6 +12,7 @@ mod command_line;
 #[cfg(feature = "async")]
 mod http;
 pub mod http2;
+mod leader_terms;
 pub mod parallel;
 mod ports;
 mod process;
@@ -22,6 +23,7 @@ mod wait;
 pub use command_line::{CommandLine, injector_environment};
 #[cfg(feature = "async")]
 pub use http::{Http, Response, local_url};
+pub use leader_terms::LeaderTerms;
 pub use ports::free_ports;
 pub use process::{Process, signal};
 pub use rustix::process::Signal;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use trilby_e2e::LeaderTerms;
+use trilby_test_process::LeaderTerms;
 
 use crate::replicas::members::Incarnation;
 

@@ -8,19 +8,19 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{
-    sync::mpsc,
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
-use trilby_e2e::LeaderTerms;
 use trilby_proto::placement::v1::{
     Host, HostOperation, PlacementOrder, placement_client::PlacementClient,
 };
+use trilby_test_process::LeaderTerms;
 
-use crate::replicas::members::{Incarnation, Replica, Replicas};
+use crate::replicas::{
+    FAILOVER_TIMEOUT,
+    members::{Incarnation, Replica, Replicas},
+    wait,
+};
 
 /// A placement order (LOCK, UPDATE or UNLOCK) that a sidecar received.
 struct Sent {
@@ -81,12 +81,10 @@ impl Sidecars {
     /// sidecar's placement table must also list all sidecars. `gone` identifies a former leader
     /// process, whose messages are ignored.
     pub(crate) async fn wait_until_settled(&self, time: Duration, gone: Option<Incarnation>) {
-        let settled = async {
-            while !self.is_settled(gone) {
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        let waited = timeout(time, settled).await;
+        let is_settled = async || self.is_settled(gone);
+        let waited = wait("the sidecars are unlocked", time)
+            .holds(is_settled)
+            .await;
         assert!(
             waited.is_ok(),
             "timed out waiting for all sidecars to be unlocked: {:?}",
@@ -119,17 +117,10 @@ impl Sidecars {
             replicas: replicas.replicas(),
             journal: Arc::clone(&journal),
         };
-        let unlocked = async {
-            loop {
-                if let Some((_, hosts)) = journal.lock().unlocked[self.count] {
-                    return hosts;
-                }
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
+        let unlocked = async || journal.lock().unlocked[self.count].map(|(_, hosts)| hosts);
         tokio::select! {
             status = serve(self.count, replica, &shared) => panic!("the stream closed: {status:?}"),
-            hosts = timeout(super::FAILOVER_TIMEOUT, unlocked) => hosts.expect("a table should arrive in time"),
+            hosts = wait("a table arrives", FAILOVER_TIMEOUT).find(unlocked) => hosts.unwrap(),
         }
     }
 

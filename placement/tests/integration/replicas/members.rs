@@ -4,7 +4,7 @@
 use std::{
     net::Ipv4Addr,
     path::PathBuf,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -13,17 +13,11 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::{
-    io::AsyncWriteExt,
-    net::TcpStream,
-    time::{sleep, timeout},
-};
-use trilby_test_process::free_ports;
+use tokio::{io::AsyncWriteExt, net::TcpStream, time::sleep};
+use trilby_test_process::{CommandLine, Process, Signal, Wait, free_ports};
 use trilby_test_tools::Group;
 
-use crate::programs::{program, tool};
-use crate::replicas::{FAILOVER_TIMEOUT, http};
+use crate::replicas::{FAILOVER_TIMEOUT, get, tool};
 
 /// A placement implementation.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +51,7 @@ struct Running {
     /// The implementation (Trilby or Dapr) to start when the process exits. `None` while the
     /// replica is being replaced.
     implementation: Option<Implementation>,
-    child: Child,
+    process: Process,
 }
 
 pub(crate) struct Replicas {
@@ -101,7 +95,7 @@ impl Replicas {
                 std::thread::sleep(RESTART);
                 for (index, replica) in replicas.iter().enumerate() {
                     let mut running = replica.running.lock();
-                    let has_exited = running.child.try_wait().unwrap().is_some();
+                    let has_exited = running.process.exit_status().unwrap().is_some();
                     if let Some(implementation) = running.implementation
                         && has_exited
                         && !stopped.load(Ordering::Acquire)
@@ -134,14 +128,10 @@ impl Replicas {
         let running = &self.replicas[replica].running;
         running.lock().implementation = None;
         self.signal(replica, Signal::TERM);
-        let exited = async {
-            while running.lock().child.try_wait().unwrap().is_none() {
-                sleep(POLL_INTERVAL).await;
-            }
-        };
-        timeout(FAILOVER_TIMEOUT, exited)
+        let wait = Wait::new("the replica exits", FAILOVER_TIMEOUT).every(POLL_INTERVAL);
+        wait.poll(async || running.lock().process.exit_status())
             .await
-            .expect("the replica should exit in time");
+            .unwrap();
     }
 
     /// Starts a replica in place of a removed one, and waits until it is ready.
@@ -150,15 +140,14 @@ impl Replicas {
         implementation.program();
         self.replicas[replica].running.lock().implementation = Some(implementation);
         let port = self.replicas[replica].ports.health;
-        let ready = async {
-            while http::get(port, "/healthz").await.is_err() {
-                sleep(RESPONSE_TIMEOUT).await;
-            }
-        };
-        let ready = timeout(FAILOVER_TIMEOUT * 3, ready).await;
-        ready.unwrap_or_else(|_| {
-            panic!("replica {replica} ({implementation:?}) did not become ready")
-        });
+        let condition = format!("replica {replica} ({implementation:?}) is ready");
+        let time = FAILOVER_TIMEOUT * 3;
+        let is_ready = async || get(port, "/healthz", time).await.is_ok();
+        Wait::new(&condition, time)
+            .every(RESPONSE_TIMEOUT)
+            .holds(is_ready)
+            .await
+            .unwrap();
     }
 
     /// Returns each replica's address for sidecar connections.
@@ -199,17 +188,16 @@ impl Replicas {
     }
 
     fn signal(&self, replica: usize, signal: Signal) {
-        let pid = Pid::from_child(&self.replicas[replica].running.lock().child);
-        kill_process(pid, signal).unwrap();
+        let running = self.replicas[replica].running.lock();
+        running.process.signal(signal).unwrap();
     }
 
     /// Returns the index of the leader. This method queries each replica's state endpoint, which
     /// returns data only on the leader.
     async fn leader(&self) -> Option<usize> {
         for (index, replica) in self.replicas.iter().enumerate() {
-            let shown = http::get(replica.ports.health, "/placement/state");
-            let shown = timeout(RESPONSE_TIMEOUT, shown).await;
-            if matches!(shown, Ok(Ok(state)) if state.trim() != "null") {
+            let shown = get(replica.ports.health, "/placement/state", RESPONSE_TIMEOUT).await;
+            if shown.is_ok_and(|state| state.trim() != "null") {
                 return Some(index);
             }
         }
@@ -231,17 +219,12 @@ impl Replicas {
     }
 
     async fn leader_within(&self, time: Duration, gone: Option<Incarnation>) -> usize {
-        let elected = async {
-            loop {
-                match self.leader().await {
-                    Some(leader) if Some(self.incarnation(leader)) != gone => return leader,
-                    _ => sleep(POLL_INTERVAL).await,
-                }
-            }
+        let elected = async || {
+            let leader = self.leader().await?;
+            (Some(self.incarnation(leader)) != gone).then_some(leader)
         };
-        timeout(time, elected)
-            .await
-            .expect("a leader should be elected in time")
+        let wait = Wait::new("a leader is elected", time).every(POLL_INTERVAL);
+        wait.find(elected).await.unwrap()
     }
 
     pub(crate) fn incarnation(&self, replica: usize) -> Incarnation {
@@ -264,9 +247,7 @@ impl Drop for Replicas {
     fn drop(&mut self) {
         self.stopped.store(true, Ordering::Release);
         for replica in self.replicas.iter() {
-            let child = &mut replica.running.lock().child;
-            let _ = child.kill();
-            let _ = child.wait();
+            replica.running.lock().process.kill().unwrap();
         }
     }
 }
@@ -296,27 +277,19 @@ impl Running {
         flags: &[&str],
     ) -> Self {
         let peers = ports.iter().map(Ports::peer_address).enumerate();
-        let peers: Vec<_> = peers
-            .map(|(id, address)| format!("p{id}={address}"))
-            .collect();
+        let peers = peers.map(|(id, address)| (format!("p{id}"), address));
         let own = ports[index];
+        let line = CommandLine::placement(&format!("p{index}"), peers)
+            .listen(own.host, own.api)
+            .monitoring_ports(own.health, own.metrics)
+            .flag("healthz-listen-address", "127.0.0.1")
+            .flag("metadata-enabled", true)
+            .flag("log-level", "warn")
+            .with(flags);
         let mut command = Command::new(implementation.program());
-        command
-            .arg(format!("--id=p{index}"))
-            .arg(format!("--initial-cluster={}", peers.join(",")))
-            .arg(format!("--port={}", own.api))
-            .arg(format!("--listen-address={}", own.host))
-            .arg(format!("--healthz-port={}", own.health))
-            .arg(format!("--metrics-port={}", own.metrics))
-            .arg("--healthz-listen-address=127.0.0.1")
-            .args(["--metadata-enabled=true", "--log-level=warn"])
-            .args(flags)
-            .stdout(Stdio::null());
-        let implementation = Some(implementation);
-        let child = command.spawn().unwrap();
         Self {
-            implementation,
-            child,
+            implementation: Some(implementation),
+            process: Process::spawn(command.args(line).stdout(Stdio::null())).unwrap(),
         }
     }
 }
@@ -324,7 +297,7 @@ impl Running {
 impl Implementation {
     fn program(self) -> PathBuf {
         match self {
-            Self::Trilby => program("placement"),
+            Self::Trilby => env!("CARGO_BIN_EXE_placement").into(),
             Self::Dapr => tool(Group::DaprServices, "unoptimized/placement"),
         }
     }

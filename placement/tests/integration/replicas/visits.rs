@@ -8,12 +8,9 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::{task::JoinSet, time::sleep};
 
-use crate::replicas::{FAILOVER_TIMEOUT, fault::Fault, http};
+use crate::replicas::{FAILOVER_TIMEOUT, fault::Fault, get, wait};
 
 /// The tasks that call the actors, and their results.
 pub(crate) struct Visits {
@@ -88,12 +85,8 @@ impl Visits {
     /// Waits until every actor has responded to a new call. Only calls that started later than the
     /// instant `after` count.
     pub(crate) async fn wait_for_responses(&self, time: Duration, after: Instant) {
-        let all_responded = async {
-            while !self.journal.lock().all_responded_since(after) {
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        let waited = timeout(time, all_responded).await;
+        let all_responded = async || self.journal.lock().all_responded_since(after);
+        let waited = wait("the actors respond", time).holds(all_responded).await;
         assert!(
             waited.is_ok(),
             "timed out waiting for the actors to respond: {:?}",
@@ -234,8 +227,7 @@ async fn visit(actor: usize, sidecars: Vec<u16>, journal: Arc<Mutex<Journal>>) {
     let path = format!("/v1.0/actors/counter/actor-{actor}/method/visit");
     for sidecar in sidecars.into_iter().cycle() {
         let sent = Instant::now();
-        let response = timeout(FAILOVER_TIMEOUT * 2, http::get(sidecar, &path)).await;
-        let response = response.unwrap_or_else(|_| Err("no response".into()));
+        let response = get(sidecar, &path, FAILOVER_TIMEOUT * 2).await;
         journal.lock().record(actor, sent, response);
         sleep(PAUSE).await;
     }

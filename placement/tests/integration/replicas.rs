@@ -5,16 +5,22 @@
 //!
 //! `PLACEMENT_ROUNDS` sets the number of faults, and `PLACEMENT_SEED` seeds their selection.
 
+mod app;
 mod blocker;
 mod daprds;
 mod fault;
-mod http;
 mod members;
 mod orders;
 mod sidecars;
 mod visits;
 
-use std::time::{Duration, Instant};
+use std::{
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use trilby_test_process::{Http, Wait, local_url};
+use trilby_test_tools::{Group, Progress, Tools};
 
 use blocker::Blocker;
 use daprds::{APPS, Daprds};
@@ -38,6 +44,31 @@ fn variable(name: &str) -> Option<u64> {
 
 fn rounds() -> u64 {
     variable("PLACEMENT_ROUNDS").unwrap_or(8)
+}
+
+/// Returns the path of a program in `group`. Installs the group first if necessary.
+fn tool(group: Group, name: &str) -> PathBuf {
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    Tools::ensure(&workspace, &[group], Progress)
+        .unwrap()
+        .path(name)
+}
+
+/// Returns a wait for state that the test holds in memory, which is cheap to poll.
+fn wait(condition: &str, time: Duration) -> Wait<'_> {
+    Wait::new(condition, time).every(Duration::from_millis(10))
+}
+
+/// Sends a GET request on a new connection. Returns the body if the status is 200.
+async fn get(port: u16, path: &str, time: Duration) -> Result<String, String> {
+    match Http::with_timeout(time)
+        .send("GET", &local_url(port, path), "")
+        .await
+    {
+        Ok(response) if response.status == 200 => Ok(response.body),
+        Ok(response) => Err(format!("{response:?}")),
+        Err(error) => Err(format!("{error:#}")),
+    }
 }
 
 async fn start_with_leader() -> Replicas {

@@ -4,28 +4,30 @@
 use std::{
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
-    process::{Child, ChildStdout, Command, Stdio},
+    process::{ChildStdout, Command, Stdio},
     sync::Arc,
     time::Duration,
 };
 
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
-use trilby_test_process::free_ports;
+use tokio::task::JoinSet;
+use trilby_test_process::{CommandLine, Process, free_ports};
 use trilby_test_tools::Group;
 
-use crate::programs::{program, tool};
 use crate::replicas::{
+    app,
     members::{Incarnation, Replica, Replicas},
     orders::{Order, Orders},
+    tool, wait,
 };
 
 pub(crate) struct Daprds {
     daprd: PathBuf,
     ports: Vec<u16>,
     orders: Arc<Mutex<Orders>>,
-    children: Vec<Child>,
+    sidecars: Vec<Process>,
+    apps: JoinSet<()>,
     resources: TempDir,
 }
 
@@ -53,7 +55,8 @@ impl Daprds {
             daprd: tool(Group::Daprd, "daprd"),
             ports: Vec::new(),
             orders: Arc::new(Mutex::new(Orders::of(APPS.len()))),
-            children: Vec::new(),
+            sidecars: Vec::new(),
+            apps: JoinSet::new(),
             resources,
         };
         (0..count).for_each(|_| all.start_next(replicas));
@@ -63,17 +66,16 @@ impl Daprds {
     pub(crate) fn start_next(&mut self, replicas: &Replicas) {
         let index = self.ports.len();
         let (app, hosts) = APPS[index];
-        let [port, http] = free_ports().unwrap();
-        self.children.push(application(app, hosts, port, http));
-        let flags = flags(app, port, http, self.resources.path(), replicas);
+        let [http] = free_ports().unwrap();
+        let port = app::start(app, hosts, &mut self.apps);
         let mut sidecar = Command::new(&self.daprd);
-        let sidecar = sidecar.args(flags).stdout(Stdio::piped()).spawn();
-        let mut sidecar = sidecar.unwrap();
-        let log = sidecar.stdout.take().unwrap();
+        sidecar.args(flags(app, port, http, self.resources.path(), replicas));
+        let mut sidecar = Process::spawn(sidecar.stdout(Stdio::piped())).unwrap();
+        let log = sidecar.take_stdout().unwrap();
         let orders = Arc::clone(&self.orders);
         let replicas = replicas.replicas();
         std::thread::spawn(move || follow(log, index, &orders, &replicas));
-        self.children.push(sidecar);
+        self.sidecars.push(sidecar);
         self.ports.push(http);
     }
 
@@ -97,12 +99,8 @@ impl Daprds {
     }
 
     async fn wait_within(&self, time: Duration, done: impl Fn(&Orders) -> bool) {
-        let waiting = async {
-            while !done(&self.orders.lock()) {
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        let waited = timeout(time, waiting).await;
+        let is_done = async || done(&self.orders.lock());
+        let waited = wait("the sidecars' orders", time).holds(is_done).await;
         assert!(
             waited.is_ok(),
             "timed out waiting for the sidecars: {:?}",
@@ -117,50 +115,23 @@ impl Daprds {
     }
 }
 
-impl Drop for Daprds {
-    fn drop(&mut self) {
-        for child in &mut self.children {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
-}
-
-fn application(name: &str, hosts: bool, port: u16, sidecar: u16) -> Child {
-    Command::new(program("testapp"))
-        .arg(format!("--hostname={name}"))
-        .arg(format!("--host-actors={hosts}"))
-        .arg(format!("--app-port={port}"))
-        .arg(format!("--dapr-http-port={sidecar}"))
-        .stdout(Stdio::null())
-        .spawn()
-        .unwrap()
-}
-
-fn flags(app: &str, port: u16, http: u16, resources: &Path, replicas: &Replicas) -> Vec<String> {
+fn flags(app: &str, port: u16, http: u16, resources: &Path, replicas: &Replicas) -> CommandLine {
     let [grpc, internal, metrics, public] = free_ports().unwrap();
-    vec![
-        format!("--app-id={app}"),
-        format!("--app-port={port}"),
-        format!("--dapr-http-port={http}"),
-        format!("--dapr-grpc-port={grpc}"),
-        format!("--dapr-internal-grpc-port={internal}"),
-        format!("--metrics-port={metrics}"),
-        format!("--dapr-public-port={public}"),
-        format!("--resources-path={}", resources.display()),
-        format!(
-            "--placement-host-address={}",
-            replicas.addresses().join(",")
-        ),
-        "--dapr-listen-addresses=127.0.0.1".into(),
-        "--dapr-internal-grpc-listen-address=127.0.0.1".into(),
-        "--dapr-public-listen-address=127.0.0.1".into(),
-        "--metrics-listen-address=127.0.0.1".into(),
-        "--mode=standalone".into(),
-        "--enable-mtls=false".into(),
+    CommandLine::daprd(app)
+        .app_port(port)
+        .sidecar_ports(http, grpc, internal)
+        .flag("metrics-port", metrics)
+        .flag("dapr-public-port", public)
+        .resources(resources)
+        .placement_addresses(&replicas.addresses())
+        .flag("dapr-listen-addresses", "127.0.0.1")
+        .flag("dapr-internal-grpc-listen-address", "127.0.0.1")
+        .flag("dapr-public-listen-address", "127.0.0.1")
+        .flag("metrics-listen-address", "127.0.0.1")
+        .flag("mode", "standalone")
+        .flag("enable-mtls", false)
         // daprd logs placement orders only at debug level.
-        "--log-level=debug".into(),
-    ]
+        .flag("log-level", "debug")
 }
 
 /// Reads a sidecar's log until the log is closed. Records each connection to placement and each
