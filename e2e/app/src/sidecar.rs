@@ -78,7 +78,7 @@ impl Sidecar {
             .method(method)
             .uri(format!("{endpoint}{url}"));
         let mut request = request.header(CONTENT_TYPE, "application/json");
-        if let Some(token) = self.token.as_ref().filter(|_| is_daprd) {
+        if is_daprd && let Some(token) = &self.token {
             request = request.header(TOKEN_HEADER, token);
         }
         request.body(Full::new(body)).ok()

@@ -182,7 +182,7 @@ fn step(id: usize, events: &[&HistoryEvent]) -> WorkflowAction {
     let text = started.and_then(|started| started.input.as_ref());
     let number: u32 = text.and_then(|text| text.parse().ok()).unwrap_or(1);
     let name = started.map_or("", |started| &started.name);
-    let activity_input = text.filter(|_| name == "document");
+    let activity_input = if name == "document" { text } else { None };
     let kind = match (matches!(name, "chain" | "fan"), id) {
         (true, _) if id < number as usize => schedule("step", None),
         (false, 0) => schedule("begin", activity_input),

@@ -93,7 +93,9 @@ fn check_injection(mut review: Value) {
     json_patch::patch(pod, &first.patch).expect("the patch applies to the pod");
     let mut after = container_names(pod);
     let added = after.iter().position(|name| name == DAPRD);
-    if let Some(sidecar) = added.filter(|_| !before.iter().any(|name| name == DAPRD)) {
+    if let Some(sidecar) = added
+        && !before.iter().any(|name| name == DAPRD)
+    {
         after.remove(sidecar);
     }
     assert_eq!(after, before);

@@ -180,9 +180,11 @@ fn unescape(text: &str) -> Option<String> {
     let mut parts = text.split('%');
     let mut bytes = parts.next()?.as_bytes().to_vec();
     for part in parts {
-        let (digits, rest) = part
-            .split_at_checked(2)
-            .filter(|_| !part.starts_with('+'))?;
+        // `from_str_radix` would accept a sign.
+        if part.starts_with('+') {
+            return None;
+        }
+        let (digits, rest) = part.split_at_checked(2)?;
         bytes.push(u8::from_str_radix(digits, 16).ok()?);
         bytes.extend(rest.as_bytes());
     }

@@ -52,7 +52,9 @@ impl Chart {
             if object["kind"] == "Service" && object["metadata"]["name"] == "dapr-webhook" {
                 object["spec"]["clusterIP"] = WEBHOOK_ADDRESS.into();
             }
-            objects.extend(Some(object).filter(Value::is_object));
+            if object.is_object() {
+                objects.push(object);
+            }
         }
         server.create("namespace", &manifests::namespace())?;
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});

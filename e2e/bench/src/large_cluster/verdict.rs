@@ -74,7 +74,7 @@ impl Goal {
     }
 
     fn at(self, size: Size) -> Self {
-        let ratio = self.ratio.filter(|_| size == Size::Full);
+        let ratio = if size == Size::Full { self.ratio } else { None };
         Self { ratio, ..self }
     }
 

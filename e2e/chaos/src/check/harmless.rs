@@ -34,7 +34,9 @@ impl<'h> Harmless<'h> {
                 }
             }
             Event::Term { epoch } => {
-                if let Some(previous) = self.epoch.replace(*epoch).filter(|old| old != epoch) {
+                if let Some(previous) = self.epoch.replace(*epoch)
+                    && previous != *epoch
+                {
                     let detail = format!("the leader's term changed from {previous} to {epoch}");
                     self.forbid(detail, report);
                 }

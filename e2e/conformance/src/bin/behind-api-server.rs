@@ -138,7 +138,11 @@ struct List {
 
 impl Adapter {
     async fn respond(&self, request: &Request) -> Reaction {
-        let list = list_of(&request.path).filter(|_| request.method == "GET");
+        let list = if request.method == "GET" {
+            list_of(&request.path)
+        } else {
+            None
+        };
         let (code, body) = match list {
             Some((path, None)) if request.is_watch() => {
                 let known = request.query.get("resourceVersion");
@@ -201,7 +205,7 @@ impl Adapter {
             while let (200, event) = self.get(&format!("{path}?watch=true")).await
                 && !event.is_null()
             {
-                let object = Some(event["object"].clone()).filter(|_| event["type"] != "DELETED");
+                let object = (event["type"] != "DELETED").then(|| event["object"].clone());
                 let name = event["object"]["metadata"]["name"].to_string();
                 let mut lists = self.lists.lock();
                 lists

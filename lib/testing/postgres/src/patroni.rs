@@ -126,8 +126,11 @@ impl Patroni {
             let is_complete = list.len() == self.members.len()
                 && list.iter().all(works)
                 && list.iter().any(|status| status.role == "Leader");
+            if !is_complete {
+                return Ok(None);
+            }
             let holder = list.into_iter().find(|status| status.role == role);
-            Ok(holder.filter(|_| is_complete).map(|status| status.member))
+            Ok(holder.map(|status| status.member))
         })
     }
 
