@@ -29,7 +29,7 @@ fn post(path: &str, body: &Value) {
     let mut last_error = None;
     let result = until(path, DEADLINE, || {
         let response = call("POST", 3500, path, body);
-        last_error = response.as_ref().err().map(ToString::to_string);
+        last_error = response.as_ref().err().map(|error| format!("{error:#}"));
         Ok(response.ok().map(drop))
     });
     result.unwrap_or_else(|error| panic!("{error}: {last_error:?}"));

@@ -6,7 +6,7 @@ pub(crate) mod service;
 use std::{net::TcpStream, time::Duration};
 
 use rstest::rstest;
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, Signal, free_ports};
 
 use service::{Service, program};
 
@@ -100,32 +100,18 @@ fn list_of_flags_is_up_to_date() {
 fn sentry(folder: &std::path::Path, extra_flags: &[&str]) -> Service {
     let [port, healthz, metrics] = free_ports().unwrap();
     std::fs::write(folder.join("config.yaml"), "").unwrap();
-    let flags = [
-        format!("-port={port}"),
-        "-listen-address=127.0.0.1".to_owned(),
-        format!("-healthz-port={healthz}"),
-        format!("-metrics-port={metrics}"),
-        format!("-issuer-credentials={}", folder.display()),
-        format!("-config={}", folder.join("config.yaml").display()),
-    ];
-    let extra_flags = extra_flags.iter().map(ToString::to_string);
-    let flags: Vec<_> = flags.into_iter().chain(extra_flags).collect();
-    Service::start("sentry", &flags, port, healthz, metrics)
+    let flags = CommandLine::sentry(folder, &folder.join("config.yaml"))
+        .listen("127.0.0.1", port)
+        .with(extra_flags);
+    Service::start("sentry", flags, [port, healthz, metrics])
 }
 
 fn placement(folder: &std::path::Path, sentry: u16) -> Service {
     let [port, healthz, metrics, peer] = free_ports().unwrap();
-    let flags = [
-        format!("-port={port}"),
-        format!("-healthz-port={healthz}"),
-        format!("-metrics-port={metrics}"),
-        "-id=one".to_owned(),
-        format!("-initial-cluster=one=127.0.0.1:{peer}"),
-        "-tls-enabled".to_owned(),
-        format!("-sentry-address=127.0.0.1:{sentry}"),
-        format!("-trust-anchors-file={}", folder.join("ca.crt").display()),
-    ];
-    Service::start("placement", &flags, port, healthz, metrics)
+    let flags = CommandLine::placement("one", [("one", format!("127.0.0.1:{peer}"))])
+        .port(port)
+        .mtls(&format!("127.0.0.1:{sentry}"), &folder.join("ca.crt"));
+    Service::start("placement", flags, [port, healthz, metrics])
 }
 
 #[test]
@@ -167,7 +153,7 @@ fn keeps_serving_during_shutdown_delay() {
     let folder = tempfile::tempdir().unwrap();
     let mut sentry = sentry(folder.path(), &["-shutdown-delay-duration=15s"]);
     sentry.healthy();
-    sentry.signal("TERM");
+    sentry.signal(Signal::TERM);
     sentry.wait_for_health_status(503);
     assert!(TcpStream::connect(("127.0.0.1", sentry.port())).is_ok());
     assert_eq!(

@@ -4,12 +4,13 @@
 use std::{
     io::{BufRead, BufReader, Read, Write},
     os::unix::{fs::PermissionsExt, net::UnixStream},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use tempfile::TempDir;
+use trilby_test_process::Process;
 
 /// Read timeout for a response. Some requests make an app run a load test, so the timeout is longer
 /// than the longest load test.
@@ -19,7 +20,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_mins(5);
 /// The proxy's socket is therefore in a folder that only the user can access.
 #[derive(Debug)]
 pub(crate) struct ApiProxy {
-    kubectl: Child,
+    _kubectl: Process,
     folder: TempDir,
 }
 
@@ -34,22 +35,17 @@ impl ApiProxy {
             .tempdir()?;
         kubectl.args(["proxy", "--unix-socket"]);
         kubectl.arg(folder.path().join("socket"));
-        let kubectl = kubectl.stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
-        let mut proxy = Self {
-            kubectl: kubectl.context("failed to start kubectl")?,
-            folder,
-        };
-        let stdout = proxy
-            .kubectl
-            .stdout
-            .take()
-            .context("failed to capture the output of kubectl")?;
+        let mut kubectl = Process::spawn(kubectl.stdout(Stdio::piped()).stderr(Stdio::null()))?;
+        let stdout = kubectl.take_stdout()?;
         let length = BufReader::new(stdout).read_line(&mut String::new())?;
         ensure!(
             length > 0,
             "kubectl proxy exited; check the connection with `kubectl version`"
         );
-        Ok(proxy)
+        Ok(Self {
+            _kubectl: kubectl,
+            folder,
+        })
     }
 
     /// Sends a GET request, or a POST request if there is a body, and returns the response body.
@@ -69,13 +65,5 @@ impl ApiProxy {
         let status = head.lines().next().unwrap_or_default();
         ensure!(status.starts_with("HTTP/1.0 2"), "{path}: {status} {body}");
         Ok(body.to_owned())
-    }
-}
-
-impl Drop for ApiProxy {
-    fn drop(&mut self) {
-        // Errors are ignored because the process may have exited already.
-        let _ = self.kubectl.kill();
-        let _ = self.kubectl.wait();
     }
 }

@@ -1,17 +1,15 @@
 //! Runs `trilby key` and `trilby connect` against a cluster, and the demo step that uses them.
 
 use std::{
-    fs::{self, File},
     path::Path,
-    process::{Child, Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::NamedTempFile;
-use trilby_test_process::{free_ports, output, until};
+use trilby_test_process::{Process, Signal, free_ports, output, until};
 
 use crate::{Apps, Kube, steps::post};
 
@@ -29,8 +27,8 @@ pub struct Cli<'a> {
 /// A process whose output goes to a file. It is terminated when this value is dropped.
 #[derive(Debug)]
 pub struct Background {
-    child: Child,
-    log: NamedTempFile,
+    process: Process,
+    _log: NamedTempFile,
 }
 
 // === impl Cli ===
@@ -78,20 +76,13 @@ impl Background {
     /// Fails if the program cannot be started.
     pub fn start(command: &mut Command) -> Result<Self> {
         let log = NamedTempFile::new()?;
-        let file = File::options().append(true).open(&log)?;
-        command
-            .stdin(Stdio::null())
-            .stdout(file.try_clone()?)
-            .stderr(file);
-        let child = command
-            .spawn()
-            .with_context(|| format!("failed to start {command:?}"))?;
-        Ok(Self { child, log })
+        let process = Process::start(command, log.path())?;
+        Ok(Self { process, _log: log })
     }
 
     /// Returns the process's output so far.
     pub fn output(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
+        self.process.log()
     }
 
     /// Waits until the process prints a line that contains `text`, and returns that line.
@@ -114,26 +105,24 @@ impl Background {
     /// # Errors
     /// Fails after two minutes. The error has the process's output.
     pub fn exit_code(&mut self) -> Result<Option<i32>> {
-        let exited = until("the process exits", TIMEOUT, || {
-            Ok(self.child.try_wait()?)
-        });
+        let exited = self.process.wait(TIMEOUT);
         Ok(exited.with_context(|| self.output())?.code())
     }
 
     /// Kills the process without giving it a chance to clean up.
     pub fn kill(mut self) {
         // An error means that the process has already exited.
-        let _ = self.child.kill();
+        let _ = self.process.kill();
     }
 }
 
 impl Drop for Background {
     fn drop(&mut self) {
         // With SIGTERM, `trilby connect` also stops its command.
-        if matches!(self.child.try_wait(), Ok(None)) {
-            let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+        if self.process.check_alive().is_ok() && self.process.signal(Signal::TERM).is_ok() {
+            // After a timeout, dropping the process kills it.
+            let _ = self.process.wait(TIMEOUT);
         }
-        let _ = self.child.wait();
     }
 }
 

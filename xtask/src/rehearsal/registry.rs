@@ -1,16 +1,10 @@
 //! Runs Debian's build of the CNCF Distribution registry on loopback.
 
-use std::{
-    fs::{self, File},
-    net::TcpStream,
-    path::Path,
-    process::{Child, Command},
-    time::Duration,
-};
+use std::{fs, net::TcpStream, path::Path, process::Command, time::Duration};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use serde_json::json;
-use trilby_test_process::{free_ports, output, until};
+use trilby_test_process::{Process, free_ports, output, until};
 use trilby_test_tools::{Progress, services};
 
 const PROGRAM: &str = "/usr/bin/docker-registry";
@@ -19,7 +13,7 @@ const ACCEPT: &str =
 
 /// A registry without TLS and without authentication. It stops when it is dropped.
 pub(super) struct Registry {
-    process: Child,
+    _process: Process,
     /// The registry's address, as `127.0.0.1:PORT`.
     pub(super) address: String,
 }
@@ -39,12 +33,9 @@ impl Registry {
         });
         let file = folder.join("registry.json");
         fs::write(&file, configuration.to_string())?;
-        let log = File::create(folder.join("registry.log"))?;
         let mut serve = Command::new(PROGRAM);
-        serve.arg("serve").arg(file);
-        let process = serve.stdout(log.try_clone()?).stderr(log).spawn();
         let registry = Self {
-            process: process.context("failed to start the registry")?,
+            _process: Process::start(serve.arg("serve").arg(file), &folder.join("registry.log"))?,
             address,
         };
         until("the registry listens", Duration::from_secs(30), || {
@@ -71,13 +62,5 @@ impl Registry {
             "404" => Ok(false),
             status => bail!("failed to look up {name}: HTTP status {status}"),
         }
-    }
-}
-
-impl Drop for Registry {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

@@ -8,7 +8,7 @@ mod replicas;
 use std::time::{Duration, Instant};
 
 use trilby_e2e::Install;
-use trilby_test_process::LeaderTerms;
+use trilby_test_process::{LeaderTerms, Wait};
 
 use self::{
     calls::Calls,
@@ -144,18 +144,12 @@ impl<'a> Watch<'a> {
     /// Waits until a replica is the leader, and returns that replica. The replica in `other_than`
     /// does not count.
     fn other_leader(&mut self, other_than: Option<&Replica>) -> Replica {
-        let since = Instant::now();
-        while since.elapsed() < DEADLINE {
-            let leading = self.poll_leaders();
-            if let Some(leader) = leading
-                .into_iter()
-                .find(|replica| Some(replica) != other_than)
-            {
-                return leader;
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        panic!("no leader within {DEADLINE:?}");
+        let elected = || {
+            let mut leading = self.poll_leaders().into_iter();
+            Ok(leading.find(|replica| Some(replica) != other_than))
+        };
+        let wait = Wait::new("a replica leads", DEADLINE).every(POLL_INTERVAL);
+        wait.until(elected).unwrap()
     }
 
     fn observe_for(&mut self, time: Duration) {

@@ -4,28 +4,25 @@
 use std::{
     env,
     fs::{self, File},
-    io::{Read, Write},
-    net::{TcpStream, ToSocketAddrs},
     path::{Path, PathBuf},
-    process::{Child, Command},
+    process::Command,
     time::Duration,
 };
 
-use anyhow::{Context, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use anyhow::{Context, Result};
 use serde_json::Value;
 use tempfile::TempDir;
 use trilby_e2e::Tutorial;
 use trilby_e2e::console::Console;
 use trilby_packaging::{base::Base, bundle};
-use trilby_test_process::{output, until};
+use trilby_test_process::{Http, Process, Signal, output, until};
 use trilby_test_tools::Group;
 
 use crate::programs::{program, tool, tools};
 
 /// Timeout for any operation. It is generous so that tests pass on a slow, busy host.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(2);
-/// Connect and read timeout for one request. Without the timeout, a request could hang while the
+/// Timeout for one request. Without the timeout, a request could hang while the
 /// server is down.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Folder of the `podman` stub, which implements only what `dapr init` needs.
@@ -39,10 +36,7 @@ pub(crate) struct Host {
 }
 
 /// A background process and its log file.
-pub(crate) struct Running {
-    child: Child,
-    log: PathBuf,
-}
+pub(crate) struct Running(Process);
 
 /// Reruns the calling test in new PID and network namespaces, so that all child processes exit when
 /// the test ends.
@@ -246,10 +240,9 @@ impl Host {
 
     fn start(&self, name: &str, command: &mut Command) -> Running {
         let log = self.home.path().join(name).with_extension("log");
-        let file = File::create(&log).unwrap();
-        command.stdout(file.try_clone().unwrap()).stderr(file);
-        let child = command.spawn().unwrap();
-        Running { child, log }
+        // The output of an earlier process must not satisfy a wait.
+        fs::write(&log, "").unwrap();
+        Running(Process::start(command, &log).unwrap())
     }
 }
 
@@ -271,29 +264,28 @@ impl Running {
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap()
+        self.0.log()
     }
 
     /// Kills the process with SIGKILL, as the OOM killer would.
     pub(crate) fn kill(mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.0.kill().unwrap();
     }
 
     /// Stops the process gracefully with SIGTERM.
     pub(crate) fn stop(mut self) {
-        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
-        self.child.wait().unwrap();
+        self.0.signal(Signal::TERM).unwrap();
+        self.0.wait(DEADLINE).unwrap();
     }
 }
 
-/// Sends an HTTP request to a port on localhost. Returns the raw response, or an error if the
+/// Sends an HTTP request to a port on localhost. Returns the response body, or an error if the
 /// status is not 2xx.
 pub(crate) fn call(method: &str, port: u16, path: &str, body: &Value) -> Result<String> {
     call_at("localhost", method, port, path, body)
 }
 
-/// Sends an HTTP request to a port on `host`. Returns the raw response, or an error if the status
+/// Sends an HTTP request to a port on `host`. Returns the response body, or an error if the status
 /// is not 2xx.
 pub(crate) fn call_at(
     host: &str,
@@ -302,21 +294,8 @@ pub(crate) fn call_at(
     path: &str,
     body: &Value,
 ) -> Result<String> {
-    let address = (host, port).to_socket_addrs()?.next();
-    let mut stream = TcpStream::connect_timeout(
-        &address.context("failed to resolve the host")?,
-        RESPONSE_TIMEOUT,
-    )?;
-    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-    let body = body.to_string();
-    let mut response = String::new();
-    let length = body.len();
-    write!(
-        stream,
-        "{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-         Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
-    )?;
-    stream.read_to_string(&mut response)?;
-    ensure!(response.starts_with("HTTP/1.1 2"), "{path}: {response}");
-    Ok(response)
+    let url = format!("http://{host}:{port}{path}");
+    let http = Http::with_timeout(RESPONSE_TIMEOUT);
+    let response = http.send_blocking(method, &url, &body.to_string())?;
+    response.success().with_context(|| path.to_owned())
 }

@@ -4,12 +4,12 @@
 use std::{
     fs,
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     thread,
 };
 
 use serde_json::Value;
-use trilby_test_process::{output, until};
+use trilby_test_process::{Process, output, until};
 use trilby_test_tools::Group;
 
 use crate::dev::machine::{DEADLINE, Host, call_at};
@@ -71,8 +71,8 @@ spec:
 /// The three hosts. They are killed when this value is dropped.
 pub(crate) struct ThreeHosts<'m> {
     host: &'m Host,
-    running: [Option<Child>; 3],
-    _backends: [Child; 2],
+    running: [Option<Process>; 3],
+    _backends: [Process; 2],
 }
 
 fn ip(args: &str) {
@@ -128,8 +128,8 @@ impl<'m> ThreeHosts<'m> {
             "",
         ]);
         let mut ledger = Command::new(home.join("bundle/testapp"));
-        let backends =
-            [&mut redis, &mut ledger].map(|command| command.stdout(Stdio::null()).spawn().unwrap());
+        let backends = [&mut redis, &mut ledger]
+            .map(|command| Process::spawn(command.stdout(Stdio::null())).unwrap());
         let mut three = Self {
             host,
             running: [None, None, None],
@@ -157,17 +157,12 @@ impl<'m> ThreeHosts<'m> {
     /// Starts a host that is down.
     pub(crate) fn boot(&mut self, index: usize) {
         let home = self.host.home();
-        let log = fs::File::options()
-            .create(true)
-            .append(true)
-            .open(home.join(NAMES[index]).join("log"));
-        let log = log.unwrap();
         let mut boot = Command::new("unshare");
         boot.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
         boot.args(["sh", "-ec", BOOT, NAMES[index], &address(index)]);
-        boot.current_dir(home).stdout(log.try_clone().unwrap());
-        let boot = boot.stderr(log).spawn().unwrap();
-        let id = boot.id();
+        let log = home.join(NAMES[index]).join("log");
+        let boot = Process::start(boot.current_dir(home), &log).unwrap();
+        let id = boot.pid();
         let network = |id: &str| fs::read_link(Path::new("/proc").join(id).join("ns/net")).ok();
         let outer = network("self");
         let has_own = || Ok((network(&id.to_string()) != outer).then_some(()));
@@ -183,9 +178,8 @@ impl<'m> ThreeHosts<'m> {
     /// to this host are dead.
     pub(crate) fn kill(&mut self, index: usize) {
         let mut host = self.running[index].take().unwrap();
-        ip(&format!("link set vm{} down", host.id()));
+        ip(&format!("link set vm{} down", host.pid()));
         host.kill().unwrap();
-        host.wait().unwrap();
     }
 
     /// Kills the placement leader in the middle of a ping to a sidecar. At that point, the sidecar
@@ -260,7 +254,7 @@ impl<'m> ThreeHosts<'m> {
 
     /// Returns a command that runs its arguments in a host's network namespace.
     fn enter(&self, index: usize) -> Command {
-        let id = self.running[index].as_ref().unwrap().id();
+        let id = self.running[index].as_ref().unwrap().pid();
         let mut nsenter = Command::new("nsenter");
         nsenter.args(["--net", &format!("--target={id}")]);
         nsenter
@@ -304,9 +298,6 @@ impl Drop for ThreeHosts<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
             (0..NAMES.len()).for_each(|index| eprintln!("{}:\n{}", NAMES[index], self.tail(index)));
-        }
-        for host in self.running.iter_mut().flatten() {
-            let _ = host.kill();
         }
     }
 }

@@ -1,12 +1,13 @@
 //! Runs a workspace binary as a child process.
 
 use std::{
-    io::{Read, Write},
-    net::TcpStream,
     path::Path,
-    process::{Child, Command, Stdio},
-    time::{Duration, Instant},
+    process::{Command, Stdio},
+    time::Duration,
 };
+
+use anyhow::Result;
+use trilby_test_process::{CommandLine, Http, Process, Response, Signal, Wait, local_url};
 
 /// Timeout for a service to start or exit. It is generous so that tests pass on a slow, busy host.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -23,33 +24,29 @@ pub(crate) fn program(name: &str) -> Command {
 }
 
 pub(crate) struct Service {
-    child: Child,
+    process: Process,
     port: u16,
     healthz: u16,
     metrics: u16,
 }
 
 impl Service {
+    /// Starts a service whose flags have one dash, as in Dapr's integration test harness.
     pub(crate) fn start(
         name: &str,
-        flags: &[String],
-        port: u16,
-        healthz: u16,
-        metrics: u16,
+        flags: CommandLine,
+        ports @ [_, healthz, metrics]: [u16; 3],
     ) -> Self {
+        let flags = flags.monitoring_ports(healthz, metrics).into_iter();
         let mut command = program(name);
-        Self::spawn(
-            command.args(flags).stdout(Stdio::null()),
-            [port, healthz, metrics],
-        )
+        command.args(flags.map(|flag| flag.replacen("--", "-", 1)));
+        Self::spawn(command.stdout(Stdio::null()), ports)
     }
 
     /// Runs a command that was prepared with [`program`], and that listens on these ports.
     pub(crate) fn spawn(command: &mut Command, [port, healthz, metrics]: [u16; 3]) -> Self {
-        let child = command.spawn();
-        let child = child.unwrap_or_else(|error| panic!("failed to start {command:?}: {error}"));
         Self {
-            child,
+            process: Process::spawn(command).unwrap(),
             port,
             healthz,
             metrics,
@@ -66,58 +63,32 @@ impl Service {
 
     /// Waits until `/healthz` returns this HTTP status.
     pub(crate) fn wait_for_health_status(&self, status: u16) {
-        let expected = format!("HTTP/1.1 {status} ");
-        let started = Instant::now();
-        let mut last = String::new();
-        while started.elapsed() < DEADLINE {
-            last = get(self.healthz, "/healthz").unwrap_or_else(|error| error.to_string());
-            if last.starts_with(&expected) {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        panic!("timed out waiting for status {status} from /healthz; last response: {last}");
+        let mut last = None;
+        let has_status = || {
+            let response = last.insert(get(self.healthz, "/healthz"));
+            Ok(matches!(response, Ok(response) if response.status == status).then_some(()))
+        };
+        let condition = format!("/healthz returns {status}");
+        let wait = Wait::new(&condition, DEADLINE).every(Duration::from_millis(20));
+        let waited = wait.until(has_status);
+        waited.unwrap_or_else(|error| panic!("{error}; last response: {last:?}"));
     }
 
     pub(crate) fn metrics(&self) -> String {
-        get(self.metrics, "/metrics").unwrap()
+        get(self.metrics, "/metrics").unwrap().body
     }
 
-    pub(crate) fn signal(&self, name: &str) {
-        let pid = self.child.id().to_string();
-        let sent = Command::new("kill").args(["-s", name, &pid]).status();
-        assert!(sent.unwrap().success());
+    pub(crate) fn signal(&self, signal: Signal) {
+        self.process.signal(signal).unwrap();
     }
 
     /// Sends SIGINT and returns the exit code.
     pub(crate) fn interrupt(&mut self) -> Option<i32> {
-        self.signal("INT");
-        let started = Instant::now();
-        while started.elapsed() < DEADLINE {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                return status.code();
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        panic!("timed out waiting for the process to exit");
+        self.signal(Signal::INT);
+        self.process.wait(DEADLINE).unwrap().code()
     }
 }
 
-impl Drop for Service {
-    fn drop(&mut self) {
-        // Errors are ignored because the test may have stopped the process already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn get(port: u16, path: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    write!(
-        stream,
-        "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
-    )?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    Ok(response)
+fn get(port: u16, path: &str) -> Result<Response> {
+    Http::with_timeout(DEADLINE).send_blocking("GET", &local_url(port, path), "")
 }

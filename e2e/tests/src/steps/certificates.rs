@@ -4,10 +4,11 @@ use std::{
     fs,
     io::{BufRead, BufReader},
     path::Path,
-    process::{Child, ChildStdout, Command, Stdio},
+    process::{ChildStdout, Command, Stdio},
 };
 
 use anyhow::{Context, Result, ensure};
+use trilby_test_process::Process;
 
 use super::pod;
 use crate::{Apps, Kube};
@@ -81,7 +82,7 @@ fn handshake(address: &str, root: &Path) -> Result<String> {
 
 /// A `kubectl port-forward` from a local port to a pod.
 struct Forward {
-    child: Child,
+    _kubectl: Process,
     /// The standard output of kubectl. The pipe must stay open, because kubectl exits if it cannot
     /// log a new connection.
     output: BufReader<ChildStdout>,
@@ -94,15 +95,10 @@ impl Forward {
     fn open(kube: &Kube, pod: &str) -> Result<Self> {
         let target = format!("pod/{pod}");
         let args = ["port-forward", &target, INTERNAL_PORT];
-        let mut child = kube.kubectl(&args).stdout(Stdio::piped()).spawn()?;
-        let output = BufReader::new(
-            child
-                .stdout
-                .take()
-                .context("failed to capture the output of kubectl")?,
-        );
+        let mut kubectl = Process::spawn(kube.kubectl(&args).stdout(Stdio::piped()))?;
+        let output = BufReader::new(kubectl.take_stdout()?);
         let mut forward = Self {
-            child,
+            _kubectl: kubectl,
             output,
             address: String::new(),
         };
@@ -116,13 +112,5 @@ impl Forward {
         self.output.read_line(&mut line)?;
         let address = line.split(' ').nth(2).map(ToOwned::to_owned);
         address.with_context(|| format!("unexpected output from kubectl port-forward: {line:?}"))
-    }
-}
-
-impl Drop for Forward {
-    fn drop(&mut self) {
-        // Errors are ignored because the process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -4,7 +4,7 @@
 use std::{fs, path::Path, process::Command};
 
 use serde_json::{Value, json};
-use trilby_test_process::free_ports;
+use trilby_test_process::{CommandLine, free_ports, injector_environment};
 use trilby_test_tools::ApiServer;
 
 use super::{NAMESPACE, kubectl};
@@ -31,10 +31,7 @@ impl Services<'_> {
     pub(super) fn operator(&self) -> Service {
         let [webhook] = free_ports().unwrap();
         self.start("operator", |command| {
-            command.arg("--disable-leader-election");
-            command.arg(format!("--webhook-server-port={webhook}"));
-            command.arg("--trust-anchors-file");
-            command.arg(self.folder.join("ca.crt"));
+            command.args(CommandLine::operator(webhook).trust_anchors(&self.folder.join("ca.crt")));
         })
     }
 
@@ -56,15 +53,16 @@ impl Services<'_> {
         let token = self.folder.join("token");
         fs::write(&token, kubectl(self.api, request).unwrap().trim()).unwrap();
         self.start("injector", |command| {
+            let sentry = format!("127.0.0.1:{}", sentry.port());
+            let anchors = self.folder.join("ca.crt");
             command
-                .env("SIDECAR_IMAGE", "daprd")
-                .env("DAPR_CONTROL_PLANE_TRUST_DOMAIN", "cluster.local")
-                .env(
-                    "DAPR_SENTRY_ADDRESS",
-                    format!("127.0.0.1:{}", sentry.port()),
-                )
-                .env("DAPR_SENTRY_TOKEN_FILE", &token)
-                .env("DAPR_TRUST_ANCHORS_FILE", self.folder.join("ca.crt"));
+                .envs(injector_environment(
+                    "daprd",
+                    "cluster.local",
+                    &sentry,
+                    &anchors,
+                ))
+                .env("DAPR_SENTRY_TOKEN_FILE", &token);
         })
     }
 
@@ -72,14 +70,12 @@ impl Services<'_> {
         let kubeconfig = self.folder.join(name);
         fs::write(&kubeconfig, self.kubeconfig(name).to_string()).unwrap();
         let ports @ [port, healthz, metrics] = free_ports().unwrap();
+        let flags = CommandLine::default().kubeconfig(&kubeconfig).port(port);
         let mut command = program(name);
         command
             .env("NAMESPACE", NAMESPACE)
             .env("DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK", "true")
-            .arg(format!("--kubeconfig={}", kubeconfig.display()))
-            .arg(format!("--port={port}"))
-            .arg(format!("--healthz-port={healthz}"))
-            .arg(format!("--metrics-port={metrics}"));
+            .args(flags.monitoring_ports(healthz, metrics));
         configure(&mut command);
         Service::spawn(&mut command, ports)
     }

@@ -1,10 +1,10 @@
 //! Tests that cert-manager can take over sentry's CA and renew it.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, Kube};
-use trilby_test_process::output;
+use trilby_test_process::{Process, output};
 use trilby_test_tools::Group;
 
 use super::{apply_anywhere, read_manifests, source, tools, wait_until, while_calling};
@@ -18,14 +18,11 @@ use crate::cluster::{
 
 const CA: &str = include_str!("../../../../manifests/cert-manager-ca.yaml");
 
-/// cert-manager's controllers, which run until this value is dropped.
-struct Controllers(Child);
-
 #[test]
 fn ca_is_issued_and_renewed_twice_without_a_restart_or_a_failed_call() {
     with_own_control_plane(&[], |_, apps| {
         let control_plane = &apps.kube.control_plane();
-        let _controllers = Controllers::start(control_plane);
+        let _controllers = start_controllers(control_plane);
         late::wait_until_reachable(apps, &["front".to_owned()], "back");
         let before = [apps.kube, control_plane].map(containers);
         let mut urls = vec![format!("{DAPR}/invoke/back/method/hello")];
@@ -58,28 +55,15 @@ fn ca_is_issued_and_renewed_twice_without_a_restart_or_a_failed_call() {
     });
 }
 
-impl Controllers {
-    fn start(kube: &Kube) -> Self {
-        let program = tools(&[Group::CertManager]).path("cert-manager/controller");
-        let crds =
-            source("cert-manager", "github.com/cert-manager/cert-manager").join("deploy/crds");
-        apply_anywhere(kube, &read_manifests(&[crds]));
-        kube.run(&["wait", "--for=condition=Established", "crds", "--all"])
-            .unwrap();
-        let mut command = Command::new(program);
-        Self(
-            command
-                .env("KUBECONFIG", local_cluster().kubeconfig())
-                .spawn()
-                .unwrap(),
-        )
-    }
-}
-
-impl Drop for Controllers {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
+/// Starts cert-manager's controllers, which run until the process is dropped.
+fn start_controllers(kube: &Kube) -> Process {
+    let program = tools(&[Group::CertManager]).path("cert-manager/controller");
+    let crds = source("cert-manager", "github.com/cert-manager/cert-manager").join("deploy/crds");
+    apply_anywhere(kube, &read_manifests(&[crds]));
+    kube.run(&["wait", "--for=condition=Established", "crds", "--all"])
+        .unwrap();
+    let mut command = Command::new(program);
+    Process::spawn(command.env("KUBECONFIG", local_cluster().kubeconfig())).unwrap()
 }
 
 /// Adds the condition with which `cmctl renew` requests a renewal.

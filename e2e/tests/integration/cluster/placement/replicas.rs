@@ -2,14 +2,14 @@
 
 use std::{
     fmt, fs,
-    io::{Read, Write},
-    net::{IpAddr, SocketAddr, TcpStream},
+    net::{IpAddr, SocketAddr},
     time::Duration,
 };
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use trilby_e2e::Kube;
+use trilby_test_process::Http;
 
 /// One process of a placement replica. After a restart, the new process is represented by a
 /// different `Replica`.
@@ -58,21 +58,13 @@ impl Replica {
     /// Returns true if the replica is the leader. The check queries the replica's state endpoint,
     /// which returns data only on the leader.
     pub(crate) fn leads(&self) -> bool {
-        let state = self.state().unwrap_or_default();
-        let (head, body) = state.split_once("\r\n\r\n").unwrap_or_default();
-        let shown = head.starts_with("HTTP/1.1 ") && body.trim() != "null";
+        let url = format!(
+            "http://{}/placement/state",
+            SocketAddr::new(self.address, HEALTH)
+        );
+        let state = Http::with_timeout(RESPONSE_TIMEOUT).send_blocking("GET", &url, "");
+        let shown = state.is_ok_and(|state| state.body.trim() != "null");
         shown && process(&self.uid) == Some(self.process)
-    }
-
-    fn state(&self) -> std::io::Result<String> {
-        let address = SocketAddr::new(self.address, HEALTH);
-        let mut stream = TcpStream::connect_timeout(&address, RESPONSE_TIMEOUT)?;
-        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-        let request = "GET /placement/state HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
-        stream.write_all(request.as_bytes())?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response)?;
-        Ok(response)
     }
 
     /// Kills or pauses the replica. A paused replica resumes when the returned guard is dropped.

@@ -1,14 +1,9 @@
 //! Runs the rollout controller against an API server that holds 5,000 workloads.
 
-use std::{
-    fs,
-    process::{Child, Command},
-    thread,
-    time::Duration,
-};
+use std::{fs, process::Command, thread, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_test_process::{free_ports, output, until, usage};
+use trilby_test_process::{CommandLine, Process, free_ports, output, until, usage};
 use trilby_test_tools::ApiServer;
 
 use crate::cluster::stage::workspace;
@@ -16,15 +11,6 @@ use crate::cluster::stage::workspace;
 const NAMESPACES: usize = 50;
 const WORKLOADS_PER_NAMESPACE: usize = 100;
 const IMAGE: &str = "daprd:1";
-
-struct Controller(Child);
-
-impl Drop for Controller {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
 
 #[test]
 fn controller_sends_no_requests_at_rest() {
@@ -53,7 +39,7 @@ fn controller_sends_no_requests_at_rest() {
     assert_eq!(requests(&api), before);
     println!(
         "{expected} workloads: {:?}",
-        usage::memory(controller.0.id()).unwrap()
+        usage::memory(controller.pid()).unwrap()
     );
 }
 
@@ -113,7 +99,7 @@ fn workload(namespace: &str, name: &str) -> [Value; 3] {
     [deployment, pod("x4k2p"), pod("b8n5q")]
 }
 
-fn start_controller(api: &ApiServer) -> Controller {
+fn start_controller(api: &ApiServer) -> Process {
     let [healthz, metrics] = free_ports().unwrap();
     let mut command = Command::new(workspace().join("target/debug/rollouts"));
     command.env("DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK", "true");
@@ -123,17 +109,8 @@ fn start_controller(api: &ApiServer) -> Controller {
         "--image",
         IMAGE,
     ]);
-    command.args([
-        format!("--healthz-port={healthz}"),
-        format!("--metrics-port={metrics}"),
-    ]);
-    Controller(
-        command
-            .arg("--kubeconfig")
-            .arg(api.kubeconfig())
-            .spawn()
-            .unwrap(),
-    )
+    let flags = CommandLine::default().monitoring_ports(healthz, metrics);
+    Process::spawn(command.args(flags.kubeconfig(api.kubeconfig()))).unwrap()
 }
 
 /// Returns the API server's request counters for the controller's resources, except for watches.

@@ -3,22 +3,18 @@
 //! This module translates those objects as the Prometheus Operator does. It also discovers the
 //! targets, because Debian builds Prometheus without Kubernetes service discovery.
 
-use std::{
-    fs::{self, File},
-    process::{Child, Command},
-    time::Duration,
-};
+use std::{fs, process::Command, time::Duration};
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_e2e::Kube;
-use trilby_test_process::{free_ports, output, until};
+use trilby_test_process::{Http, Process, free_ports, until};
 use trilby_test_tools::prometheus::SERVER;
 
 /// A Prometheus process, which is killed when this value is dropped.
 pub(crate) struct Prometheus {
-    process: Child,
+    process: Process,
     pub(crate) address: String,
     folder: TempDir,
     monitors: Vec<Value>,
@@ -48,14 +44,13 @@ impl Prometheus {
         fs::write(path("rules.json"), json!({"groups": groups}).to_string()).unwrap();
         let [port] = free_ports().unwrap();
         let address = format!("127.0.0.1:{port}");
-        let process = Command::new(SERVER)
+        let mut command = Command::new(SERVER);
+        command
             .current_dir(folder.path())
             .arg("--config.file")
             .arg(path("config.json"))
-            .args(["--storage.tsdb.path=data", "--web.listen-address", &address])
-            .stderr(File::create(path("log")).unwrap())
-            .spawn()
-            .unwrap();
+            .args(["--storage.tsdb.path=data", "--web.listen-address", &address]);
+        let process = Process::start(&mut command, &path("log")).unwrap();
         let server = Self {
             process,
             address,
@@ -64,8 +59,7 @@ impl Prometheus {
         };
         let responds = || Ok(server.query("vector(1)").ok());
         let started = until("Prometheus responds", Duration::from_secs(30), responds);
-        let log = fs::read_to_string(server.folder.path().join("log")).unwrap();
-        assert!(started.is_ok(), "{log}");
+        assert!(started.is_ok(), "{}", server.process.log());
         server
     }
 
@@ -88,42 +82,33 @@ impl Prometheus {
 
     /// Runs an instant query, and returns the samples whose value is a number.
     pub(crate) fn query(&self, expression: &str) -> Result<Vec<Value>> {
-        let response = self.get("query", &format!("query={expression}"))?;
+        let response = self.get("query", "query", expression)?;
         let samples = items(&response["result"]).filter(|sample| sample["value"][1] != "NaN");
         Ok(samples.cloned().collect())
     }
 
     /// Returns the pod and the last scrape error of each target that is not healthy.
     pub(crate) fn failing_targets(&self) -> Vec<String> {
-        let response = self.get("targets", "state=active").unwrap();
+        let response = self.get("targets", "state", "active").unwrap();
         items(&response["activeTargets"])
             .filter(|target| target["health"] != "up")
             .map(|target| format!("{}: {}", target["labels"]["pod"], target["lastError"]))
             .collect()
     }
 
-    fn get(&self, endpoint: &str, parameter: &str) -> Result<Value> {
-        let mut curl = Command::new("curl");
-        curl.args([
-            "--silent",
-            "--show-error",
-            "--noproxy",
-            "*",
-            "--max-time",
-            "20",
-        ])
-        .args(["--get", "--data-urlencode", parameter])
-        .arg(format!("http://{}/api/v1/{endpoint}", self.address));
-        let mut response: Value = serde_json::from_str(&output(&mut curl)?)?;
-        ensure!(response["status"] == "success", "{parameter}: {response}");
+    fn get(&self, endpoint: &str, name: &str, value: &str) -> Result<Value> {
+        let query = form_urlencoded::Serializer::new(String::new())
+            .append_pair(name, value)
+            .finish();
+        let url = format!("http://{}/api/v1/{endpoint}?{query}", self.address);
+        let response =
+            Http::with_timeout(Duration::from_secs(20)).send_blocking("GET", &url, "")?;
+        let mut response: Value = serde_json::from_str(&response.body)?;
+        ensure!(
+            response["status"] == "success",
+            "{name}={value}: {response}"
+        );
         Ok(response["data"].take())
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
