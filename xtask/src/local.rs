@@ -18,16 +18,18 @@ use crate::{
 const REGISTRY: &str = "docker.io/local";
 
 /// Starts the local cluster with 1 or 2 nodes. Builds `programs`, and loads their images into it.
+/// `daprd` selects the build of the sidecar.
 pub(crate) fn prepare(
     workspace: &Path,
     profile: Profile,
     programs: &[&str],
+    daprd: Group,
     nodes: u8,
 ) -> Result<(Cluster, Images)> {
     let cluster = Cluster::new(workspace)?;
     cluster.check()?;
     let base = base(workspace)?;
-    let groups = [Group::Kubernetes, Group::Daprd, Group::Etcd];
+    let groups = [Group::Kubernetes, daprd, Group::Etcd];
     let tools = concurrently(
         || {
             let tools = Tools::ensure(workspace, &groups, Progress)?;
@@ -53,7 +55,7 @@ pub(crate) fn prepare(
 
 /// Starts the local cluster, and returns the command that runs the tests of a nextest profile on it.
 pub(crate) fn nextest(workspace: &Path, profile: &str, nodes: u8) -> Result<Command> {
-    let (cluster, images) = prepare(workspace, Profile::Dev, &PROGRAMS, nodes)?;
+    let (cluster, images) = prepare(workspace, Profile::Dev, &PROGRAMS, Group::Daprd, nodes)?;
     let mut nextest = helpers::nextest(workspace, profile)?;
     nextest
         .env("TRILBY_TAG", images.tag)

@@ -8,6 +8,7 @@ use clap::Args;
 use trilby_cluster::Lock;
 use trilby_e2e::{Apps, Install, Kube, soak};
 use trilby_packaging::image::PROGRAMS;
+use trilby_test_tools::Group;
 
 use crate::{build::Profile, local};
 
@@ -23,7 +24,8 @@ pub(crate) struct Soak {
 pub(crate) fn run(workspace: &Path, soak: &Soak) -> Result<()> {
     let time = Duration::try_from_secs_f64(soak.hours * 3600.0)?;
     let _lock = Lock::command()?;
-    let (cluster, images) = local::prepare(workspace, Profile::Release, &PROGRAMS, 1)?;
+    let (cluster, images) =
+        local::prepare(workspace, Profile::Release, &PROGRAMS, Group::Daprd, 1)?;
     let kube = Kube::local(&cluster);
     let install = Install {
         kube: &kube,

@@ -41,6 +41,9 @@ pub enum Group {
     Helm,
     /// The unmodified sidecar, with the components that the demo and the tests use.
     Daprd,
+    /// The same file as [`Group::Daprd`], with fewer components if it has to be compiled. An
+    /// installed [`Group::Daprd`] satisfies this group.
+    DemoDaprd,
     /// Dapr's control plane, as a baseline for benchmarks. Each binary is installed as
     /// `original/NAME`.
     Originals,
@@ -80,11 +83,21 @@ impl Group {
         programs.map(|program| program.name)
     }
 
+    /// Returns the group to install, so that the demo does not replace the daprd of the tests.
+    fn resolve(self, checkout: &Checkout) -> Self {
+        if self == Self::DemoDaprd && build::DAPRD[0].outdated(checkout).is_empty() {
+            Self::Daprd
+        } else {
+            self
+        }
+    }
+
     fn builds(self) -> &'static [Build] {
         match self {
             Self::Kubernetes => &build::KUBERNETES,
             Self::Helm => &build::HELM,
             Self::Daprd => &build::DAPRD,
+            Self::DemoDaprd => &build::DEMO_DAPRD,
             Self::Originals => &build::ORIGINALS,
             Self::DaprServices => &build::DAPR_SERVICES,
             Self::Suite => &build::SUITE,
@@ -119,6 +132,10 @@ impl Tools {
         if groups.contains(&Group::Kubernetes) {
             debian::ensure(&CLUSTER_PACKAGES, progress)?;
         }
+        let groups: Vec<_> = groups
+            .iter()
+            .map(|group| group.resolve(&checkout))
+            .collect();
         let builds = || groups.iter().flat_map(|group| group.builds());
         let outdated = || -> Vec<_> {
             builds()

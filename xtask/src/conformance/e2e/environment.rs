@@ -12,7 +12,7 @@ use trilby_e2e::{Apps, Install, Kube};
 use trilby_packaging::image::Image;
 use trilby_packaging::image::PROGRAMS;
 use trilby_test_process::output;
-use trilby_test_tools::{DaprModule, Progress, debian};
+use trilby_test_tools::{DaprModule, Group, Progress, debian};
 
 use super::registry;
 use crate::{build::Profile, local};
@@ -80,7 +80,8 @@ impl Environment {
         apps: impl Iterator<Item = (&'a str, PathBuf)>,
     ) -> Result<Self> {
         debian::ensure(&[("/usr/lib/postgresql", "postgresql")], Progress)?;
-        let (cluster, images) = local::prepare(workspace, Profile::Dev, &PROGRAMS, 1)?;
+        let (cluster, images) =
+            local::prepare(workspace, Profile::Dev, &PROGRAMS, Group::Daprd, 1)?;
         let kube = Kube::local(&cluster).in_namespace(NAMESPACES[0]);
         let install = Install {
             kube: &kube,

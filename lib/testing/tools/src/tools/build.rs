@@ -111,6 +111,21 @@ pub(super) const DAPRD: [Build; 1] = [Build {
     ],
 }];
 
+/// The build of daprd with only the components of the demo and the samples. The client libraries of
+/// the SQL databases would add two minutes of CPU time.
+pub(super) const DEMO_DAPRD: [Build; 1] = [Build {
+    components: &[
+        "bindings_http",
+        "nameresolution_kubernetes",
+        "pubsub_in-memory",
+        "pubsub_redis",
+        "secretstores_kubernetes",
+        "state_in-memory",
+        "state_redis",
+    ],
+    ..DAPRD[0]
+}];
+
 pub(super) const ORIGINALS: [Build; 1] = [Build {
     module: "dapr",
     flags: &[DAPR],
