@@ -46,6 +46,7 @@ async fn names_the_component_whose_secret_is_forbidden() {
     let log = CapturedLog::start();
     let fixture = Fixture::new(json!([]));
     fixture.add_with_secret("store", "private");
+    tokio::time::sleep(FORBIDDEN_TIME * 2).await;
     fixture.withheld(Kind::Component).await;
     fixture.components().await.unwrap_err();
 
@@ -94,7 +95,7 @@ async fn shows_a_stream_that_lags_and_closes() {
 async fn explains_the_wait_for_a_canary() {
     let log = CapturedLog::start();
     let fixture = Fixture::new(ready_replicas()).with_canaries();
-    let mut second = fixture.watch(Kind::Component, 2).await.unwrap();
+    let mut second = fixture.watch(Kind::Component, 1).await.unwrap();
     fixture.add(Kind::Component, "store", written_now());
     assert!(is_quiet_for(&mut second, Duration::from_secs(1)).await);
 
