@@ -4,11 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Parser, Subcommand};
 
-use crate::{
-    large_cluster::Size,
-    scale,
-    service::{Implementation, Service},
-};
+use crate::{large_cluster::LargeClusterFlags, scale, service::Service};
 
 /// Benchmark Trilby's release binaries against Dapr's, and write .cache/bench/results.json
 #[derive(Debug, Parser)]
@@ -56,20 +52,6 @@ pub(crate) enum Mode {
     Scale(scale::Flags),
     /// Compare both control planes in a large cluster, and fail if Trilby misses a goal
     LargeCluster(LargeClusterFlags),
-}
-
-/// The clusters and the control planes of the large-cluster scenario.
-#[derive(Clone, Debug, clap::Args)]
-pub(crate) struct LargeClusterFlags {
-    /// Use a cluster of this size; can be repeated
-    #[arg(long = "size", value_name = "SIZE", default_values = ["small", "full"])]
-    pub(crate) sizes: Vec<Size>,
-    /// Run only this control plane, and skip the comparisons
-    #[arg(long, value_name = "CONTROL_PLANE")]
-    pub(crate) only: Option<Implementation>,
-    /// Run Trilby's binaries from this directory [default: target/release]
-    #[arg(long, value_name = "DIRECTORY")]
-    pub(crate) trilby: Option<PathBuf>,
 }
 
 // === impl Flags ===

@@ -38,12 +38,26 @@ use trilby_test_process::output;
 use trilby_test_tools::DaprModule;
 use trilby_testbed::sandboxed;
 
-pub(crate) use self::layout::Size;
+use self::layout::Size;
 use self::verdict::{Measurement, Table};
-use crate::{flags::LargeClusterFlags, service::Implementation};
+use crate::service::Implementation;
 
 /// The address of the control plane's pods. All addresses of its /8 network are local.
 const HOST_ADDRESS: &str = "10.0.0.1";
+
+/// The clusters and the control planes of the large-cluster scenario.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct LargeClusterFlags {
+    /// Use a cluster of this size; can be repeated
+    #[arg(long = "size", value_name = "SIZE", default_values = ["small", "full"])]
+    sizes: Vec<Size>,
+    /// Run only this control plane, and skip the comparisons
+    #[arg(long, value_name = "CONTROL_PLANE")]
+    only: Option<Implementation>,
+    /// Run Trilby's binaries from this directory [default: target/release]
+    #[arg(long, value_name = "DIRECTORY")]
+    trilby: Option<PathBuf>,
+}
 
 /// The files that the scenario reads and writes.
 struct Paths {

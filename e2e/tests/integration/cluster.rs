@@ -42,8 +42,8 @@ use std::{
 
 use anyhow::{Context, Result};
 use trilby_e2e::{
-    Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks, hosted,
-    steps::{SLOW_STEPS, STEPS, pod},
+    Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks, hosted, pod,
+    steps::{SLOW_STEPS, STEPS},
 };
 use trilby_test_process::{output, until};
 

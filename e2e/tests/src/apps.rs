@@ -1,7 +1,7 @@
 //! The demo apps.
 
 use anyhow::{Context, Result};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::Kube;
 
@@ -145,4 +145,25 @@ impl Apps<'_> {
     fn with_image(&self, manifest: &str) -> String {
         manifest.replace("${IMAGE}", &self.image)
     }
+}
+
+/// Returns the name of a ready pod of an app. If there are several, returns the last one listed.
+///
+/// # Errors
+/// Fails if the pods cannot be listed or none is ready.
+pub fn pod(kube: &Kube, app: &str) -> Result<String> {
+    let pods = kube.pods(&format!("app={app}"))?;
+    let live = |pod: &&Value| {
+        let ready = pod["status"]["containerStatuses"]
+            .as_array()
+            .is_some_and(|statuses| {
+                !statuses.is_empty() && statuses.iter().all(|container| container["ready"] == true)
+            });
+        pod["metadata"]["deletionTimestamp"].is_null() && ready
+    };
+    let found = pods.iter().rfind(live);
+    let name = found.and_then(|pod| pod["metadata"]["name"].as_str());
+    Ok(name
+        .with_context(|| format!("app {app} has no ready pod"))?
+        .to_owned())
 }

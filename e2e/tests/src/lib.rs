@@ -19,7 +19,7 @@ pub mod soak;
 pub mod steps;
 mod tutorial;
 
-pub use apps::Apps;
+pub use apps::{Apps, pod};
 pub use install::{Images, Install, SERVICES};
 pub use kube::{CONTROL_PLANE, Kube};
 pub use tutorial::Tutorial;

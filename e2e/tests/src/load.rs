@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::{Apps, steps::pod};
+use crate::{Apps, pod};
 
 /// Path prefix of the Dapr HTTP API. The test app sends requests with this prefix to its daprd,
 /// which can be a sidecar or a shared instance.

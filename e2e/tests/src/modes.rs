@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 use trilby_test_process::until;
 
-use crate::{Apps, Kube, steps::pod};
+use crate::{Apps, Kube, pod};
 
 const MANIFEST: &str = include_str!("../../manifests/moded-app.yaml");
 const TIMEOUT: Duration = Duration::from_mins(2);

@@ -10,7 +10,10 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use trilby_test_process::until;
 
-use crate::{Apps, Kube, apps::LATE_COMPONENT};
+use crate::{
+    Apps,
+    apps::{LATE_COMPONENT, pod},
+};
 
 pub use certificates::{certificate_chain, roots};
 pub use jobs::{jobs, post, wait_for_event, workflow};
@@ -47,27 +50,6 @@ pub const SLOW_STEPS: [Step; 2] = [
     ("a workflow survives pod deletion", workflow),
     ("cold start time and memory per mode", modes),
 ];
-
-/// Returns the name of a ready pod of an app. If there are several, returns the last one listed.
-///
-/// # Errors
-/// Fails if the pods cannot be listed or none is ready.
-pub fn pod(kube: &Kube, app: &str) -> Result<String> {
-    let pods = kube.pods(&format!("app={app}"))?;
-    let live = |pod: &&Value| {
-        let ready = pod["status"]["containerStatuses"]
-            .as_array()
-            .is_some_and(|statuses| {
-                !statuses.is_empty() && statuses.iter().all(|container| container["ready"] == true)
-            });
-        pod["metadata"]["deletionTimestamp"].is_null() && ready
-    };
-    let found = pods.iter().rfind(live);
-    let name = found.and_then(|pod| pod["metadata"]["name"].as_str());
-    Ok(name
-        .with_context(|| format!("app {app} has no ready pod"))?
-        .to_owned())
-}
 
 fn call(apps: &Apps<'_>, app: &str, path: &str) -> Result<String> {
     apps.kube.call(&pod(apps.kube, app)?, path, None)

@@ -11,7 +11,7 @@ const POD_NETWORK: Ipv4Addr = Ipv4Addr::new(10, 200, 0, 0);
 
 /// The size of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, clap::ValueEnum)]
-pub(crate) enum Size {
+pub(super) enum Size {
     /// A fiftieth of the full size with shorter phases, for work on the scenario itself
     Tiny,
     /// A fifth of the full size

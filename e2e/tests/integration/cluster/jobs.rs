@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use trilby_e2e::{Apps, steps::pod};
+use trilby_e2e::{Apps, pod};
 use trilby_test_process::until;
 
 use crate::cluster::stage::with_apps;

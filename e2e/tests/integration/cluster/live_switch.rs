@@ -8,7 +8,7 @@ pub(crate) mod traffic;
 
 use rstest::rstest;
 use serde_json::Value;
-use trilby_e2e::{Apps, steps::pod};
+use trilby_e2e::{Apps, pod};
 
 use crate::cluster::{late, stage::with_exclusive_cluster};
 use releases::{Implementation, Releases};

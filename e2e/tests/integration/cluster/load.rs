@@ -6,7 +6,7 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use trilby_e2e::{Apps, load::Outcome, steps::pod};
+use trilby_e2e::{Apps, load::Outcome, pod};
 use trilby_test_process::until;
 
 pub(crate) use trilby_e2e::load::DAPR;

@@ -6,7 +6,7 @@ mod webhook;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trilby_e2e::{Apps, steps::pod};
+use trilby_e2e::{Apps, pod};
 use trilby_test_process::until;
 
 use crate::cluster::{check::finding_names, late, stage::with_shutdown_delay};

@@ -3,7 +3,7 @@
 use std::{thread, time::Duration};
 
 use serde_json::Value;
-use trilby_e2e::{Apps, steps::pod};
+use trilby_e2e::{Apps, pod};
 use trilby_test_process::until;
 
 use crate::cluster::{late, stage::with_apps};

@@ -1,7 +1,7 @@
 //! Runs two control planes in one cluster, each serving its own namespaces.
 
 use serde_json::Value;
-use trilby_e2e::{Apps, Kube, steps::pod};
+use trilby_e2e::{Apps, Kube, pod};
 
 use crate::cluster::{
     late::DISCOVERY_TIMEOUT,

@@ -101,7 +101,7 @@ fn scale(install: &Install<'_>, count: usize) {
 
 /// Waits until the application has received each of these jobs at least once more.
 fn wait_for_next_deliveries(apps: &Apps<'_>, jobs: &[String]) {
-    let front = steps::pod(apps.kube, "front").unwrap();
+    let front = trilby_e2e::pod(apps.kube, "front").unwrap();
     let deliveries = || {
         let received = apps.kube.call(&front, "received", None)?;
         let count = |job| received.matches(&json!({"job": job}).to_string()).count();

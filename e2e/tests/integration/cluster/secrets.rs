@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::json;
-use trilby_e2e::{Kube, modes::describe_namespace, steps::pod};
+use trilby_e2e::{Kube, modes::describe_namespace, pod};
 use trilby_test_process::until;
 
 use crate::cluster::{late, stage::without_apps};

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, thread, time::Instant};
 
 use serde_json::{Value, json};
-use trilby_e2e::{Kube, load::Outcome, steps::pod};
+use trilby_e2e::{Kube, load::Outcome, pod};
 use trilby_test_process::until;
 
 use crate::cluster::{

@@ -7,10 +7,7 @@ use anyhow::Result;
 use serde_json::json;
 
 use super::CALLER;
-use crate::{
-    Apps,
-    steps::{pod, post},
-};
+use crate::{Apps, pod, steps::post};
 
 const NAME: &str = "tick";
 /// How late a job delivery may be before it counts as lost. A scheduler failover can delay

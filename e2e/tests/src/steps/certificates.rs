@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use trilby_test_process::Process;
 
-use super::pod;
+use crate::pod;
 use crate::{Apps, Kube};
 
 /// The sidecar's internal gRPC port, in `kubectl port-forward` syntax. The leading colon makes

@@ -2,10 +2,7 @@
 
 use std::process::Command;
 
-use trilby_e2e::{
-    Apps, CONTROL_PLANE, Install,
-    steps::{pod, roots},
-};
+use trilby_e2e::{Apps, CONTROL_PLANE, Install, pod, steps::roots};
 use trilby_test_process::{output, until};
 
 use super::{

@@ -10,7 +10,8 @@ use trilby_e2e::{
     Apps, Install,
     console::{Console, row},
     modes::{TestApp, rolled_out},
-    steps::{pod, post},
+    pod,
+    steps::post,
 };
 use trilby_test_process::{output, until};
 

@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::Result;
 use trilby_cluster::images;
-use trilby_e2e::{Apps, Install, disks, steps::pod};
+use trilby_e2e::{Apps, Install, disks, pod};
 use trilby_test_process::output;
 use trilby_test_tools::{DaprModule, Group, Progress, Tools};
 

@@ -8,8 +8,8 @@ use std::{
 
 use serde_json::{Value, json};
 use trilby_e2e::{
-    Apps, load,
-    steps::{pod, post, wait_for_event},
+    Apps, load, pod,
+    steps::{post, wait_for_event},
 };
 use trilby_test_process::until;
 

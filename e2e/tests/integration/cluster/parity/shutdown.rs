@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use trilby_e2e::{Apps, steps::pod};
+use trilby_e2e::{Apps, pod};
 use trilby_test_process::until;
 
 use super::{Measure, container_statuses, deploy, in_app_container, start};

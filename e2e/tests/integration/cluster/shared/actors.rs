@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, thread, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_e2e::{Apps, modes::TestApp, steps::pod};
+use trilby_e2e::{Apps, modes::TestApp, pod};
 
 use super::{SHARED, instance};
 use crate::cluster::{

@@ -7,7 +7,7 @@ use serde_json::json;
 use trilby_e2e::{
     Apps,
     modes::{TestApp, describe_namespace},
-    steps::pod,
+    pod,
 };
 use trilby_test_process::until;
 

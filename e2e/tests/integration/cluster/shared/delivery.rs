@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use trilby_e2e::{
     Apps,
     modes::{TestApp, rolled_out},
-    steps::pod,
+    pod,
 };
 use trilby_test_process::until;
 

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use trilby_e2e::{
     Apps,
     modes::{TestApp, rolled_out},
-    steps::{pod, post},
+    pod,
+    steps::post,
 };
 
 use super::install;

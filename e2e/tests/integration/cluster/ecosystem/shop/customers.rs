@@ -1,7 +1,7 @@
 //! Controls the program in `e2e/shop/customers`, which uses the shop and counts its requests.
 
 use serde::Deserialize;
-use trilby_e2e::{Apps, steps::pod};
+use trilby_e2e::{Apps, pod};
 
 use crate::cluster::ecosystem::wait_until;
 
