@@ -231,10 +231,10 @@ impl Engine {
         self.jobs.get(name).map(|entry| entry.consumer(name))
     }
 
-    /// Removes a job that was deleted or evicted. Returns true if the job was in memory.
-    pub fn delete(&mut self, name: &str) -> bool {
+    /// Removes a job that was deleted or evicted.
+    pub fn delete(&mut self, name: &str) {
         let Some((name, entry)) = self.jobs.remove_entry(name) else {
-            return false;
+            return;
         };
         match entry.state {
             State::Queued => drop(self.queue.remove(&(entry.due, entry.version(&name)))),
@@ -244,7 +244,6 @@ impl Engine {
             }
             _ => {}
         }
-        true
     }
 
     /// Returns the next due job, if any, and marks it as in flight. Pass each trigger exactly once

@@ -81,9 +81,7 @@ impl Scheduler {
             Event::Partition(event) => self.handle_partition(now, event),
             Event::Leader(event) => self.with_horizon(|leader| leader.handle(now, event)),
             Event::Deleted { name } => {
-                if self.jobs.engine.delete(&name) {
-                    self.jobs.explain(&name, Decision::Removed);
-                }
+                self.jobs.delete(&name);
                 self.with_horizon(|leader| leader.forget(now, &name));
             }
             Event::Written { write, result } => self.written(now, write, result),

@@ -30,6 +30,13 @@ fn has_defaults() {
     assert_eq!(config.trust_domain, "cluster.local");
 }
 
+#[test]
+fn a_default_annotation_reaches_the_arguments_of_the_sidecar() {
+    let config = read(&[("SIDECAR_DEFAULTS", r#"{"dapr.io/log-level": "debug"}"#)]).unwrap();
+    let args = injected(&pod(&[]), &config, &inputs(), &[]).args();
+    assert!(args.contains("--log-level debug"), "{args}");
+}
+
 #[rstest]
 #[case::unset(None, PullPolicy::Always)]
 #[case::empty(Some(""), PullPolicy::IfNotPresent)]

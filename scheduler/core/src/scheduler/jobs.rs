@@ -4,7 +4,7 @@ use super::{
     explanation::{Decision, Explanation},
     messages::Command,
 };
-use crate::engine::{Engine, StoredJob};
+use crate::engine::{Engine, State, StoredJob};
 
 /// The part of the state machine that both kinds of ownership change.
 #[derive(Debug)]
@@ -34,6 +34,17 @@ impl Jobs {
                 self.explain(&name, Decision::Loaded);
             }
             Err(error) => self.commands.push(Command::Skip { name, error }),
+        }
+    }
+
+    /// Removes a job that the store has reported as deleted.
+    pub(super) fn delete(&mut self, name: &str) {
+        // The store also reports the deletion that a finished job has requested itself.
+        let is_unexpected = |(state, _)| state != State::Finishing;
+        let is_explained = self.is_explained && self.engine.state(name).is_some_and(is_unexpected);
+        self.engine.delete(name);
+        if is_explained {
+            self.explain(name, Decision::Removed);
         }
     }
 

@@ -113,6 +113,20 @@ fn the_outcome_of_a_deleted_job_is_dropped() {
 }
 
 #[test]
+fn the_deletion_of_a_finished_job_is_explained_once() {
+    let mut replica = explained();
+    let stream = replica.open(subscription("app", &[]));
+    let name = replica.put("a", job("app")).name;
+    replica.acknowledge(stream, 1, Outcome::Success);
+    replica.handle(Event::Deleted { name });
+    replica.write();
+    assert_eq!(
+        decisions(&mut replica),
+        [Loaded, Succeeded(stream), Finished]
+    );
+}
+
+#[test]
 fn an_expired_lease_is_an_obstacle() {
     let replica = Fixture::new();
     assert_eq!(replica.scheduler.obstacle(replica.now), None);
