@@ -11,8 +11,8 @@ use crate::{body::Body, response::Rejection};
 /// The error message for a request or stream whose key is no longer valid.
 pub(super) const REVOKED: &str = "the API key was deleted, has expired, or has lost a permission";
 
-/// Timeout for each part of a message that occupies a buffer or a slot of its key. There is no
-/// timeout for the whole message, which may wait for the key's other messages on a slow link.
+/// Timeout for each part of a message that the proxy must check before it forwards the message.
+/// There is no timeout for the whole message, which may wait for the key's other messages on a slow link.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An error that the proxy returns to a client.

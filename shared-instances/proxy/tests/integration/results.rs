@@ -4,11 +4,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use axum::body::Body;
 use bytes::Bytes;
-use futures::{
-    channel::mpsc,
-    future::{join_all, select_all},
-    stream,
-};
+use futures::{channel::mpsc, future::join_all, stream};
 use http::{Request, Response};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Incoming;
@@ -22,7 +18,6 @@ use trilby_crds::api_key::Limits;
 use trilby_net::http2::Windows;
 use trilby_proxy::guard;
 use trilby_proxy_core::{keys::Grant, limits::Bounds};
-use trilby_runtime::CapturedLog;
 
 use crate::{
     backend::{Backend, reply},
@@ -184,40 +179,10 @@ async fn pass_the_read_timeout() {
 }
 
 #[tokio::test]
-async fn stalled_uploads_give_way_to_a_waiting_result() {
+async fn uploads_continue_after_their_link_has_recovered() {
     let daprd = reading_daprd().await;
     let proxy = key_port(&daprd).await;
-    let mut uploads = stall(SLOTS, &proxy, &daprd).await;
-    let worker = Caller::new(proxy.address, Http::Two);
-    let log = CapturedLog::start();
-    let meanwhile = async {
-        until("the result waits", async || {
-            log.find("result waits").is_some()
-        })
-        .await;
-        pass_the_read_timeout().await;
-    };
-    let result = timeout(
-        Duration::from_secs(31) + DEADLINE,
-        call(&worker, "CompleteActivityTask"),
-    );
-    let (result, ()) = tokio::join!(result, meanwhile);
-    assert_eq!(result.unwrap().body, "accepted");
-    let responses = uploads.iter_mut().map(|upload| &mut upload.response);
-    let (refused, ..) = timeout(DEADLINE, select_all(responses)).await.unwrap();
-    let refused = refused.unwrap();
-    assert_eq!(refused.headers()["grpc-status"], "14");
-    assert_eq!(
-        refused.headers()["grpc-message"],
-        "no part of the request's message arrived for 30 seconds"
-    );
-}
-
-#[tokio::test]
-async fn stalled_upload_may_continue_while_a_slot_is_free() {
-    let daprd = reading_daprd().await;
-    let proxy = key_port(&daprd).await;
-    let uploads = stall(SLOTS - 1, &proxy, &daprd).await;
+    let uploads = stall(SLOTS, &proxy, &daprd).await;
     pass_the_read_timeout().await;
     for Upload { body, response } in uploads {
         body.unbounded_send(Ok(Bytes::from_static(&[0; 4])))
