@@ -21,7 +21,7 @@ pub(super) fn decision(explanation: &Explanation) {
         due = snapshot
             .and_then(|job| job.due)
             .map(tracing::field::display),
-        failures = snapshot.map(|job| job.failures),
+        failures = snapshot.map(|job| job.failures).filter(|count| *count > 0),
         "{decision}"
     );
 }

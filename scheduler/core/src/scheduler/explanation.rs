@@ -37,7 +37,7 @@ pub enum Decision {
     Retried(StreamId),
     /// The stream reported a failure, and the failure policy allows no further retry.
     GaveUp(StreamId),
-    /// The stream closed before it acknowledged the job.
+    /// The stream closed before it acknowledged the job, which it may not have received.
     StreamClosed(StreamId),
     /// The job was due, but the replica could no longer fire it.
     Withheld,
@@ -86,7 +86,7 @@ impl fmt::Display for Decision {
             Self::Succeeded(_) => "job succeeded",
             Self::Retried(_) => "job failed; retrying",
             Self::GaveUp(_) => "job failed and has no retries left",
-            Self::StreamClosed(_) => "stream closed before job was acknowledged; sending it again",
+            Self::StreamClosed(_) => "stream closed before job was acknowledged",
             Self::Withheld => "withheld job, because this replica has stopped firing",
             Self::Obsolete => "dropped delivery of job that was overwritten, deleted or moved",
             Self::ProgressStored => "stored progress of job",
