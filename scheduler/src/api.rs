@@ -207,7 +207,11 @@ impl Api {
         } else if !self.create(&composed, record, priority).await? {
             return Err(Status::already_exists(format!("job already exists: '{composed}'")).into());
         }
-        tracing::debug!(job = composed, overwrite = request.overwrite, "stored job");
+        tracing::debug!(
+            job = composed,
+            may_overwrite = request.overwrite,
+            "stored job"
+        );
         self.watcher.metrics.written(&metadata.namespace, size);
         Ok(())
     }
