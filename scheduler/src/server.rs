@@ -9,6 +9,7 @@ use tonic::{
     Request, Status,
     service::{Routes, interceptor::InterceptedService},
 };
+use tracing::{Level, Span};
 use trilby_identity::{
     Listener,
     tls::{self, Clients},
@@ -85,7 +86,12 @@ pub(crate) async fn serve(
     let limit = CallLimit::new(MAX_CALLS, QUEUE_TIMEOUT).with_request_bytes(memory.requests);
     let api = SchedulerServer::new(services.api);
     let is_paused = services.is_paused;
-    let server = trilby_net::grpc(limit, WINDOWS)
+    let mut server = trilby_net::grpc(limit, WINDOWS);
+    if !tracing::enabled!(Level::DEBUG) {
+        // Each step of a workflow is a call, and only debug lines need the caller's fields.
+        server = server.trace_fn(|_| Span::none());
+    }
+    let server = server
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .add_routes(services.store)
