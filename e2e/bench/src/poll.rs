@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use trilby_test_process::{Http, Wait, local_url};
+use trilby_test_http::{Http, local_url};
+use trilby_test_process::Wait;
 
 /// Maximum time to wait for a condition. It is longer than any startup on a busy host.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(1);

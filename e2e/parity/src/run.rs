@@ -10,7 +10,8 @@ use std::{
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use trilby_test_process::{Http, Process, Wait};
+use trilby_test_http::Http;
+use trilby_test_process::{Process, Wait};
 use trilby_testbed::{DEADLINE, Node, Setup, Testbed, eventually, port};
 
 use crate::{outcome::Outcome, paths::Paths};

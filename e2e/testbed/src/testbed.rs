@@ -11,7 +11,8 @@ use std::{
 
 use anyhow::{Context, Result};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
-use trilby_test_process::{Http, Wait, usage};
+use trilby_test_http::Http;
+use trilby_test_process::{Wait, usage};
 
 use crate::{
     databases::{DatabaseSetup, Databases, URL_FILE},

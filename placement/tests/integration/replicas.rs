@@ -19,7 +19,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use trilby_test_process::{Http, Wait, local_url};
+use trilby_test_http::{Http, local_url};
+use trilby_test_process::Wait;
 use trilby_test_tools::{Group, Progress, Tools};
 
 use blocker::Blocker;

@@ -3,7 +3,8 @@
 use std::net::TcpStream;
 
 use rstest::rstest;
-use trilby_test_process::{Http, free_ports, local_url};
+use trilby_test_http::{Http, local_url};
+use trilby_test_process::free_ports;
 
 use crate::{
     replica::{DEADLINE, Replica},

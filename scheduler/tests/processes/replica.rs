@@ -11,9 +11,9 @@ use tempfile::TempDir;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use trilby_proto::scheduler::v1::{Host, WatchHostsRequest, scheduler_client::SchedulerClient};
+use trilby_test_http::{Http, Response, local_url};
 use trilby_test_process::{
-    CommandLine, Http, Process, Response, Signal, Wait, free_ports, local_url, output, signal,
-    until, usage,
+    CommandLine, Process, Signal, Wait, free_ports, output, signal, until, usage,
 };
 use trilby_test_tools::{Group, Progress, Tools};
 

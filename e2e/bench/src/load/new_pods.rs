@@ -5,7 +5,8 @@ use std::{fs, time::Duration};
 
 use anyhow::Result;
 use tokio::time::Instant;
-use trilby_test_process::{CommandLine, Http, local_url};
+use trilby_test_http::{Http, local_url};
+use trilby_test_process::CommandLine;
 
 use super::sidecar_pods::{PODS, app_id, token};
 use crate::{

@@ -6,8 +6,9 @@ use anyhow::Result;
 use dapr_durabletask_proto::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use serde_json::{Value, json};
 use tonic::transport::Channel;
+use trilby_test_http::{Http, local_url};
 use trilby_test_postgres::Postgres;
-use trilby_test_process::{CommandLine, Http, Process, free_ports, local_url};
+use trilby_test_process::{CommandLine, Process, free_ports};
 
 use super::control_plane::RunningControlPlane;
 use crate::{

@@ -6,7 +6,7 @@ use anyhow::Result;
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use trilby_test_process::Http;
+use trilby_test_http::Http;
 
 use super::{
     apps::ACTOR_TYPE,

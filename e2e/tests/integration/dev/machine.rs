@@ -15,7 +15,8 @@ use tempfile::TempDir;
 use trilby_e2e::Tutorial;
 use trilby_e2e::console::Console;
 use trilby_packaging::{base::Base, bundle};
-use trilby_test_process::{Http, Process, Signal, output, until};
+use trilby_test_http::Http;
+use trilby_test_process::{Process, Signal, output, until};
 use trilby_test_tools::Group;
 
 use crate::programs::{program, tool, tools};

@@ -7,7 +7,8 @@ use std::{
 };
 
 use anyhow::Result;
-use trilby_test_process::{CommandLine, Http, Process, Response, Signal, Wait, local_url};
+use trilby_test_http::{Http, Response, local_url};
+use trilby_test_process::{CommandLine, Process, Signal, Wait};
 
 /// Timeout for a service to start or exit. It is generous so that tests pass on a slow, busy host.
 const DEADLINE: Duration = Duration::from_secs(30);

@@ -1,4 +1,11 @@
 //! An HTTP client for sidecars, health endpoints and metrics.
+//!
+//! The client has its own crate, so that `cargo xtask` does not have to wait for hyper to compile.
+
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "any error fails the test, so callers do not distinguish errors"
+)]
 
 use std::{fmt::Display, time::Duration};
 

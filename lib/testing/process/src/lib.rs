@@ -1,4 +1,4 @@
-//! Starts, calls, polls and measures the processes of tests and benchmarks.
+//! Starts, polls and measures the processes of tests and benchmarks.
 //!
 //! A test builds a [`CommandLine`] with [`free_ports`], starts a [`Process`], and uses a [`Wait`]
 //! until the process responds. None of these needs root.
@@ -9,8 +9,6 @@
 )]
 
 mod command_line;
-#[cfg(feature = "async")]
-mod http;
 pub mod http2;
 mod leader_terms;
 pub mod parallel;
@@ -21,8 +19,6 @@ pub mod usage;
 mod wait;
 
 pub use command_line::{CommandLine, injector_environment};
-#[cfg(feature = "async")]
-pub use http::{Http, Response, local_url};
 pub use leader_terms::LeaderTerms;
 pub use ports::free_ports;
 pub use process::{Process, signal};

@@ -118,7 +118,6 @@ impl Process {
     }
 
     /// Like [`Self::wait`], but does not block the thread.
-    #[cfg(feature = "async")]
     pub async fn exited(&mut self, timeout: Duration) -> Result<ExitStatus> {
         let condition = format!("{} exits", self.program);
         let wait = Wait::new(&condition, timeout).every(EXIT_POLL_INTERVAL);

@@ -20,7 +20,6 @@ pub struct Wait<'a> {
     condition: &'a str,
     timeout: Duration,
     interval: Option<Duration>,
-    #[cfg(feature = "async")]
     cancels_probe: bool,
 }
 
@@ -40,7 +39,6 @@ impl<'a> Wait<'a> {
             condition,
             timeout,
             interval: None,
-            #[cfg(feature = "async")]
             cancels_probe: true,
         }
     }
@@ -81,7 +79,6 @@ impl<'a> Wait<'a> {
 }
 
 /// The asynchronous waits use Tokio's clock, so they also work while that clock is paused.
-#[cfg(feature = "async")]
 impl Wait<'_> {
     /// Lets a probe finish if the timeout passes while it runs. By default, the probe is canceled.
     /// The probe must then have its own deadline.
@@ -164,7 +161,6 @@ mod tests {
         assert_eq!(error.to_string(), "broken");
     }
 
-    #[cfg(feature = "async")]
     mod asynchronous {
         use tokio::time::sleep;
 

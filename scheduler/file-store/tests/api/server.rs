@@ -19,7 +19,8 @@ use trilby_proto::etcd::{
     watch_client::WatchClient, watch_request::RequestUnion,
 };
 use trilby_scheduler_file_store::{Store, serve};
-use trilby_test_process::{CommandLine, Process, Wait, free_ports, local_url};
+use trilby_test_http::local_url;
+use trilby_test_process::{CommandLine, Process, Wait, free_ports};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::requests::TestRequest;

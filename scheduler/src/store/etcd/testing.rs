@@ -6,7 +6,8 @@ use std::{
     sync::Arc,
 };
 
-use trilby_test_process::{CommandLine, Process, free_ports, local_url};
+use trilby_test_http::local_url;
+use trilby_test_process::{CommandLine, Process, free_ports};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use super::{

@@ -9,7 +9,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use trilby_e2e::Kube;
-use trilby_test_process::Http;
+use trilby_test_http::Http;
 
 /// One process of a placement replica. After a restart, the new process is represented by a
 /// different `Replica`.

@@ -9,7 +9,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_e2e::Kube;
-use trilby_test_process::{Http, Process, free_ports, until};
+use trilby_test_http::Http;
+use trilby_test_process::{Process, free_ports, until};
 use trilby_test_tools::prometheus::SERVER;
 
 /// A Prometheus process, which is killed when this value is dropped.
