@@ -255,10 +255,7 @@ impl Server {
         let is_removed = timeout(REMOVAL_TIMEOUT, async {
             match topology.is_scaled_away(self.client()).await {
                 Ok(is_removed) => is_removed,
-                Err(status) => {
-                    tracing::debug!(%status, "failed to list the etcd members; waiting for etcd to exit");
-                    child.wait().await.is_ok_and(|status| status.success())
-                }
+                Err(_) => child.wait().await.is_ok_and(|status| status.success()),
             }
         });
         let is_removed = is_removed.await.unwrap_or(false);

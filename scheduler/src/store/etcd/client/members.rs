@@ -148,8 +148,10 @@ impl Members {
 
     async fn read(&self, linearizable: bool) -> Result<Vec<Member>, Status> {
         let request = with_timeout(MemberListRequest { linearizable });
-        let listed = self.cluster().member_list(request).await?;
-        Ok(listed.into_inner().members)
+        let listed = self.cluster().member_list(request).await;
+        let listed = listed
+            .inspect_err(|status| tracing::debug!(%status, "failed to list the etcd members"));
+        Ok(listed?.into_inner().members)
     }
 
     fn cluster(&self) -> ClusterClient<Authenticated> {

@@ -16,7 +16,6 @@ use trilby_proto::{
         DatabaseSummary, RecoverRequest, RecoveryPlan, RecoveryProgress, ReplicaReport,
         recoveries_server::Recoveries, replica_report::State,
     },
-    etcd::Member,
     replicas::v1::InspectRequest,
 };
 use trilby_runtime::{Process, chain};
@@ -118,7 +117,7 @@ impl Recovery {
         let own = &self.topology.own;
         let mut report = self.volume.inspect(own, self.has_quorum()).await;
         if report.state() == State::HasQuorum {
-            let listed = list(&self.members()).await;
+            let listed = self.members().list().await.unwrap_or_default();
             let voters = listed.into_iter().filter(|member| !member.is_learner);
             report.database = Some(DatabaseSummary {
                 voters: voters.map(|member| member.name).collect(),
@@ -193,7 +192,7 @@ impl Recovery {
         let deadline = Instant::now() + JOIN_TIMEOUT;
         Box::pin(try_stream! {
             loop {
-                let listed = list(&members).await;
+                let listed = members.list().await.unwrap_or_default();
                 let voters = listed.iter().filter(|member| !member.is_learner);
                 let done = voters.filter(|member| joining.contains(&member.name)).count();
                 yield RecoveryProgress {
@@ -215,14 +214,6 @@ impl Recovery {
             }
         })
     }
-}
-
-/// Returns the members, or none while etcd does not respond.
-async fn list(members: &Members) -> Vec<Member> {
-    members.list().await.unwrap_or_else(|status| {
-        tracing::debug!(%status, "failed to list the etcd members");
-        Vec::new()
-    })
 }
 
 type Reports = BoxStream<'static, Result<RecoveryProgress, Status>>;

@@ -8,7 +8,10 @@ use std::{convert::Infallible, time::Duration};
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use http::Uri;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tracing::Instrument;
@@ -31,6 +34,8 @@ const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a terminating replica waits for surplus etcd members to be removed. The wait starts at
 /// most 6 s into the shutdown, and the whole shutdown may take at most 20 s.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a drained replica waits for the response to its own removal of a member.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a terminating replica retries if it may not read the StatefulSet. A starting API server
 /// denies requests for about a second. `helm uninstall` removes the permission for good.
 const DENIED_TIMEOUT: Duration = Duration::from_secs(3);
@@ -50,6 +55,8 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Scaler {
     topology: Topology,
     members: Members,
+    /// Locked while this replica removes surplus members.
+    removing: Mutex<()>,
 }
 
 /// The last check that found idle etcd members, but no surplus member among them.
@@ -65,7 +72,11 @@ impl Scaler {
     /// Creates the scaler. `etcd` is the client for this replica's etcd member.
     pub(crate) fn new(etcd: Client, topology: Topology) -> Self {
         let members = Members::new(etcd, topology.events.clone());
-        Self { topology, members }
+        Self {
+            topology,
+            members,
+            removing: Mutex::default(),
+        }
     }
 
     /// Runs until `stopping` is canceled and the local etcd can stop without breaking the quorum.
@@ -75,6 +86,9 @@ impl Scaler {
             stopping.cancelled().await;
             if let Some(stateful_set) = &self.topology.stateful_set {
                 self.drain(stateful_set).await;
+                // etcd updates its member list before it responds to a removal, and only that
+                // response causes the log line and the Event.
+                let _ = timeout(RESPONSE_TIMEOUT, self.removing.lock()).await;
             }
         };
         tokio::select! {
@@ -179,6 +193,7 @@ impl Scaler {
             let leader = self.members.leader().await;
             surplus.sort_by_key(|member| Some(member.id) == leader);
         }
+        let _removing = self.removing.lock().await;
         let mut result = Ok(());
         for member in surplus {
             let removed = self.members.remove(member, "the scheduler was scaled down");
