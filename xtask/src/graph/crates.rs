@@ -375,7 +375,7 @@ mod tests {
             ("cli/connect", "cli/check"),
             ("crds/crds", "config/config"),
             ("lib/runtime", "lib/k8s"),
-            ("scheduler/scheduler-store", "scheduler/scheduler-core"),
+            ("scheduler/scheduler-file-store", "scheduler/scheduler-core"),
             ("sentry/sentry-core", "anyhow"),
             ("lib/identity", "anyhow"),
         ];
