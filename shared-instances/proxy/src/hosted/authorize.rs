@@ -1,6 +1,6 @@
 //! Lets a request pass only if its key may send it.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
@@ -16,11 +16,15 @@ use trilby_runtime::chain;
 
 use super::{
     limit::Admitted,
-    rejected::{READ_TIMEOUT, Rejected},
+    rejected::Rejected,
     service::{Outcome, Stack},
     state::Hosted,
 };
-use crate::body::Body;
+use crate::{body::Body, response::Rejection};
+
+/// Timeout for each part of a message that the proxy must check before it forwards the message. There
+/// is no timeout for the whole message, which may wait for the key's other messages on a slow link.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Checks the call, and its first message if the call's meaning depends on that.
 pub(super) async fn authorize(
@@ -80,7 +84,7 @@ async fn receive(
 async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Result<(), Rejected> {
     while bytes.len() < length {
         let frame = timeout(READ_TIMEOUT, body.frame()).await;
-        let Some(frame) = frame.map_err(|_| Rejected::too_slow())? else {
+        let Some(frame) = frame.map_err(|_| too_slow())? else {
             // A body must not be polled after its end.
             *body = Body::empty();
             break;
@@ -92,4 +96,10 @@ async fn read_up_to(length: usize, body: &mut Body, bytes: &mut BytesMut) -> Res
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
     }
     Ok(())
+}
+
+fn too_slow() -> Rejected {
+    let seconds = READ_TIMEOUT.as_secs();
+    let message = format!("no part of the request's message arrived for {seconds} seconds");
+    Rejected::new(Rejection::Unavailable, message)
 }

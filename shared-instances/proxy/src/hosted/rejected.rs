@@ -1,7 +1,5 @@
 //! The errors that the proxy returns to clients outside the app's pods.
 
-use std::time::Duration;
-
 use http::Response;
 use trilby_proxy_core::{access::Denied, api, budget::OverLimit};
 use trilby_tunnel::Refusal;
@@ -10,10 +8,6 @@ use crate::{body::Body, response::Rejection};
 
 /// The error message for a request or stream whose key is no longer valid.
 pub(super) const REVOKED: &str = "the API key was deleted, has expired, or has lost a permission";
-
-/// Timeout for each part of a message that the proxy must check before it forwards the message.
-/// There is no timeout for the whole message, which may wait for the key's other messages on a slow link.
-pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An error that the proxy returns to a client.
 #[derive(Debug)]
@@ -56,12 +50,6 @@ impl Rejected {
     pub(super) fn too_large(max: usize) -> Self {
         let message = format!("the request is larger than {max} bytes (dapr.io/max-body-size)");
         Self::new(Rejection::TooLarge, message)
-    }
-
-    pub(super) fn too_slow() -> Self {
-        let seconds = READ_TIMEOUT.as_secs();
-        let message = format!("no part of the request's message arrived for {seconds} seconds");
-        Self::new(Rejection::Unavailable, message)
     }
 
     pub(super) fn log(&self) {
