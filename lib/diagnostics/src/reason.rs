@@ -1126,7 +1126,8 @@ reasons! { findings {
          address, or because it did not catch up";
     EtcdMemberChangeFailed Warning
         "a scheduler replica has waited 2 minutes to join etcd, a new member has not caught up in \
-         5 minutes, or a surplus member could not be removed",
+         5 minutes, a surplus member could not be removed, or the replicas have the data of \
+         different etcd clusters",
         "follow the steps for unfinished scaling in docs/guides/scheduler-operations.md";
     EtcdClusterRebuilt Info
         "`trilby scheduler recover` rebuilt the etcd cluster from the data of one replica";

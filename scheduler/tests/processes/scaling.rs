@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
+use rstest::rstest;
 use tokio::time::sleep;
 use tonic::Code;
 use trilby_fake_kube::ApiServer;
 use trilby_proto::{
+    backup::v1::{RecoverRequest, recoveries_client::RecoveriesClient},
     replicas::v1::{
         GetShareRequest, InspectRequest, JoinRequest, ListPeersRequest,
         backlogs_client::BacklogsClient, replicas_client::ReplicasClient,
@@ -22,6 +24,7 @@ use crate::{
 /// How long a test waits to confirm that the member list does not change. The replicas check the
 /// list several times in this period.
 const SEVERAL_CHECKS: Duration = Duration::from_secs(4);
+const CONFLICT: &str = "scheduler-0 has the data of another etcd cluster";
 
 /// Checks that a StatefulSet scales from one replica to five and back. The steps follow the order
 /// that Kubernetes uses with parallel pod management. New pods must be ready before an old pod gets
@@ -108,6 +111,69 @@ async fn empty_replicas_wait_for_the_one_that_has_the_jobs() {
     hosts.add(0..1, 3).await;
     hosts.wait_for_voters(3).await;
     hosts.check(3).await;
+}
+
+/// Returns three replicas of which only the first runs. It has lost its volume while it was the only
+/// configured replica, so it has created a second cluster. `founders` replicas created the first one.
+async fn two_clusters(api: &ApiServer, founders: usize) -> Deployment {
+    let mut pods = Deployment::new().await.in_kubernetes(api).await;
+    scale(api, 3);
+    pods.add(0..founders, founders).await;
+    pods.add(founders..3, 3).await;
+    pods.check(3).await;
+    pods.stop(0..3).await;
+    pods.replicas[0] = None;
+    pods.add(0..1, 1).await;
+    pods
+}
+
+async fn wait_for_conflict(api: &ApiServer) {
+    let is_reported = async || {
+        let mut requests = api.take_requests().into_iter();
+        requests.find(|request| request.body.to_string().contains(CONFLICT))
+    };
+    eventually("an Event reports the conflict", is_reported).await;
+}
+
+#[rstest]
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_refuse_to_run_a_second_cluster(#[values(1, 3)] founders: usize) {
+    let api = ApiServer::new();
+    let mut pods = two_clusters(&api, founders).await;
+    (1..3).for_each(|index| pods.start(index, 3));
+    wait_for_conflict(&api).await;
+    for index in 1..3 {
+        let mut recoveries = RecoveriesClient::new(pods.admin(index).await);
+        let refusal = recoveries
+            .plan(RecoverRequest::default())
+            .await
+            .unwrap_err();
+        assert!(refusal.message().contains(CONFLICT), "{refusal}");
+    }
+    // The replicas must also keep refusing while the other cluster restarts.
+    sleep(SEVERAL_CHECKS).await;
+    pods.stop(0..1).await;
+    sleep(SEVERAL_CHECKS * 2).await;
+    for index in 1..3 {
+        pods.replica(index).wait_for_health(503).await;
+    }
+
+    pods.replicas[0] = None;
+    pods.add(0..1, 3).await;
+    pods.check(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_stop_a_second_cluster_that_they_have_started_during_a_stall() {
+    let api = ApiServer::new();
+    let mut pods = two_clusters(&api, 3).await;
+    let frozen = pods.replica(0).freeze();
+    pods.add(1..3, 3).await;
+    drop(frozen);
+    wait_for_conflict(&api).await;
+    for index in 1..3 {
+        pods.replica(index).wait_for_health(503).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -17,6 +17,9 @@ pub struct JoinResponse {
     /// responder's sorted `--etcd-initial-cluster` for a new one.
     #[prost(string, repeated, tag = "2")]
     pub members: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The origin of an existing cluster, as in `ListPeersResponse`.
+    #[prost(string, tag = "3")]
+    pub origin: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPeersRequest {}
@@ -25,6 +28,10 @@ pub struct ListPeersResponse {
     /// The responder's `--etcd-initial-cluster`, as sorted `name=URL` entries.
     #[prost(string, repeated, tag = "1")]
     pub peers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Identifies the cluster of the responder's data. It is random for a cluster that one replica has
+    /// created alone, and empty for any other cluster. Absent if the responder has no data.
+    #[prost(string, optional, tag = "2")]
+    pub origin: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InspectRequest {}
@@ -188,6 +195,7 @@ pub mod replicas_client {
             self.inner.unary(req, path, codec).await
         }
         /// Called before a member is removed, to check that all remaining replicas have the same peers.
+        /// Also called by a replica that has data, before it starts its etcd member.
         pub async fn list_peers(
             &mut self,
             request: impl tonic::IntoRequest<super::ListPeersRequest>,
@@ -258,6 +266,7 @@ pub mod replicas_server {
             request: tonic::Request<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
         /// Called before a member is removed, to check that all remaining replicas have the same peers.
+        /// Also called by a replica that has data, before it starts its etcd member.
         async fn list_peers(
             &self,
             request: tonic::Request<super::ListPeersRequest>,

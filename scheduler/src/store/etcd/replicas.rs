@@ -3,18 +3,26 @@
 //! A replica without data asks the other replicas how to start ([`join`]). One of them adds the new
 //! replica as a learner ([`api`]). Every replica promotes learners and removes surplus members
 //! ([`scaler`]). If a majority has lost its data, an administrator makes one replica the only member
-//! ([`recovery`]), and the others join it in the same way. All of this requires mTLS, because any
-//! client could otherwise change the members.
+//! ([`recovery`]), and the others join it in the same way. A replica with data refuses to start next to
+//! another cluster ([`split`]). All of this requires mTLS, because any client could otherwise change
+//! the members.
 
 mod api;
 mod join;
 mod recovery;
 mod scaler;
+mod split;
 mod stateful_set;
 
+use std::time::Duration;
+
+use tokio::time::timeout;
 use tonic::{Status, transport::Channel};
 use trilby_k8s::PodEvents;
-use trilby_proto::{etcd::Member, replicas::v1::replicas_client::ReplicasClient};
+use trilby_proto::{
+    etcd::Member,
+    replicas::v1::{ListPeersRequest, ListPeersResponse, replicas_client::ReplicasClient},
+};
 use trilby_runtime::Process;
 
 use self::stateful_set::StatefulSet;
@@ -25,7 +33,7 @@ use super::{
 };
 use crate::security::{Security, connect_to_replica};
 
-pub(crate) use self::{api::ReplicasApi, recovery::Recovery, scaler::Scaler};
+pub(crate) use self::{api::ReplicasApi, join::Start, recovery::Recovery, scaler::Scaler};
 
 /// The configured set of scheduler replicas, and the credentials for connecting to them.
 #[derive(Clone, Debug)]
@@ -93,6 +101,21 @@ impl Topology {
         let mut entries: Vec<_> = self.peers().map(entry).collect();
         entries.sort();
         entries
+    }
+
+    /// Asks another replica for its peers. Returns `None` if it does not respond within `limit`.
+    async fn list_peers(&self, host: &str, limit: Duration) -> Option<ListPeersResponse> {
+        let listed = timeout(limit, async {
+            let mut replica = self.connect(host).await?;
+            replica.list_peers(ListPeersRequest {}).await
+        });
+        let listed = listed
+            .await
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
+        let listed = listed.inspect_err(
+            |status| tracing::debug!(host, %status, "failed to list the peers of a replica"),
+        );
+        Some(listed.ok()?.into_inner())
     }
 
     /// Connects to another replica. Fails with `UNAVAILABLE` if it is unreachable.

@@ -13,6 +13,7 @@ mod launcher;
 pub(super) mod log;
 mod maintenance;
 mod metrics;
+pub(super) mod origin;
 pub(super) mod peer_certificate;
 pub(super) mod program;
 pub(super) mod rebuild;

@@ -14,12 +14,12 @@ use trilby_runtime::{Backoff, Process, Target};
 use super::{
     client::{Client, Credentials, wait_until_voter},
     flags::Settings,
-    replicas::{Recovery, Scaler, Topology},
+    replicas::{Recovery, Scaler, Start, Topology},
     server::{
         ClusterError, Volume,
         arguments::{arguments, own_address},
         crash_loop::CrashLoop,
-        data_dir, last_quorum, log,
+        data_dir, last_quorum, log, origin,
         program::{Missing, Program, stop},
         rebuild::Rebuilds,
     },
@@ -203,15 +203,10 @@ impl Server {
         }
         data_dir::prepare(&self.root, &self.data)?;
         self.socket.as_deref().map_or(Ok(()), socket::prepare)?;
-        let is_empty = data_dir::is_empty(&self.data)?;
-        let joining = self.existing_members(is_empty);
-        let Some(existing) = stopping.run_until_cancelled(joining).await else {
+        let Some(existing) = stopping.run_until_cancelled(self.find_cluster()).await else {
             return Ok(ExitStatus::default());
         };
-        if is_empty && existing.is_none() {
-            data_dir::mark_new(&self.data, &self.members)?;
-        }
-        let mut child = self.start(existing)?;
+        let mut child = self.start(existing?)?;
         let log = child.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let monitoring = self.monitor(child, ready, backoff, shutdown);
         let (exit, is_removed) = tokio::join!(monitoring, log::forward(log));
@@ -239,6 +234,7 @@ impl Server {
             never = last_quorum::record(&self.client, &self.data), if self.topology.is_some() => {
                 match never {}
             }
+            () = self.find_other_cluster() => return stop(child).await,
             () = self.rebuilds.requested() => return stop(child).await,
             () = shutdown.drained.cancelled() => {}
         }
@@ -273,13 +269,33 @@ impl Server {
         data_dir::set_aside(&self.data)
     }
 
-    /// Returns the members of the cluster to join, if other replicas have data and this replica has
-    /// none.
-    async fn existing_members(&self, is_empty: bool) -> Option<Vec<String>> {
-        if !is_empty {
-            return None;
+    /// Waits until this replica may start its etcd. Returns the members of the cluster to join, if
+    /// other replicas have data and this replica has none.
+    async fn find_cluster(&self) -> io::Result<Option<Vec<String>>> {
+        if !data_dir::is_empty(&self.data)? {
+            if let Some((topology, origin)) = self.topology.as_ref().zip(origin::read(&self.data)?)
+            {
+                topology.wait_for_one_cluster(&origin).await;
+            }
+            return Ok(None);
         }
-        self.topology.as_ref()?.join().await
+        let start = match &self.topology {
+            Some(topology) => topology.join().await,
+            None => Start::default(),
+        };
+        origin::write(&self.data, &start.origin)?;
+        if start.members.is_none() {
+            data_dir::mark_new(&self.data, &self.members)?;
+        }
+        Ok(start.members)
+    }
+
+    /// Returns only if a replica that did not respond at the start has the data of another cluster.
+    async fn find_other_cluster(&self) {
+        match (&self.topology, origin::read(&self.data)) {
+            (Some(topology), Ok(Some(origin))) => topology.find_other_cluster(&origin).await,
+            _ => std::future::pending().await,
+        }
     }
 
     fn start(&self, existing: Option<Vec<String>>) -> io::Result<Child> {

@@ -15,7 +15,7 @@ use super::{Recovery, Topology};
 use crate::store::etcd::{
     client::{Client, Members},
     flags::Settings,
-    server::data_dir,
+    server::{data_dir, origin},
 };
 
 /// Serves the RPCs that only other replicas may call.
@@ -71,7 +71,8 @@ impl ReplicasApi {
 impl Replicas for ReplicasApi {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         self.topology.security.authorize_replica(&request)?;
-        let is_existing = !data_dir::is_new(&self.data_dir)?;
+        let origin = origin::read(&self.data_dir)?;
+        let is_existing = origin.is_some();
         let members = if is_existing {
             let name = self.desired_name(request.get_ref()).await?;
             let admitted = self.members.admit(&name, &request.get_ref().peer_url);
@@ -82,6 +83,7 @@ impl Replicas for ReplicasApi {
         Ok(Response::new(JoinResponse {
             is_existing,
             members,
+            origin: origin.unwrap_or_default(),
         }))
     }
 
@@ -91,7 +93,8 @@ impl Replicas for ReplicasApi {
     ) -> Result<Response<ListPeersResponse>, Status> {
         self.topology.security.authorize_replica(&request)?;
         let peers = self.topology.entries();
-        Ok(Response::new(ListPeersResponse { peers }))
+        let origin = origin::read(&self.data_dir)?;
+        Ok(Response::new(ListPeersResponse { peers, origin }))
     }
 
     async fn inspect(

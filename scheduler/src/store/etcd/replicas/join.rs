@@ -8,7 +8,10 @@ use trilby_proto::replicas::v1::{JoinRequest, JoinResponse};
 use trilby_runtime::Backoff;
 
 use super::Topology;
-use crate::store::etcd::{client::report_failure, server::Peer};
+use crate::store::etcd::{
+    client::report_failure,
+    server::{Peer, origin},
+};
 
 /// Timeout for a join request. The other replica calls the Kubernetes API server and its own etcd
 /// before it answers. This timeout is therefore longer than the timeouts of those calls.
@@ -18,12 +21,21 @@ const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::fr
 /// How long a replica waits for the others before it reports a failure.
 const REPORT_FAILURE_AFTER: Duration = Duration::from_mins(2);
 
+/// How a replica without data starts its etcd.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Start {
+    /// The members of the existing cluster as `name=URL` entries, or `None` if this replica is to
+    /// create a new cluster with the others.
+    pub(crate) members: Option<Vec<String>>,
+    /// The [`origin`] of the cluster.
+    pub(crate) origin: String,
+}
+
 /// The conclusion drawn from another replica's response to a join request.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
-    /// The cluster has data and expects this replica. The value lists the cluster's members as
-    /// `name=URL` entries.
-    Join(Vec<String>),
+    /// The cluster has data and expects this replica.
+    Join(Start),
     /// The other replica has no data either, and would create the same cluster.
     Create,
     /// No decision is possible yet. Holds the reason.
@@ -33,19 +45,24 @@ enum Verdict {
 // === impl Topology ===
 
 impl Topology {
-    /// Returns the members of the existing cluster as `name=URL` entries, or `None` if this replica
-    /// is to create a new cluster with the others.
+    /// Asks the other replicas whether a cluster exists.
     ///
     /// Waits without a deadline, because an unreachable replica may hold all jobs. A cluster is
     /// created only if all other replicas confirm that they have no data.
-    pub(crate) async fn join(&self) -> Option<Vec<String>> {
+    pub(crate) async fn join(&self) -> Start {
+        if self.others.is_empty() {
+            return Start {
+                members: None,
+                origin: origin::generate(),
+            };
+        }
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
         let mut reported = Instant::now();
         let mut logged = String::new();
         loop {
             let reasons = match self.ask_all().await {
-                Verdict::Join(members) => return Some(members),
-                Verdict::Create => return None,
+                Verdict::Join(start) => return start,
+                Verdict::Create => return Start::default(),
                 Verdict::Wait(reasons) => reasons,
             };
             if reported.elapsed() > REPORT_FAILURE_AFTER {
@@ -71,7 +88,7 @@ impl Topology {
             let response = timeout(TIMEOUT, self.ask(peer)).await;
             let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
             match verdict(response, &self.entries()) {
-                Verdict::Join(members) => return Verdict::Join(members),
+                Verdict::Join(start) => return Verdict::Join(start),
                 Verdict::Create => {}
                 Verdict::Wait(reason) => reasons.push(format!("{}: {reason}", peer.name)),
             }
@@ -97,7 +114,10 @@ impl Topology {
 fn verdict(response: Result<JoinResponse, Status>, configured: &[String]) -> Verdict {
     match response {
         Ok(response) => match (response.is_existing, response.members) {
-            (true, members) => Verdict::Join(members),
+            (true, members) => Verdict::Join(Start {
+                members: Some(members),
+                origin: response.origin,
+            }),
             (false, members) if members == configured => Verdict::Create,
             (false, members) => Verdict::Wait(format!(
                 "it is configured with other peers: {}",
@@ -121,7 +141,7 @@ mod tests {
     }
 
     #[rstest]
-    #[case::has_data(true, "a b", Verdict::Join(list("a b")))]
+    #[case::has_data(true, "a b", Verdict::Join(Start { members: Some(list("a b")), origin: "x".into() }))]
     #[case::new(false, "a b c", Verdict::Create)]
     #[case::creates_another_cluster(
         false, "a", Verdict::Wait("it is configured with other peers: a".into()))]
@@ -133,6 +153,7 @@ mod tests {
         let response = JoinResponse {
             is_existing,
             members: list(members),
+            origin: "x".into(),
         };
         assert_eq!(verdict(Ok(response), &list("a b c")), expected);
     }

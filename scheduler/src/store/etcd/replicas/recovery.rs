@@ -132,6 +132,10 @@ impl Recovery {
     }
 
     async fn make_plan(&self, request: &RecoverRequest) -> Result<RecoveryPlan, Status> {
+        if let Some(origin) = self.volume.origin()? {
+            // A rebuild would discard one cluster, and could not start before the conflict ends.
+            self.topology.check_one_cluster(&origin).await?;
+        }
         let reports = self.topology.peers().map(|peer| self.report_of(peer));
         let mut reports = join_all(reports).await;
         reports.sort_by(|left, right| left.id.cmp(&right.id));

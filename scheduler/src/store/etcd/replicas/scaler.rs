@@ -13,9 +13,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
 use tracing::Instrument;
-use trilby_proto::{etcd::Member, replicas::v1::ListPeersRequest};
+use trilby_proto::etcd::Member;
 use trilby_runtime::{chain, reconcile_span};
 
 use super::{
@@ -289,17 +288,7 @@ impl Scaler {
     }
 
     async fn list_peers(&self, host: &str) -> Option<Vec<String>> {
-        let listed = timeout(PEER_TIMEOUT, async {
-            let mut replica = self.topology.connect(host).await?;
-            replica.list_peers(ListPeersRequest {}).await
-        });
-        let listed = listed
-            .await
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
-        let listed = listed.inspect_err(
-            |status| tracing::debug!(host, %status, "failed to list the peers of a replica"),
-        );
-        Some(listed.ok()?.into_inner().peers)
+        Some(self.topology.list_peers(host, PEER_TIMEOUT).await?.peers)
     }
 
     /// Keeps the local etcd running until no surplus etcd member is left. On a scale-down,

@@ -19,7 +19,7 @@ use super::{
     crash_loop::CrashLoop,
     data_dir,
     database::{Database, ReadError},
-    last_quorum, rebuild,
+    last_quorum, origin, rebuild,
 };
 
 /// The longest pause between two responses of an export. Its client gives up on a silent stream.
@@ -45,6 +45,14 @@ impl Volume {
     /// Returns an error if the volume cannot be read.
     pub(crate) fn is_new(&self) -> io::Result<bool> {
         data_dir::is_new(&self.data)
+    }
+
+    /// Returns the [`origin`] of the data, or `None` if the volume is new.
+    ///
+    /// # Errors
+    /// Returns an error if the volume cannot be read.
+    pub(crate) fn origin(&self) -> io::Result<Option<String>> {
+        origin::read(&self.data)
     }
 
     /// Describes the volume of the replica `own`. Reads the whole database, unless the volume is
