@@ -241,7 +241,10 @@ impl Api {
         prefix: &str,
     ) -> Result<Response<ListJobsResponse>, Failure> {
         let permit = self.budgets.list(namespace).await?;
-        if let Some(jobs) = self.read_list(prefix, LARGE_LIST_BYTES).await? {
+        let turn = self.budgets.first_read(namespace).await?;
+        let small = self.read_list(prefix, LARGE_LIST_BYTES).await?;
+        drop(turn);
+        if let Some(jobs) = small {
             return Ok(holding(ListJobsResponse { jobs }, permit));
         }
         // A large list holds nothing while it waits, so that it delays no small list.

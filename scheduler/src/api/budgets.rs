@@ -53,6 +53,7 @@ pub(crate) struct Budgets {
     next_log: Mutex<Instant>,
     writes: Quota<String>,
     lists: Quota<String>,
+    list_reads: Quota<String>,
     large_lists: Quota<String>,
     gets: Quota<String>,
 }
@@ -78,6 +79,7 @@ impl Budgets {
             next_log: Mutex::new(Instant::now()),
             writes: Quota::new(MAX_WRITES),
             lists: Quota::new(MAX_LISTS),
+            list_reads: Quota::new(1),
             large_lists: Quota::new(1),
             gets: Quota::new(MAX_GETS),
         }
@@ -120,6 +122,17 @@ impl Budgets {
     /// Waits until a list request may start. The permit must be held until the response is sent.
     pub(super) async fn list(&self, namespace: &str) -> Result<Permit, Rejection> {
         queue(&self.lists, tenant(namespace, self.has_mtls), 1).await
+    }
+
+    /// With tenant limits, waits until no other list of the namespace makes its first read. That
+    /// read does not know the size of the jobs, so it can take tens of MiB. Several such reads at
+    /// once delay the jobs of other namespaces.
+    pub(super) async fn first_read(&self, namespace: &str) -> Result<Option<Permit>, Rejection> {
+        if !self.limits.are_enforced {
+            return Ok(None);
+        }
+        let tenant = tenant(namespace, self.has_mtls);
+        queue(&self.list_reads, tenant, 1).await.map(Some)
     }
 
     /// Waits until a list may exceed [`LARGE_LIST_BYTES`]. The permit must be held until the
@@ -215,6 +228,23 @@ mod tests {
         let admit = |_| budgets.schedule(JOB, LARGE, NewWork).now_or_never();
         let in_progress: Vec<_> = (0..100).map_while(admit).collect();
         assert_eq!(in_progress.len(), 5);
+    }
+
+    #[rstest]
+    #[case("--tenant-limits=true", false)]
+    #[case("--tenant-limits=false", true)]
+    #[tokio::test]
+    async fn tenant_limits_make_the_lists_of_a_namespace_take_turns(
+        #[case] flag: &str,
+        #[case] is_concurrent: bool,
+    ) {
+        let budgets = budgets(flag, true);
+        let may_read = |namespace| budgets.first_read(namespace).now_or_never().is_some();
+        let reading = budgets.first_read("evil").await.unwrap();
+        assert_eq!(may_read("evil"), is_concurrent);
+        assert!(may_read("other"));
+        drop(reading);
+        assert!(may_read("evil"));
     }
 
     #[rstest]
