@@ -20,7 +20,10 @@ pub(crate) struct Bench {
     /// Benchmark only end-to-end workloads through daprd, plus any service selected with --service
     #[arg(long)]
     workloads: bool,
-    /// Run a short benchmark, and fail unless it meets the limits in e2e/bench/limits.yaml
+    /// Skip the slowest load tests and shorten the others
+    #[arg(long)]
+    quick: bool,
+    /// Fail unless the results meet the limits in e2e/bench/limits.yaml
     #[arg(long, conflicts_with_all = ["services", "workloads"])]
     check: bool,
 }
@@ -44,7 +47,6 @@ pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     let arguments = match &bench.mode {
         Some(Mode::Recovery) => vec!["recovery".into()],
         Some(Mode::Scale { options }) => return scale(workspace, options),
-        None if bench.check => vec!["--quick".into(), "--check".into()],
         None => {
             let services = bench
                 .services
@@ -52,6 +54,8 @@ pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
                 .map(|service| format!("--service={service}"));
             services
                 .chain(bench.workloads.then(|| "--workloads".into()))
+                .chain(bench.quick.then(|| "--quick".into()))
+                .chain(bench.check.then(|| "--check".into()))
                 .collect()
         }
     };

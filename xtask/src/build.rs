@@ -18,7 +18,7 @@ const UNIFIED_FEATURES: [&str; 3] = ["--locked", "--workspace", "--examples"];
 /// A Cargo profile.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Profile {
-    /// The profile of the demo and of all tests, which compiles fastest.
+    /// The profile of the demo and the default of `cargo xtask test`, which compiles fastest.
     Dev,
     /// The profile that is shipped and benchmarked.
     Release,

@@ -107,7 +107,7 @@ pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     let _database = args.postgres.then(start_database).transpose()?;
     let log = workspace.join(".cache/conformance/log.txt");
     let report = staging.run(args, &log)?;
-    println!("{report}");
+    report.publish();
     println!("Log: {}", log.display());
     let unexpected = report.unexpected();
     ensure!(

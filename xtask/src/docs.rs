@@ -79,7 +79,7 @@ fn links(workspace: &Path, pages: &[PathBuf]) -> Result<()> {
 }
 
 /// Returns the Markdown files that git does not ignore.
-fn markdown_files(workspace: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn markdown_files(workspace: &Path) -> Result<Vec<PathBuf>> {
     let mut git = Command::new("git");
     git.current_dir(workspace);
     git.args([

@@ -1,4 +1,4 @@
-//! `cargo xtask ecosystem`: tests Trilby with the programs that users run next to it.
+//! `cargo xtask ecosystem`: tests the release build with the programs that users run next to it.
 
 mod postgres;
 
@@ -9,9 +9,9 @@ use clap::{Args, ValueEnum};
 use trilby_test_tools::{Group, Progress, Tools, browser, prometheus};
 
 use crate::{
+    build::Profile,
     cluster::while_running,
-    helpers::run_command,
-    local,
+    local, nextest,
     prerequisites::{BUILD, Prerequisite},
 };
 
@@ -131,9 +131,10 @@ fn run_on_cluster(workspace: &Path, args: &Ecosystem) -> Result<()> {
         browser::oauth2_proxy(workspace)?;
     }
     while_running(workspace, args.keep_cluster, || {
-        let mut nextest = local::nextest(workspace, "ecosystem", 1)?;
+        let mut nextest = local::nextest(workspace, "ecosystem", Profile::Release, 1)?;
         nextest.args(modules);
-        run_command(
+        nextest::run(
+            workspace,
             &mut nextest,
             "add --keep-cluster to keep the cluster for debugging",
         )

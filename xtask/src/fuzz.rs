@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use trilby_test_process::stream_stderr;
+use trilby_test_process::{stream_stderr, summary};
 use trilby_test_tools::Progress;
 
 use crate::build::{self, Profile};
@@ -82,18 +82,19 @@ pub(crate) fn run(workspace: &Path, args: &Fuzz) -> Result<()> {
         let step = format!("fuzz {target} for {} s", args.seconds);
         reports.push(Progress.step(&step, || fuzz(workspace, &fuzzer, target, args.seconds))?);
     }
-    println!(
-        "\n{:<14}{:>12}{:>22}  findings",
-        "target", "executions", "coverage (edges)"
+    summary::table(
+        "targets",
+        "| Target | Executions | Edges at the start | Edges at the end | Finding |\n\
+         |---|--:|--:|--:|---|",
     );
     for (target, report) in targets.iter().zip(&reports) {
-        let coverage = format!("{} -> {}", report.initial_edges, report.edges);
-        let finding = report.finding.as_deref().unwrap_or("none");
-        println!(
-            "{target:<14}{:>12}{coverage:>22}  {finding}",
-            report.executions
-        );
+        summary::table("targets", report.row(target));
     }
+    let executions: u64 = reports.iter().map(|report| report.executions).sum();
+    summary::outcome(format!(
+        "{} targets ran {executions} inputs.",
+        targets.len()
+    ));
     ensure!(
         reports.iter().all(|report| report.finding.is_none()),
         "fuzzing found failing inputs; see target/fuzz/TARGET/log and docs/testing/fuzzing.md"
@@ -163,6 +164,14 @@ fn fuzz(workspace: &Path, fuzzer: &Path, target: &str, seconds: u32) -> Result<R
 // === impl Report ===
 
 impl Report {
+    fn row(&self, target: &str) -> String {
+        let finding = self.finding.as_deref().unwrap_or("None");
+        format!(
+            "| `{target}` | {} | {} | {} | {finding} |",
+            self.executions, self.initial_edges, self.edges
+        )
+    }
+
     fn parse(log: &str) -> Self {
         let mut report = Self::default();
         for line in log.lines() {

@@ -7,7 +7,8 @@ use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
     build::{self, Profile},
-    helpers::{self, run_command},
+    helpers::run_command,
+    nextest,
 };
 
 /// Each generated file has a test with this name that compares it with its source.
@@ -19,7 +20,7 @@ pub(crate) fn run(workspace: &Path) -> Result<()> {
     Tools::ensure(workspace, &[Group::Helm], Progress)?;
     // The list of flags is the `--help` output of these programs.
     build::services(workspace, Profile::Dev, Progress)?;
-    let mut nextest = helpers::nextest(workspace, "default")?;
+    let mut nextest = nextest::command(workspace, "default", Profile::Dev)?;
     nextest.args(["--ignore-default-filter", "--filterset", GENERATORS]);
     run_command(
         nextest.env("UPDATE_EXPECT", "1"),

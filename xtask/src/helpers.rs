@@ -156,14 +156,6 @@ pub(crate) fn on_path(name: &str) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-/// Returns a nextest command for a profile in `.config/nextest.toml`.
-pub(crate) fn nextest(workspace: &Path, profile: &str) -> Result<Command> {
-    let mut nextest = NEXTEST.command(workspace)?;
-    nextest.args(["nextest", "run", "--workspace", "--locked"]);
-    nextest.args(["--profile", profile]);
-    Ok(nextest)
-}
-
 /// Runs a command and lets it write directly to this process's stdout and stderr. If the command
 /// fails, the error includes `remedy`.
 pub(crate) fn run_command(command: &mut Command, remedy: &'static str) -> Result<()> {

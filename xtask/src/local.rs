@@ -10,12 +10,10 @@ use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
     build::{self, Profile},
-    helpers::{self, concurrently},
+    helpers::concurrently,
     images::base,
+    nextest,
 };
-
-/// Registry prefix of images that are loaded into the nodes instead of pulled.
-const REGISTRY: &str = "docker.io/local";
 
 /// Starts the local cluster with 1 or 2 nodes. Builds `programs`, and loads their images into it.
 /// `daprd` selects the build of the sidecar.
@@ -41,10 +39,11 @@ pub(crate) fn prepare(
     let tag = build::tag(workspace, profile, programs)?;
     let etcd = tools.path("scheduler/etcd");
     let folder = profile.folder(workspace);
-    let mut needed = base.program_images(programs, &folder, &etcd, REGISTRY, &tag)?;
+    let registry = Images::LOCAL_REGISTRY;
+    let mut needed = base.program_images(programs, &folder, &etcd, registry, &tag)?;
     let daprd = images::daprd(&tools)?;
     let names = Images {
-        registry: REGISTRY.to_owned(),
+        registry: registry.to_owned(),
         tag,
         daprd: daprd.name.clone(),
     };
@@ -53,13 +52,17 @@ pub(crate) fn prepare(
     Ok((cluster, names))
 }
 
-/// Starts the local cluster, and returns the command that runs the tests of a nextest profile on it.
-pub(crate) fn nextest(workspace: &Path, profile: &str, nodes: u8) -> Result<Command> {
-    let (cluster, images) = prepare(workspace, Profile::Dev, &PROGRAMS, Group::Daprd, nodes)?;
-    let mut nextest = helpers::nextest(workspace, profile)?;
-    nextest
-        .env("TRILBY_TAG", images.tag)
-        .env("TRILBY_DAPRD", images.daprd);
+/// Starts the local cluster with the images of `profile`. Returns the command that runs the tests
+/// of `tier`, which is a nextest profile.
+pub(crate) fn nextest(
+    workspace: &Path,
+    tier: &str,
+    profile: Profile,
+    nodes: u8,
+) -> Result<Command> {
+    let (cluster, images) = prepare(workspace, profile, &PROGRAMS, Group::Daprd, nodes)?;
+    let mut nextest = nextest::command(workspace, tier, profile)?;
+    nextest.envs(images.environment());
     nextest.env("KUBECONFIG", cluster.kubeconfig());
     Ok(nextest)
 }

@@ -15,13 +15,14 @@ mod graph;
 mod helpers;
 mod images;
 mod local;
+mod nextest;
 mod packages;
 mod parity;
 mod prerequisites;
+mod qualify;
 mod quick;
 mod rehearsal;
 mod release;
-mod slowest;
 mod soak;
 mod test;
 
@@ -65,7 +66,7 @@ enum Command {
     Bench(bench::Bench),
     /// Compare how Trilby's and Dapr's injectors patch the same pods
     Compare,
-    /// Run hours of changes and traffic to detect leaks, busy loops and failed calls
+    /// Run the shop for hours while the cluster changes, and fail on lost work or leaks
     Soak(soak::Soak),
     /// Test real replicas with faults or a hostile tenant
     Chaos(chaos::Chaos),
@@ -81,6 +82,8 @@ enum Command {
     Release(release::Release),
     /// Publish a release to a registry on this host, interrupt and repeat it, and install the result
     Rehearse,
+    /// Run every suite on the release build, and write the results into the docs
+    Qualify(qualify::Qualify),
 }
 
 // === impl Command ===
@@ -97,6 +100,7 @@ impl Command {
             Self::Parity(args) if args.needs_cluster() => on_cluster(),
             Self::Cluster(command) if command.is_start() => on_cluster(),
             Self::Soak(_) | Self::Rehearse => on_cluster(),
+            Self::Qualify(_) => [&on_cluster()[..], &[Prerequisite::Micromamba]].concat(),
             Self::Ecosystem(args) => args.prerequisites(),
             Self::Demo(_) | Self::Cluster(_) | Self::Docs(_) | Self::Graph => Vec::new(),
             Self::Release(_) => vec![GIT],
@@ -141,5 +145,6 @@ fn run() -> Result<()> {
         Command::Graph => graph::check(&workspace),
         Command::Release(args) => release::run(&workspace, &args),
         Command::Rehearse => rehearsal::run(&workspace),
+        Command::Qualify(args) => qualify::run(&workspace, &args),
     }
 }

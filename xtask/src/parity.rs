@@ -22,15 +22,15 @@ const IPROUTE: (&str, &str) = ("/usr/sbin/ip", "iproute2");
 /// Arguments of `cargo xtask parity`.
 #[derive(Debug, Args)]
 pub(crate) struct Parity {
-    /// Run only these scenarios without Kubernetes [default: all scenarios]
+    /// Run only these scenarios [default: all scenarios that need no Kubernetes]
     scenarios: Vec<String>,
-    /// Run only the scenarios about pods, on the local cluster
+    /// Run the scenarios about pods on the local cluster instead
     #[arg(long, conflicts_with = "scenarios")]
     pods: bool,
-    /// Store Trilby's jobs in PostgreSQL, and run only the scenarios without Kubernetes
+    /// Store Trilby's jobs in PostgreSQL
     #[arg(long, conflicts_with = "pods")]
     postgres: bool,
-    /// Run only the scenario in a large cluster
+    /// Run the scenario in a large cluster instead
     #[arg(long, conflicts_with_all = ["scenarios", "pods", "postgres"])]
     large_cluster: bool,
     /// Pass these flags to the scenario in a large cluster, such as `-- --size small --only trilby`
@@ -41,38 +41,35 @@ pub(crate) struct Parity {
 // === impl Parity ===
 
 impl Parity {
-    /// Returns true if the selected scenarios include those about pods.
+    /// Returns true if the selected scenarios are those about pods.
     pub(crate) fn needs_cluster(&self) -> bool {
-        self.pods || self.selects_all()
-    }
-
-    fn selects_all(&self) -> bool {
-        self.scenarios.is_empty() && !self.pods && !self.postgres && !self.large_cluster
+        self.pods
     }
 }
 
 /// Runs the selected scenarios.
 pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
-    let mut result = Ok(());
-    if !args.pods && !args.large_cluster {
-        let mut parity = command(workspace, Profile::Release, &[Group::Originals])?;
-        if args.postgres {
-            // The suite has no access to the network.
-            postgres::ensure(workspace)?;
-            parity.arg("--postgres");
-        }
-        result = run_command(parity.args(&args.scenarios), REMEDY);
+    if args.pods {
+        return pods(workspace);
     }
-    if args.large_cluster || args.selects_all() {
-        result = result.and(large_cluster(workspace, &args.large_cluster_flags));
+    if args.large_cluster {
+        return large_cluster(workspace, &args.large_cluster_flags);
     }
-    if args.needs_cluster() {
-        Tools::ensure(workspace, &[Group::Originals], Progress)?;
-        while_running(workspace, false, || {
-            run_command(&mut local::nextest(workspace, "parity", 1)?, REMEDY)
-        })?;
+    let mut parity = command(workspace, Profile::Release, &[Group::Originals])?;
+    if args.postgres {
+        // The suite has no access to the network.
+        postgres::ensure(workspace)?;
+        parity.arg("--postgres");
     }
-    result
+    run_command(parity.args(&args.scenarios), REMEDY)
+}
+
+fn pods(workspace: &Path) -> Result<()> {
+    Tools::ensure(workspace, &[Group::Originals], Progress)?;
+    while_running(workspace, false, || {
+        let mut tests = local::nextest(workspace, "parity", Profile::Release, 1)?;
+        run_command(&mut tests, REMEDY)
+    })
 }
 
 /// Runs the scenario in a large cluster. It is part of the `bench` binary, whose clients and
@@ -105,8 +102,8 @@ fn large_cluster(workspace: &Path, flags: &[String]) -> Result<()> {
 }
 
 /// Runs the short selection of scenarios with the binaries of the other tests.
-pub(crate) fn quick(workspace: &Path) -> Result<()> {
-    let mut parity = command(workspace, Profile::Dev, &[Group::DaprServices])?;
+pub(crate) fn quick(workspace: &Path, profile: Profile) -> Result<()> {
+    let mut parity = command(workspace, profile, &[Group::DaprServices])?;
     parity.args(["--quick", "--dapr=.cache/bin/unoptimized"]);
     run_command(&mut parity, REMEDY)
 }

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 use trilby_test_process::output;
 
-use crate::helpers;
+use crate::{build::Profile, nextest};
 
 /// The packages whose tests start the services, etcd, PostgreSQL or daprd.
 const PROCESS_TESTS: [&str; 4] = [
@@ -37,7 +37,7 @@ pub(crate) fn tests(workspace: &Path) -> Result<Option<Tests>> {
     if packages.is_empty() {
         return Ok(None);
     }
-    let mut nextest = helpers::nextest(workspace, "default")?;
+    let mut nextest = nextest::command(workspace, "default", Profile::Dev)?;
     nextest.arg("--no-tests=pass");
     nextest.args(
         packages

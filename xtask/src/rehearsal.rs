@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use trilby_cluster::{Cluster, images as test_images};
 use trilby_e2e::{Apps, Kube, disks, steps::STEPS};
 use trilby_packaging::{architecture, files, image};
-use trilby_test_process::output;
+use trilby_test_process::{output, summary};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{cluster::while_running, images, packages};
@@ -162,6 +162,6 @@ fn ensure_running(control_plane: &Kube, published: &[String]) -> Result<()> {
             "{image} is not an image of the release"
         );
     }
-    Progress.note(&format!("{} containers run signed digests", running.len()));
+    summary::outcome(format!("{} containers ran signed digests.", running.len()));
     Ok(())
 }

@@ -7,8 +7,15 @@ use clap::Args;
 use trilby_test_process::output;
 
 /// Paths in which the release version is updated. Other paths are excluded, because their tests
-/// contain version numbers that must not change.
-const VERSIONED_PATHS: [&str; 5] = ["Cargo.toml", "Cargo.lock", "charts", "docs", "README.md"];
+/// contain version numbers that must not change. Test results keep the version that was tested.
+const VERSIONED_PATHS: [&str; 6] = [
+    "Cargo.toml",
+    "Cargo.lock",
+    "charts",
+    "docs",
+    ":!docs/testing",
+    "README.md",
+];
 const CHANGELOG: &str = "CHANGELOG.md";
 
 /// Arguments of `cargo xtask release`.

@@ -1,37 +1,48 @@
-//! `cargo xtask soak`: runs hours of changes and traffic on the local cluster, then prints resource
-//! trends.
+//! `cargo xtask soak`: runs the shop for hours while the local cluster changes
+//! (docs/testing/soak.md).
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, process::Command};
 
 use anyhow::Result;
 use clap::Args;
-use trilby_cluster::Lock;
-use trilby_e2e::{Apps, Install, Kube, soak};
+use trilby_cluster::Cluster;
 use trilby_packaging::image::PROGRAMS;
-use trilby_test_tools::Group;
+use trilby_test_tools::{Group, Progress};
 
-use crate::{build::Profile, local};
+use crate::{
+    build::{self, Profile},
+    cluster::while_running,
+    helpers::run_command,
+    local,
+};
 
 /// Arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
-    /// Duration of the test, in hours. Fractions are allowed: 0.1 is six minutes
-    #[arg(long, default_value_t = 2.0)]
-    hours: f64,
+    /// Duration of the load. In a run shorter than an hour, the scheduler's warm-up counts as growth
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u32).range(1..))]
+    minutes: u32,
+    /// Keep the local cluster running after the test
+    #[arg(long)]
+    keep_cluster: bool,
 }
 
-/// Runs the soak test. Fails if a service leaks resources or busy-loops, or if a call fails.
-pub(crate) fn run(workspace: &Path, soak: &Soak) -> Result<()> {
-    let time = Duration::try_from_secs_f64(soak.hours * 3600.0)?;
-    let _lock = Lock::command()?;
-    let (cluster, images) =
-        local::prepare(workspace, Profile::Release, &PROGRAMS, Group::Daprd, 1)?;
-    let kube = Kube::local(&cluster);
-    let install = Install {
-        kube: &kube,
+/// Runs the soak test on a new cluster. Fails if work is lost or a service leaks resources.
+pub(crate) fn run(workspace: &Path, args: &Soak) -> Result<()> {
+    build::programs(
         workspace,
-        images: &images,
-    };
-    let image = format!("{}/testapp:{}", images.registry, images.tag);
-    soak::run(&install, &Apps { kube: &kube, image }, time)
+        Profile::Dev,
+        "the soak test",
+        &["soak"],
+        Progress,
+    )?;
+    while_running(workspace, args.keep_cluster, || {
+        Cluster::new(workspace)?.down(Progress)?;
+        let (_, images) = local::prepare(workspace, Profile::Release, &PROGRAMS, Group::Daprd, 1)?;
+        let mut soak = Command::new(Profile::Dev.folder(workspace).join("soak"));
+        soak.arg("--workspace").arg(workspace);
+        soak.arg(format!("--minutes={}", args.minutes));
+        soak.envs(images.environment());
+        run_command(&mut soak, "add --keep-cluster to read the logs of the pods")
+    })
 }

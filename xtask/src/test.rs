@@ -10,7 +10,7 @@ use clap::Args;
 use trilby_cluster::{Cluster, Lock};
 use trilby_test_tools::Progress;
 
-use crate::{helpers::concurrently, slowest};
+use crate::{build::Profile, helpers::concurrently, nextest};
 use checks::Check;
 use report::{Outcome, summary, timed};
 
@@ -20,7 +20,7 @@ use report::{Outcome, summary, timed};
 pub(crate) struct Test {
     /// Run only the pre-commit checks: formatting, dependency graph, lints, and tests of changed
     /// crates
-    #[arg(long, conflicts_with_all = ["no_cluster", "long", "keep_cluster"])]
+    #[arg(long, conflicts_with_all = ["no_cluster", "long", "keep_cluster", "release"])]
     quick: bool,
     /// Skip the checks that need root and a local cluster
     #[arg(long)]
@@ -36,6 +36,9 @@ pub(crate) struct Test {
     /// Keep the local cluster running after the tests
     #[arg(long)]
     keep_cluster: bool,
+    /// Make the tests start the binaries and images of the release profile
+    #[arg(long)]
+    release: bool,
 }
 
 /// Two sequences of checks that run side by side. The next stage starts when both are done.
@@ -101,6 +104,14 @@ impl Test {
         }
     }
 
+    fn profile(&self) -> Profile {
+        if self.release {
+            Profile::Release
+        } else {
+            Profile::Dev
+        }
+    }
+
     fn selects(&self, name: &str) -> bool {
         self.only.is_empty() || self.only.iter().any(|prefix| name.starts_with(prefix))
     }
@@ -131,7 +142,7 @@ impl Test {
         let run_all = |checks: &[Check]| -> Vec<Outcome> {
             let selected = checks.iter().filter(|check| self.selects(check.name));
             selected
-                .map(|check| timed(check.name, || (check.run)(workspace)))
+                .map(|check| timed(check.name, || (check.run)(workspace, self.profile())))
                 .collect()
         };
         let mut outcomes = Vec::new();
@@ -165,6 +176,6 @@ pub(crate) fn run(workspace: &Path, args: &Test) -> Result<()> {
             Cluster::new(workspace)?.down(Progress)
         }));
     }
-    slowest::print(workspace, start);
+    nextest::print_slowest(workspace, start);
     summary(&outcomes, start.elapsed()?)
 }

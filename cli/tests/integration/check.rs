@@ -22,7 +22,7 @@ fn trilby(args: &[&str], input: &str) -> Output {
 
 /// Runs `trilby` with only the given environment variables.
 fn trilby_with(variables: &[(&str, String)], args: &[&str], input: &str) -> Output {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_trilby"))
+    let mut program = Command::new(trilby_test_process::program("trilby"))
         .args(args)
         .env_clear()
         .envs(variables.iter().cloned())

@@ -51,12 +51,11 @@ fn legend() -> Markup {
 
 fn pair(label: &str, row: &Row, top: usize) -> Markup {
     let scale = MAX_BAR_LENGTH / row.trilby.max(row.dapr);
-    let is_rate = row.unit.starts_with('/');
     let bars = [(top, row.trilby), (top + BAR_HEIGHT + 1, row.dapr)];
     html! {
         text x=(MARGIN) y=(top + 13) font-weight="bold" { (label) }
         text x=(MARGIN) y=(top + 29) fill="#495057" font-size="12" {
-            @if is_rate { "higher is better" } @else { "lower is better" }
+            @if row.is_rate() { "higher is better" } @else { "lower is better" }
         }
         @for ((y, value), (_, color)) in bars.into_iter().zip(SERIES) {
             @let length = (value * scale).round();

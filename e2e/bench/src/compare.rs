@@ -16,7 +16,8 @@ mod summary;
 
 use std::{fs, path::Path};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
+use trilby_test_process::summary::{outcome, problem};
 use trilby_test_tools::Progress;
 
 use self::{
@@ -74,12 +75,8 @@ async fn compare_cases(stage: &Stage, dry_run: &DryRun, cases: &[Case]) -> Resul
 fn print_summary(summary: &Summary<'_>) -> Result<()> {
     print!("{summary}");
     let problems = summary.problems();
-    if problems.is_empty() {
-        println!("All differences are intended.");
-        return Ok(());
-    }
-    for problem in &problems {
-        println!("problem: {problem}");
-    }
-    bail!("found {} problems, listed above", problems.len())
+    problems.iter().for_each(problem);
+    outcome(summary.outcome());
+    ensure!(problems.is_empty(), "found the problems above");
+    Ok(())
 }

@@ -93,6 +93,20 @@ impl Row {
         (self.dapr > 0.0).then(|| self.trilby / self.dapr)
     }
 
+    /// Returns true if a higher value is better.
+    pub(crate) fn is_rate(&self) -> bool {
+        self.unit.starts_with('/')
+    }
+
+    /// Returns true if Trilby's value is more than 10% worse than Dapr's. Runs vary by that much.
+    pub(crate) fn is_worse(&self) -> bool {
+        if self.is_rate() {
+            self.trilby * 1.1 < self.dapr
+        } else {
+            self.trilby > self.dapr * 1.1
+        }
+    }
+
     /// Pairs Trilby's and Dapr's figures for one service. Fails unless both lists contain the same
     /// measurements in the same order.
     pub(crate) fn pair(

@@ -34,7 +34,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::task::LocalSet;
-use trilby_test_process::output;
+use trilby_test_process::{output, summary};
 use trilby_test_tools::DaprModule;
 use trilby_testbed::sandboxed;
 
@@ -108,8 +108,13 @@ async fn compare(paths: &Paths, flags: &LargeClusterFlags) -> Result<bool> {
             dapr: measure(Implementation::Dapr).await?,
             trilby: measure(Implementation::Trilby).await?,
         };
-        println!("\n## Results in the {size} cluster\n\n{table}");
-        passed &= table.has_passed();
+        println!("\n## Results in the {size} cluster\n");
+        summary::table(&size.to_string(), &table);
+        let problems = table.problems();
+        problems.iter().for_each(summary::problem);
+        let missed = problems.len();
+        summary::outcome(format!("Goals missed at the {size} size: {missed}."));
+        passed &= problems.is_empty();
     }
     Ok(passed)
 }

@@ -5,6 +5,7 @@ use std::{fs, path::Path};
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
+use trilby_test_process::summary;
 
 use crate::figures::Row;
 
@@ -30,21 +31,20 @@ pub(crate) fn read(workspace: &Path) -> Result<Vec<Limit>> {
     serde_yaml::from_str(&text).with_context(|| format!("failed to parse {FILE}"))
 }
 
-/// Fails if a result exceeds its limit, or if a limit has no matching result. The error has one
-/// line for each such limit.
+/// Fails if a result exceeds its limit, or if a limit has no matching result.
 pub(crate) fn check(limits: &[Limit], rows: &[Row]) -> Result<()> {
     let violations: Vec<_> = limits
         .iter()
         .filter_map(|limit| limit.violation(rows))
         .collect();
+    violations.iter().for_each(summary::problem);
+    let total = limits.len();
+    let met = total - violations.len();
+    summary::outcome(format!("{met} of {total} limits are met."));
     ensure!(
-        violations.is_empty(),
-        "{} of the {} limits in {FILE} are not met:\n{}",
-        violations.len(),
-        limits.len(),
-        violations.join("\n")
+        met == total,
+        "the results above miss their limits in {FILE}"
     );
-    println!("All {} limits in {FILE} are met.", limits.len());
     Ok(())
 }
 
@@ -64,7 +64,7 @@ impl Limit {
             (Some(ratio), _, Some(max)) if ratio > max => format!("{ratio:.2} is above {max}"),
             _ => return None,
         };
-        Some(format!("  {}: {}: {problem}", self.group, self.measure))
+        Some(format!("{}: {}: {problem}", self.group, self.measure))
     }
 }
 

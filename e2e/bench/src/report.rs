@@ -4,6 +4,7 @@ use std::{fmt::Write, fs, path::Path};
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
+use trilby_test_process::summary;
 
 use crate::{
     chart,
@@ -67,37 +68,38 @@ fn load_average() -> Result<f64> {
     first.parse().context("failed to parse /proc/loadavg")
 }
 
-/// Prints the rows as a table, followed by the host's load averages during the measurements.
+/// Prints a Markdown table for each group, and another one with the rows in which Trilby is worse.
 fn print(rows: &[Row], load_averages: &[f64]) {
-    print!("{}", table(rows));
-    println!("The ratio is Trilby's result divided by Dapr's. For a rate, higher is better.");
+    for group in rows.chunk_by(|a, b| a.service == b.service) {
+        let name = group[0].service;
+        println!("\n## {name}\n");
+        summary::table(name, table(group, |row| row.measure.clone()));
+    }
+    println!("\n## Where Trilby is worse\n");
+    let worse: Vec<_> = rows.iter().filter(|row| row.is_worse()).cloned().collect();
+    let label = |row: &Row| format!("{}: {}", row.service, row.measure);
+    summary::table("worse", table(&worse, label));
+    println!("\nThe ratio is Trilby's result divided by Dapr's. For a rate, higher is better.");
     println!("Load average at the start and after each part: {load_averages:?}");
 }
 
-fn table(rows: &[Row]) -> String {
-    let mut text = line("group", "measure", "unit", "Trilby", "Dapr", "ratio");
-    let mut last = "";
+fn table(rows: &[Row], label: impl Fn(&Row) -> String) -> String {
+    let mut text = "| Measure | Trilby | Dapr | Ratio |\n|---|--:|--:|--:|\n".to_owned();
     for row in rows {
-        // Print the service name only in its first row.
-        let name = if row.service == last { "" } else { row.service };
-        last = row.service;
+        let mut label = label(row);
+        if let Some(first) = label.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
+        let [trilby, dapr] = [row.trilby, row.dapr].map(|value| {
+            let text = format!("{} {}", format_value(value), row.unit);
+            text.trim_end().to_owned()
+        });
         let ratio = row
             .ratio()
             .map_or("-".into(), |ratio| format!("{ratio:.2}"));
-        let values = [row.trilby, row.dapr].map(format_value);
-        text += &line(name, &row.measure, row.unit, &values[0], &values[1], &ratio);
+        let _ = writeln!(text, "| {label} | {trilby} | {dapr} | {ratio} |");
     }
     text
-}
-
-fn line(service: &str, measure: &str, unit: &str, trilby: &str, dapr: &str, ratio: &str) -> String {
-    let mut line = String::new();
-    // Writing to a string can't fail.
-    let _ = writeln!(
-        line,
-        "{service:<10} {measure:<70} {unit:<6} {trilby:>9} {dapr:>9} {ratio:>6}"
-    );
-    line
 }
 
 fn describe(rows: &[Row], flags: &Flags, load_averages: &[f64]) -> Value {
@@ -131,11 +133,10 @@ mod tests {
     }
 
     #[test]
-    fn prints_service_name_once() {
-        let table = table(&[row("a", 10.0), row("b", 20.0)]);
-        assert_eq!(table.matches("sentry").count(), 1);
+    fn formats_rows_as_markdown() {
+        let table = table(&[row("start", 10.0)], |row| row.measure.clone());
         assert!(
-            table.contains(" 0.25\n") && table.contains(" 0.50\n"),
+            table.ends_with("|\n| Start | 10.0 ms | 40.0 ms | 0.25 |\n"),
             "{table}"
         );
     }

@@ -52,6 +52,7 @@ struct Benchmark<'a> {
 /// Runs the selected steps. Returns true if all of them finished, except Dapr's rolling update.
 pub(crate) async fn run(flags: &Flags) -> Result<bool> {
     println!("logs and history: {}", flags.output.display());
+    report::header();
     let volume = if flags.postgres { "postgres" } else { "volume" };
     let benchmark = Benchmark {
         flags,
@@ -86,7 +87,6 @@ pub(crate) async fn run(flags: &Flags) -> Result<bool> {
 impl Benchmark<'_> {
     async fn restore(&self) -> Result<()> {
         let jobs = self.flags.jobs;
-        println!("Generating {jobs} jobs");
         remove(&self.saved_volume)?;
         fs::create_dir_all(&self.flags.output)?;
         let file = self.flags.output.join("generated-backup");
@@ -178,7 +178,7 @@ impl Benchmark<'_> {
 
     /// Announces a part of the benchmark, and returns its settings. `name` names its directory.
     fn setup(&self, scheduler: Scheduler, replicas: u8, name: &str) -> Setup {
-        println!("\n=== {name}: {scheduler:?}, replicas: {replicas}");
+        report::heading(format!("{scheduler:?}, replicas: {replicas}"));
         let mut setup = self.flags.setup();
         setup.output.push(name);
         setup.has_single_scheduler = replicas == 1;
@@ -236,7 +236,7 @@ impl Benchmark<'_> {
 /// Prints the error of a part, so that the other parts can still run.
 fn has_finished(result: Result<()>) -> bool {
     result
-        .inspect_err(|error| println!("  not finished: {error:#}"))
+        .inspect_err(|error| report::figure("not finished", format!("{error:#}")))
         .is_ok()
 }
 

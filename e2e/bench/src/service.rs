@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use trilby_test_process::{CommandLine, free_ports, injector_environment};
+use trilby_test_process::{CommandLine, free_ports, injector_environment, programs_folder};
 
 use crate::launch::Launch;
 
@@ -120,11 +120,11 @@ impl Service {
     pub(crate) fn programs(self, implementation: Implementation) -> Vec<PathBuf> {
         let folder = match implementation {
             // The tests of this crate run the binaries of the other tests.
-            Implementation::Trilby if cfg!(test) => "target/debug",
-            Implementation::Trilby => "target/release",
-            Implementation::Dapr => ".cache/bin/original",
+            Implementation::Trilby if cfg!(test) => programs_folder(),
+            Implementation::Trilby => "target/release".into(),
+            Implementation::Dapr => ".cache/bin/original".into(),
         };
-        let mut programs = vec![Path::new(folder).join(self.name())];
+        let mut programs = vec![folder.join(self.name())];
         if self == Self::Scheduler && implementation == Implementation::Trilby {
             programs.push(".cache/bin/scheduler/etcd".into());
         }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use tokio::time::{Instant, sleep};
+use trilby_test_process::summary;
 use trilby_testbed::{
     Node, Testbed, eventually, port, schedulers,
     workload::{Event, History},
@@ -55,7 +56,8 @@ pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> 
     };
     run.inject_faults(kinds).await?;
     let report = run.workload.finish().await;
-    print!("\n{report}");
+    summary::outcome(format!("{} faults.", report.counts.faults));
+    report.publish();
     let has_counters = report.counts.counter_writes > 0;
     ensure!(has_counters, "failed to observe the stored counters");
     Ok(report.violations.is_empty())

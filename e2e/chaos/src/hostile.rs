@@ -10,6 +10,7 @@ use std::{thread, time::Duration};
 use anyhow::{Context, Result};
 use tokio::{runtime, sync::oneshot, time::sleep};
 use tokio_util::sync::CancellationToken;
+use trilby_test_process::summary;
 use trilby_testbed::{Node, Testbed, workload::History};
 
 use self::{client::Tally, growth::Growth};
@@ -46,11 +47,11 @@ pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> 
     }
     let report = workload.finish().await;
 
-    print!("\n{tally}\n{growth}\n{report}");
+    println!("\n{tally}");
+    summary::table("growth", &growth);
+    report.publish();
     let failures = [tally.failures(), growth.failures(), failures(&report)].concat();
-    for failure in &failures {
-        println!("{failure}");
-    }
+    failures.iter().for_each(summary::problem);
     Ok(failures.is_empty() && report.violations.is_empty())
 }
 
@@ -84,6 +85,9 @@ fn failures(report: &Report) -> Vec<String> {
     let lateness = report.repeating_lateness.max(report.one_shot_lateness);
     let counts = &report.counts;
     let mut failures = Vec::new();
+    summary::outcome(format!(
+        "The other tenant's jobs were at most {lateness:.2?} late."
+    ));
     if lateness > MAX_LATENESS {
         failures.push(format!(
             "a job of the victim was {lateness:.2?} late; the limit is {MAX_LATENESS:?}"

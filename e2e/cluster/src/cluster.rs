@@ -112,6 +112,25 @@ impl Cluster {
         self.start(started.nodes, &pki, &tools, progress)
     }
 
+    /// Stops the API server, starts it again after `outage`, and waits until it is ready.
+    ///
+    /// Also restarts the controller manager and kube-scheduler. In a cluster with leader election,
+    /// both exit during such an outage. A controller manager that kept running would consider the
+    /// node lost, and would remove all pods from their Services.
+    ///
+    /// # Errors
+    /// Fails if the cluster is not running or the API server does not become ready.
+    pub fn interrupt_api_server(&self, outage: Duration) -> Result<()> {
+        let first = node_networks(self.started()?.nodes).next();
+        let first = first.context("the cluster has no nodes")?;
+        let pki = Pki::of(&self.paths);
+        daemons::stop(|name| control_plane::COMPONENTS[1..].contains(&name))?;
+        std::thread::sleep(outage);
+        control_plane::start_api_server(&self.paths, &pki, first)?;
+        await_api_server(&Kubectl::new(&self.paths))?;
+        control_plane::start_controllers(&self.paths, &pki, first)
+    }
+
     /// Stops everything that [`Cluster::up`] started, even if another checkout started it. Removes
     /// the cluster's mounts, network and cgroups, but keeps images and logs.
     ///

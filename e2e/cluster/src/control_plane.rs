@@ -25,8 +25,13 @@ pub(crate) fn clear_etcd(paths: &Paths) -> Result<()> {
 /// Starts etcd and the API server. No delay is needed between the two, because the API server waits
 /// for etcd.
 pub(crate) fn start(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<()> {
-    let [etcd, api_server, ..] = COMPONENTS;
+    let [etcd, ..] = COMPONENTS;
     start_component(paths, etcd, etcd_arguments(paths))?;
+    start_api_server(paths, pki, first)
+}
+
+pub(crate) fn start_api_server(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<()> {
+    let [_, api_server, ..] = COMPONENTS;
     start_component(paths, api_server, api_server_arguments(pki, first))
 }
 

@@ -21,6 +21,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::Parser;
+use trilby_test_process::summary;
 use trilby_testbed::sandboxed;
 
 use crate::{
@@ -30,6 +31,8 @@ use crate::{
     scenarios::Scenario,
     setup::{ControlPlane, setup},
 };
+
+const TABLE: &str = "scenarios";
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<ExitCode> {
@@ -42,8 +45,11 @@ async fn main() -> Result<ExitCode> {
 
 /// Prints a Markdown table with one row per scenario. Returns true if no row is worse than Dapr.
 async fn compare_all(flags: &Flags) -> Result<bool> {
-    println!("| Scenario | Dapr | Trilby | Result |\n|---|---|---|---|");
-    let mut passed = true;
+    summary::table(
+        TABLE,
+        "| Scenario | Dapr | Trilby | Result |\n|---|---|---|---|",
+    );
+    let mut worse = 0;
     for &scenario in flags.scenarios() {
         let dapr = play(flags, scenario, ControlPlane::Dapr).await?;
         let trilby = play(flags, scenario, ControlPlane::Trilby).await?;
@@ -51,10 +57,18 @@ async fn compare_all(flags: &Flags) -> Result<bool> {
         allowance.is_timed &= !flags.quick;
         let is_worse = trilby.is_worse_than(&dapr, allowance);
         let result = if is_worse { "WORSE" } else { "ok" };
-        println!("| `{scenario}` | {dapr} | {trilby} | {result} |");
-        passed &= !is_worse;
+        summary::table(
+            TABLE,
+            format!("| `{scenario}` | {dapr} | {trilby} | {result} |"),
+        );
+        if is_worse {
+            summary::problem(format!("`{scenario}`: Dapr {dapr}; Trilby {trilby}"));
+            worse += 1;
+        }
     }
-    Ok(passed)
+    let total = flags.scenarios().len();
+    summary::outcome(format!("Worse than Dapr in {worse} of {total} scenarios."));
+    Ok(worse == 0)
 }
 
 async fn play(flags: &Flags, scenario: Scenario, control_plane: ControlPlane) -> Result<Outcome> {

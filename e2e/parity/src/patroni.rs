@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tokio::{task::spawn_blocking, time::sleep};
 use trilby_test_postgres::Patroni;
+use trilby_test_process::summary;
 use trilby_testbed::{JobStore, Node, eventually, port};
 
 use self::pauses::Pauses;
@@ -45,8 +46,11 @@ pub(crate) async fn test(paths: &Paths, environment: &Path) -> Result<bool> {
         ca_file: patroni.ca_file(),
     };
     let run = Run::start(paths, setup).await?;
-    println!("| Move | Work | Accepted | Executions | None accepted for | None executed for |");
-    println!("|---|---|--:|---|--:|--:|");
+    summary::table(
+        "moves",
+        "| Move | Work | Accepted | Executions | None accepted for | None executed for |\n\
+         |---|---|--:|---|--:|--:|",
+    );
     let mut passed = true;
     for step in [Move::Switchover, Move::Failover] {
         let mut pauses = Pauses::default();
@@ -131,7 +135,7 @@ impl Move {
         for kind in KINDS {
             let journal = self.journal(run, kind)?;
             let outcome = Outcome::of(&journal);
-            println!(
+            let row = format!(
                 "| {self:?} | {kind} | {} | {} ran{} | {:.1?} | {:.1?} |",
                 accepted(&journal).count(),
                 outcome.ran,
@@ -139,6 +143,8 @@ impl Move {
                 pauses.longest(kind, "accepted"),
                 pauses.longest(kind, "executed"),
             );
+            summary::table("moves", row);
+            summary::outcome(format!("{self:?}: {} {kind} lost.", outcome.lost));
             passed &= outcome.lost == 0 && outcome.corrupt == 0;
         }
         Ok(passed)

@@ -1,13 +1,16 @@
 // Uses the shop at a steady rate, and counts what it does. This program has no sidecar.
 //
-//   POST /start    Fills the catalog, and starts browsing and ordering.
-//   POST /stop     Starts no further requests.
-//   GET /counts    Returns the counts of the finished requests, and the number of pending ones.
-//   GET /missing   Returns the accepted orders that do not have the right receipt yet.
+//   POST /start           Fills the catalog, and starts browsing and ordering.
+//   POST /start-coupons   Also starts creating coupons, which expire through Dapr's Jobs API.
+//   POST /stop            Starts no further requests.
+//   GET /counts           Returns the counts of the finished requests, and the number of pending ones.
+//   GET /missing          Returns the accepted orders and coupons that lack the right receipt.
 const { createServer } = require("node:http");
 
 const VIEWS_PER_SECOND = 8;
 const ORDERS_PER_SECOND = 1;
+const COUPONS_PER_SECOND = 1;
+const MAX_COUPON_SECONDS = 120;
 const PRODUCTS = {
   hat: { cents: 4900, itemsPerPack: 1 },
   socks: { cents: 1200, itemsPerPack: 3 },
@@ -15,9 +18,9 @@ const PRODUCTS = {
 };
 const RESULTS = ["paid", "paid", "declined", "paid", "sold out", "paid", "declined", "paid"];
 
-const counts = { views: 0, brokenViews: 0, orders: 0, paid: 0, "sold out": 0, declined: 0, errors: [] };
+const counts = { views: 0, brokenViews: 0, orders: 0, paid: 0, "sold out": 0, declined: 0, coupons: 0, failures: [] };
 const awaitedReceipts = new Map();
-const started = { view: 0, order: 0 };
+const started = { view: 0, order: 0, coupon: 0 };
 let timers = [];
 let pending = 0;
 
@@ -58,10 +61,20 @@ async function order(number) {
   counts[result]++;
 }
 
+async function coupon(number) {
+  const id = `coupon-${number}`;
+  await send("PUT", `/coupons/${id}`, { seconds: number % MAX_COUPON_SECONDS }, 204);
+  awaitedReceipts.set(id, "expired");
+  counts.coupons++;
+}
+
 function repeat(action, perSecond) {
   return setInterval(async () => {
     pending++;
-    await action(++started[action.name]).catch((error) => counts.errors.push(`${error} ${error.cause ?? ""}`));
+    const now = Date.now();
+    await action(++started[action.name]).catch((error) => {
+      counts.failures.push({ started: now, description: `${action.name}: ${error} ${error.cause ?? ""}` });
+    });
     pending--;
   }, 1000 / perSecond);
 }
@@ -70,6 +83,9 @@ const routes = {
   async "/start"() {
     for (const [id, product] of Object.entries(PRODUCTS)) await send("PUT", `/products/${id}`, product, 204);
     timers = [repeat(view, VIEWS_PER_SECOND), repeat(order, ORDERS_PER_SECOND)];
+  },
+  "/start-coupons"() {
+    timers.push(repeat(coupon, COUPONS_PER_SECOND));
   },
   "/stop": () => timers.forEach(clearInterval),
   "/counts": () => ({ ...counts, pending, seconds: performance.now() / 1000 }),

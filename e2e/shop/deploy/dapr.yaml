@@ -35,7 +35,7 @@ spec:
   version: v2
   metadata:
   - name: connectionString
-    secretKeyRef: {name: postgres, key: url}
+    secretKeyRef: {name: products, key: url}
   - {name: tablePrefix, value: products_}
   - {name: metadataTableName, value: products_metadata}
 scopes: [catalog]

@@ -45,6 +45,14 @@ stringData:
   password: not-a-secret
   url: postgres://shop:not-a-secret@postgres/postgres
 ---
+# The product store has its own Secret, because daprd cannot reload an actor state store.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: products
+stringData:
+  url: postgres://shop:not-a-secret@postgres/postgres
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -10,6 +10,13 @@ const carts = new ActorProxyBuilder(Cart, dapr);
 const app = express();
 app.use(express.json({ type: ["application/json", "application/cloudevents+json"] }));
 
+// The SDK returns the error of a write instead of throwing it. A handler that ignored the error
+// would acknowledge a message that it has not stored.
+async function saveReceipt(receipt) {
+  const { error } = await dapr.state.save("receipts", [{ key: receipt.id, value: receipt }]);
+  if (error) throw error;
+}
+
 app.get("/healthz", (_request, response) => response.sendStatus(204));
 
 app.get("/products/:id", async (request, response) => {
@@ -35,9 +42,28 @@ app.post("/carts/:id/checkout", async (request, response) => {
 });
 
 app.post("/events/receipts", async (request, response) => {
-  const receipt = request.body.data;
-  await dapr.state.save("receipts", [{ key: receipt.id, value: receipt }]);
+  await saveReceipt(request.body.data);
   response.json({ status: "SUCCESS" });
+});
+
+// The SDK's client has no method for the Jobs API.
+app.put("/coupons/:id", async (request, response) => {
+  const scheduled = await fetch(`http://127.0.0.1:${process.env.DAPR_HTTP_PORT}/v1.0/jobs/${request.params.id}`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({
+      dueTime: `${request.body.seconds}s`,
+      data: { result: "expired" },
+      // With the default policy, the scheduler drops a job after three failed retries.
+      failurePolicy: { constant: { interval: "2s" } },
+    }),
+  });
+  response.status(scheduled.status).send(await scheduled.text());
+});
+
+app.post("/job/:id", async (request, response) => {
+  await saveReceipt({ id: request.params.id, result: "expired" });
+  response.sendStatus(200);
 });
 
 app.get("/receipts/:id", async (request, response) => {

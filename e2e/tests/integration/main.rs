@@ -6,4 +6,4 @@ mod chart;
 mod cluster;
 mod dev;
 mod process;
-mod programs;
+mod tools;

@@ -1,6 +1,6 @@
 //! Installs the control plane with Helm.
 
-use std::path::Path;
+use std::{env, path::Path};
 
 use anyhow::{Context, Result, ensure};
 use trilby_test_process::output;
@@ -39,6 +39,38 @@ pub struct Install<'a> {
     pub workspace: &'a Path,
     /// The images to install.
     pub images: &'a Images,
+}
+
+// === impl Images ===
+
+impl Images {
+    /// Registry prefix of images that are loaded into the nodes instead of pulled.
+    pub const LOCAL_REGISTRY: &str = "docker.io/local";
+    const TAG_VARIABLE: &str = "TRILBY_TAG";
+    const DAPRD_VARIABLE: &str = "TRILBY_DAPRD";
+
+    /// Returns the images that `cargo xtask` has loaded into the local cluster for this process.
+    ///
+    /// # Errors
+    /// Fails if the variables of [`Images::environment`] are not set.
+    pub fn from_environment() -> Result<Self> {
+        let variable = |name| {
+            env::var(name).with_context(|| format!("{name} is not set: run `cargo xtask test`"))
+        };
+        Ok(Self {
+            registry: Self::LOCAL_REGISTRY.to_owned(),
+            tag: variable(Self::TAG_VARIABLE)?,
+            daprd: variable(Self::DAPRD_VARIABLE)?,
+        })
+    }
+
+    /// Returns the environment variables that pass local images to a test.
+    pub fn environment(&self) -> [(&str, &str); 2] {
+        [
+            (Self::TAG_VARIABLE, &self.tag),
+            (Self::DAPRD_VARIABLE, &self.daprd),
+        ]
+    }
 }
 
 // === impl Install ===

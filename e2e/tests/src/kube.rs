@@ -224,6 +224,15 @@ impl Kube {
         table.unwrap_or_else(|error| format!("{error:#}"))
     }
 
+    /// Waits until all Deployments in the namespace are rolled out.
+    ///
+    /// # Errors
+    /// Fails after four minutes. The error includes the status of the pods.
+    pub fn wait_for_deployments(&self) -> Result<()> {
+        let status = self.run(&["rollout", "status", "deployments", "--timeout=4m"]);
+        status.with_context(|| self.pod_table()).map(drop)
+    }
+
     /// Runs kubectl with `text` as standard input. Returns kubectl's standard output, followed by
     /// its standard error.
     ///

@@ -15,7 +15,7 @@ pub mod load;
 pub mod modes;
 pub mod recovery;
 pub mod rollout;
-pub mod soak;
+pub mod shop;
 pub mod steps;
 mod tutorial;
 

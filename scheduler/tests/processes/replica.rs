@@ -51,7 +51,7 @@ impl Replica {
         let folder = tempfile::tempdir().unwrap();
         let [port, healthz, metrics, backlog, client] = free_ports().unwrap();
         // The scheduler looks for the etcd binary in its own directory.
-        let mut programs = vec![env!("CARGO_BIN_EXE_scheduler").into()];
+        let mut programs = vec![trilby_test_process::program("scheduler")];
         if !given.iter().any(|flag| flag.starts_with("--postgres")) {
             programs.push(etcd());
         }

@@ -9,9 +9,10 @@ mod suite;
 use std::{path::Path, sync::Mutex, thread};
 
 use anyhow::{Result, ensure};
+use trilby_test_process::summary;
 use trilby_test_tools::{Group, Progress, Tools};
 
-use crate::cluster::while_running;
+use crate::{build::Profile, cluster::while_running};
 use environment::Environment;
 use suite::{Outcome, Suite};
 
@@ -21,15 +22,17 @@ const CONCURRENT_SUITES: usize = 2;
 /// Runs the suites whose name contains `filter`, and then stops the cluster.
 pub(super) fn all(workspace: &Path, filter: &str) -> Result<()> {
     let groups = [Group::LongE2eSuites, Group::ShortE2eSuites];
-    while_running(workspace, false, || run(workspace, &groups, filter))
+    while_running(workspace, false, || {
+        run(workspace, Profile::Release, &groups, filter)
+    })
 }
 
 /// Runs the short suites, and leaves the cluster running.
-pub(crate) fn short(workspace: &Path) -> Result<()> {
-    run(workspace, &[Group::ShortE2eSuites], "")
+pub(crate) fn short(workspace: &Path, profile: Profile) -> Result<()> {
+    run(workspace, profile, &[Group::ShortE2eSuites], "")
 }
 
-fn run(workspace: &Path, groups: &[Group], filter: &str) -> Result<()> {
+fn run(workspace: &Path, profile: Profile, groups: &[Group], filter: &str) -> Result<()> {
     let programs = |folder: &'static str| {
         let all = groups.iter().flat_map(|group| group.programs());
         all.filter_map(move |path| Some((path.strip_prefix(folder)?, path)))
@@ -39,7 +42,7 @@ fn run(workspace: &Path, groups: &[Group], filter: &str) -> Result<()> {
     ensure!(!selected.is_empty(), "no suite has {filter} in its name");
     let tools = Tools::ensure(workspace, groups, Progress)?;
     let apps = programs("dapr-e2e/apps/").map(|(name, path)| (name, tools.path(path)));
-    let environment = Environment::start(workspace, apps)?;
+    let environment = Environment::start(workspace, profile, apps)?;
     let suites = selected.into_iter().map(|(name, path)| Suite {
         name,
         program: tools.path(path),
@@ -78,7 +81,9 @@ fn report(outcomes: &[Outcome]) -> Result<()> {
     let cases: usize = outcomes.iter().map(|outcome| outcome.cases).sum();
     let total = outcomes.len();
     let passed = outcomes.len() - failed.len();
-    println!("{passed} of {total} suites passed, with {cases} passing test cases");
+    summary::outcome(format!(
+        "{passed} of {total} suites passed, with {cases} test cases."
+    ));
     ensure!(
         failed.is_empty(),
         "these suites failed: {}; their logs are in .cache/conformance/e2e",

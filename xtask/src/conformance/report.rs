@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, fmt};
 
+use trilby_test_process::summary;
+
 /// State of a test case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
@@ -41,10 +43,10 @@ impl Verdict {
 
     fn label(self) -> &'static str {
         match self {
-            Self::Passed => "passed",
-            Self::Flaky => "flaky",
-            Self::Skipped => "skipped",
-            Self::Started | Self::Failed => "failed",
+            Self::Passed => "Passed",
+            Self::Flaky => "Flaky",
+            Self::Skipped => "Skipped",
+            Self::Started | Self::Failed => "Failed",
         }
     }
 
@@ -111,6 +113,29 @@ impl Report {
         unexpected.map(|(name, _)| name.as_str()).collect()
     }
 
+    /// Prints the counts, and the cases that did not pass at the first attempt.
+    pub(crate) fn publish(&self) {
+        summary::table("groups", self);
+        let passed = self.with_verdict(Verdict::Passed).count();
+        summary::outcome(format!("{passed} of {} cases passed.", self.cases.len()));
+        for (name, verdict, line) in self.exceptions() {
+            if verdict == Verdict::Flaky {
+                summary::flaky(line);
+            } else if verdict.is_acceptable(name) {
+                summary::outcome(format!("{line}, as expected."));
+            } else {
+                summary::problem(line);
+            }
+        }
+    }
+
+    /// Returns the name, the verdict and a description of each case that did not pass at once.
+    fn exceptions(&self) -> impl Iterator<Item = (&str, Verdict, String)> {
+        let cases = self.cases.iter();
+        let cases = cases.filter(|(_, verdict)| **verdict != Verdict::Passed);
+        cases.map(|(name, &verdict)| (&**name, verdict, format!("{}: `{name}`", verdict.label())))
+    }
+
     fn with_verdict(&self, verdict: Verdict) -> impl Iterator<Item = &String> {
         let cases = self.cases.iter();
         cases.filter_map(move |(name, found)| (*found == verdict).then_some(name))
@@ -136,19 +161,15 @@ fn case(test: &str) -> Option<&str> {
     (!step).then_some(name)
 }
 
+/// Formats the counts of each group as a Markdown table.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let labels = Verdict::COLUMNS.map(Verdict::label);
-        let header = labels.map(|label| format!("{label:>8}"));
-        writeln!(f, "{:<12}{}", "group", header.concat())?;
+        writeln!(f, "| Group | {} |", labels.join(" | "))?;
+        writeln!(f, "|---|{}", "--:|".repeat(labels.len()))?;
         for (group, counts) in self.groups() {
-            let row = labels.map(|label| format!("{:>8}", counts.get(label).unwrap_or(&0)));
-            writeln!(f, "{group:<12}{}", row.concat())?;
-        }
-        for (name, verdict) in &self.cases {
-            if *verdict != Verdict::Passed {
-                writeln!(f, "{}: {name}", verdict.label())?;
-            }
+            let row = labels.map(|label| counts.get(label).unwrap_or(&0).to_string());
+            writeln!(f, "| `{group}` | {} |", row.join(" | "))?;
         }
         Ok(())
     }
@@ -180,6 +201,10 @@ panic: runtime error";
         report
     }
 
+    fn listed(report: &Report) -> Vec<String> {
+        report.exceptions().map(|(.., line)| line).collect()
+    }
+
     #[test]
     fn counts_cases_by_group_and_tracks_unfinished_ones() {
         let mut report = Report::default();
@@ -188,16 +213,12 @@ panic: runtime error";
             .filter_map(|line| report.read(line))
             .collect();
         assert_eq!(finished, ["PASS ports/sentry", "FAIL ports/operator"]);
-        let counts = BTreeMap::from([("passed", 1), ("failed", 1)]);
+        let counts = BTreeMap::from([("Passed", 1), ("Failed", 1)]);
         assert_eq!(report.groups()["ports"], counts);
         assert_eq!(report.unfinished(), ["placement/quorum/notls"]);
         let unexpected = ["placement/quorum/notls", "ports/operator"];
         assert_eq!(report.unexpected(), unexpected);
-        assert!(
-            report
-                .to_string()
-                .contains("failed: placement/quorum/notls")
-        );
+        assert_eq!(listed(&report)[0], "Failed: `placement/quorum/notls`");
     }
 
     #[test]
@@ -205,8 +226,10 @@ panic: runtime error";
         let report = report_of(&["SKIP daprd/workflow/disk/diskfull", "SKIP ports/sentry"]);
         assert_eq!(report.unexpected(), ["ports/sentry"]);
         assert!(report.retries().is_empty());
-        let printed = report.to_string();
-        assert!(printed.contains("skipped: daprd/workflow/disk/diskfull"));
+        assert_eq!(
+            listed(&report)[0],
+            "Skipped: `daprd/workflow/disk/diskfull`"
+        );
     }
 
     #[test]
@@ -215,7 +238,7 @@ panic: runtime error";
         assert_eq!(report_of(&first).retries(), ["a/b", "a/c"]);
         let report = report_of(&["FAIL a/b", "FAIL a/c", "PASS a/b", "FAIL a/c"]);
         assert_eq!(report.unexpected(), ["a/c"]);
-        assert!(report.to_string().contains("flaky: a/b\nfailed: a/c"));
+        assert_eq!(listed(&report), ["Flaky: `a/b`", "Failed: `a/c`"]);
     }
 
     #[test]

@@ -4,13 +4,11 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use trilby_test_postgres as postgres;
-use trilby_test_tools::{Progress, python};
+use trilby_test_process::summary;
+use trilby_test_tools::python;
 
 use crate::{
-    build::Profile,
-    helpers::{self, run_command},
-    parity,
-    test::checks::prepare_process_tests,
+    build::Profile, helpers::run_command, nextest, parity, test::checks::prepare_process_tests,
 };
 
 /// The oldest and the newest supported major version, in the releases that conda-forge has.
@@ -25,23 +23,23 @@ pub(super) fn test_patroni(workspace: &Path) -> Result<()> {
     let python = python::ensure(workspace, "patroni", "e2e/parity/patroni/requirements.txt")?;
     let environment = python.ancestors().nth(2);
     let environment = environment.context("failed to find the virtual environment of Patroni")?;
-    let mut test = parity::command(workspace, Profile::Dev, &[])?;
+    let mut test = parity::command(workspace, Profile::Release, &[])?;
     test.arg("--patroni").arg(environment);
     run_command(&mut test, "the logs are in target/parity/patroni")
 }
 
 /// Runs the scheduler's tests with each of [`VERSIONS`].
 pub(super) fn test_versions(workspace: &Path) -> Result<()> {
-    prepare_process_tests(workspace)?;
+    prepare_process_tests(workspace, Profile::Release)?;
     let mut result = Ok(());
     for version in VERSIONS {
         // Otherwise, the download would count toward the timeouts of the first tests.
         postgres::ensure_version(version)?;
-        Progress.note(&format!("testing with PostgreSQL {version}"));
-        let mut nextest = helpers::nextest(workspace, "default")?;
+        summary::outcome(format!("PostgreSQL {version}:"));
+        let mut nextest = nextest::command(workspace, "default", Profile::Release)?;
         nextest.args(["--no-tests=fail", "--filterset", FILTER]);
         nextest.env(postgres::VERSION_VARIABLE, version);
-        let tested = run_command(&mut nextest, "see the failed tests above");
+        let tested = nextest::run(workspace, &mut nextest, "see the failed tests above");
         result = result.and(tested.with_context(|| format!("failed with PostgreSQL {version}")));
     }
     result

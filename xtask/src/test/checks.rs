@@ -12,43 +12,47 @@ use crate::{
     build::{self, Profile},
     conformance, docs, graph,
     helpers::{self, concurrently, run_command},
-    local, parity, quick,
+    local, nextest, parity, quick,
 };
 
 /// One row of the summary.
 #[derive(Clone, Copy)]
 pub(super) struct Check {
     pub(super) name: &'static str,
-    /// Runs the check in a workspace.
-    pub(super) run: fn(&Path) -> Result<()>,
+    /// Runs the check in a workspace. The tests start the binaries of the profile.
+    pub(super) run: fn(&Path, Profile) -> Result<()>,
 }
 
-pub(super) const FORMAT: Check = check("format", format);
-pub(super) const GRAPH: Check = check("dependency graph", graph::check);
-pub(super) const DOCS: Check = check("docs: spelling, Markdown and links", docs::check);
-pub(super) const WORKFLOWS: Check = check("workflows", workflows);
-pub(super) const LICENSES: Check = check("licenses, bans and sources", deny);
-pub(super) const LINTS: Check = check("lints", lints);
-pub(super) const CHANGED_CRATES: Check = check("tests of changed crates", changed);
+pub(super) const FORMAT: Check = check("format", |workspace, _| format(workspace));
+pub(super) const GRAPH: Check = check("dependency graph", |workspace, _| graph::check(workspace));
+pub(super) const DOCS: Check = check("docs: spelling, Markdown and links", |workspace, _| {
+    docs::check(workspace)
+});
+pub(super) const WORKFLOWS: Check = check("workflows", |workspace, _| workflows(workspace));
+pub(super) const LICENSES: Check =
+    check("licenses, bans and sources", |workspace, _| deny(workspace));
+pub(super) const LINTS: Check = check("lints", |workspace, _| lints(workspace));
+pub(super) const CHANGED_CRATES: Check =
+    check("tests of changed crates", |workspace, _| changed(workspace));
 pub(super) const BUILD: Check = check("build programs and tests", build_all);
 pub(super) const UNIT: Check = check("unit, property and process tests", tests);
 pub(super) const API_SERVER: Check = check("chart, API server and browser tests", api_server_tests);
 pub(super) const PARITY: Check = check("parity with Dapr", parity::quick);
-pub(super) const CLUSTER: Check = check("cluster tests", |workspace| {
-    cluster_tests(workspace, "cluster", 1)
+pub(super) const CLUSTER: Check = check("cluster tests", |workspace, profile| {
+    cluster_tests(workspace, "cluster", profile, 1)
 });
-pub(super) const BUILD_DAPR_SUITES: Check = check("build Dapr's short suites", |workspace| {
+pub(super) const BUILD_DAPR_SUITES: Check = check("build Dapr's short suites", |workspace, _| {
     Tools::ensure(workspace, &[Group::ShortE2eSuites], Progress).map(drop)
 });
 pub(super) const DAPR_SUITES: Check = check(
     "Dapr's short suites on the cluster",
     conformance::e2e::short,
 );
-pub(super) const LONG: Check = check("long cluster tests", |workspace| {
-    cluster_tests(workspace, "long", 1)
+pub(super) const LONG: Check = check("long cluster tests", |workspace, profile| {
+    cluster_tests(workspace, "long", profile, 1)
 });
-pub(super) const TWO_NODES: Check = check("two-node cluster tests", |workspace| {
-    cluster_tests(workspace, "two-nodes", 2)
+pub(super) const TWO_NODES: Check = check("two-node cluster tests", |workspace, profile| {
+    cluster_tests(workspace, "two-nodes", profile, 2)
 });
 
 /// External binaries for the process tests. These tests run the binaries alongside Trilby's
@@ -63,7 +67,7 @@ const PACKAGE_TOOLS: [Requirement; 2] = [
     ("/usr/bin/systemd-analyze", "systemd"),
 ];
 
-const fn check(name: &'static str, run: fn(&Path) -> Result<()>) -> Check {
+const fn check(name: &'static str, run: fn(&Path, Profile) -> Result<()>) -> Check {
     Check { name, run }
 }
 
@@ -116,28 +120,28 @@ fn changed(workspace: &Path) -> Result<()> {
 
 /// Builds everything before any test runs, so that no test waits for a compiler. The
 /// Go and Rust builds run concurrently.
-fn build_all(workspace: &Path) -> Result<()> {
+fn build_all(workspace: &Path, profile: Profile) -> Result<()> {
     let others = || {
         process_tools(workspace)?;
         api_server_tools(workspace)
     };
     concurrently(others, || {
-        build::services(workspace, Profile::Dev, Progress)?;
-        let mut nextest = helpers::nextest(workspace, "default")?;
+        build::services(workspace, profile, Progress)?;
+        let mut nextest = nextest::command(workspace, "default", profile)?;
         run_command(nextest.arg("--no-run"), "fix the compiler errors above")
     })
 }
 
 /// Runs the unit, property and process tests. The binaries are built first, because building them
 /// inside a process test would make that test time out.
-fn tests(workspace: &Path) -> Result<()> {
-    prepare_process_tests(workspace)?;
-    nextest(workspace, "default")
+fn tests(workspace: &Path, profile: Profile) -> Result<()> {
+    prepare_process_tests(workspace, profile)?;
+    run_tier(workspace, "default", profile)
 }
 
 /// Builds and installs the programs that the process tests start.
-pub(crate) fn prepare_process_tests(workspace: &Path) -> Result<()> {
-    build::services(workspace, Profile::Dev, Progress)?;
+pub(crate) fn prepare_process_tests(workspace: &Path, profile: Profile) -> Result<()> {
+    build::services(workspace, profile, Progress)?;
     process_tools(workspace)
 }
 
@@ -153,23 +157,23 @@ fn api_server_tools(workspace: &Path) -> Result<()> {
     browser::ensure(workspace, Progress)
 }
 
-fn api_server_tests(workspace: &Path) -> Result<()> {
+fn api_server_tests(workspace: &Path, profile: Profile) -> Result<()> {
     api_server_tools(workspace)?;
-    nextest(workspace, "api-server")
+    build::services(workspace, profile, Progress)?;
+    run_tier(workspace, "api-server", profile)
 }
 
-fn cluster_tests(workspace: &Path, profile: &str, nodes: u8) -> Result<()> {
+fn cluster_tests(workspace: &Path, tier: &str, profile: Profile, nodes: u8) -> Result<()> {
     debian::ensure(&PACKAGE_TOOLS, Progress)?;
     process_tools(workspace)?;
-    run_command(
-        &mut local::nextest(workspace, profile, nodes)?,
+    nextest::run(
+        workspace,
+        &mut local::nextest(workspace, tier, profile, nodes)?,
         "run `cargo xtask test --keep-cluster` to keep the cluster for debugging",
     )
 }
 
-fn nextest(workspace: &Path, profile: &str) -> Result<()> {
-    run_command(
-        &mut helpers::nextest(workspace, profile)?,
-        "see the failed tests above",
-    )
+fn run_tier(workspace: &Path, tier: &str, profile: Profile) -> Result<()> {
+    let mut command = nextest::command(workspace, tier, profile)?;
+    nextest::run(workspace, &mut command, "see the failed tests above")
 }

@@ -12,7 +12,7 @@ pub(super) fn timed(name: &'static str, check: impl FnOnce() -> Result<()>) -> O
     let start = Instant::now();
     let result = check();
     if let Err(error) = &result {
-        eprintln!("{name}: {error:#}");
+        eprintln!("Error: {name}: {error:#}");
     }
     (name, start.elapsed(), result)
 }

@@ -110,7 +110,7 @@ impl Stage {
 
     /// Runs `trilby check` with full read access and returns the JSON report.
     pub(crate) fn check(&self, args: &[&str]) -> Value {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_trilby"));
+        let mut program = Command::new(trilby_test_process::program("trilby"));
         program.args(["check", "-ojson", "--kubeconfig"]);
         program.arg(self.server.kubeconfig()).args(args);
         let output = program.output().unwrap();

@@ -25,10 +25,9 @@ use trilby_scheduler_core::{
     record::{self, Counter, JobTargetMetadata, Target, TargetJob},
     restore::plan::progress,
 };
-use trilby_test_process::{CommandLine, Process, free_ports, output, until};
+use trilby_test_process::{CommandLine, Process, free_ports, output, program, until};
 use trilby_test_tools::{Group, Progress, Tools};
 
-pub(super) const TRILBY: &str = env!("CARGO_BIN_EXE_trilby");
 pub(super) const DEADLINE: Duration = Duration::from_mins(2);
 pub(super) const HOUR: SignedDuration = SignedDuration::from_hours(1);
 pub(super) const IN_PROCESS: &str = "--etcd-in-process";
@@ -60,7 +59,7 @@ impl Scheduler {
         let mut command = Command::new(if uses_etcd {
             self.install_with_etcd()
         } else {
-            TRILBY.into()
+            program("trilby")
         });
         let mut line = CommandLine::default()
             .listen("127.0.0.1", port)
@@ -91,7 +90,12 @@ impl Scheduler {
     fn install_with_etcd(&self) -> PathBuf {
         let etcd = tool(Group::Etcd, "scheduler/etcd");
         let mut copy = Command::new("cp");
-        output(copy.arg(TRILBY).arg(etcd).arg(self.folder.path())).unwrap();
+        output(
+            copy.arg(program("trilby"))
+                .arg(etcd)
+                .arg(self.folder.path()),
+        )
+        .unwrap();
         self.path("trilby")
     }
 
@@ -111,7 +115,7 @@ impl Scheduler {
     }
 
     pub(super) fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(TRILBY);
+        let mut command = Command::new(program("trilby"));
         command.args(["scheduler", "--data-dir=.", "--output=json"]);
         command.args(line.split(' ')).current_dir(&self.folder);
         command

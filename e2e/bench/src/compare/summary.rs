@@ -44,6 +44,14 @@ impl<'a> Summary<'a> {
         unexpected.chain(self.missed()).collect()
     }
 
+    /// Returns the main counts as a sentence.
+    pub(super) fn outcome(&self) -> String {
+        let total = self.findings.len();
+        let equal = self.count(|finding| finding.differences.is_empty());
+        let problems = self.problems().len();
+        format!("{equal} of {total} pods are equal. {problems} differences are unintended.")
+    }
+
     /// Returns a message for each case in which an intended difference did not occur.
     fn missed(&self) -> impl Iterator<Item = String> {
         self.intended.iter().flat_map(|intended| {

@@ -119,9 +119,17 @@ impl fmt::Display for Measurement {
 // === impl Table ===
 
 impl Table {
-    pub(super) fn has_passed(&self) -> bool {
-        let mut verdicts = self.trilby.iter().map(|trilby| self.verdict(trilby));
-        verdicts.all(|verdict| verdict == Verdict::Ok)
+    /// Describes each of Trilby's measurements that misses its goal or is worse than Dapr's.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let failed = self.trilby.iter();
+        let failed = failed.filter(|trilby| self.verdict(trilby) != Verdict::Ok);
+        let describe = |trilby: &Measurement| {
+            let measure = &trilby.figure.measure;
+            let dapr = find(&self.dapr, trilby).map_or("n/a".into(), ToString::to_string);
+            let goal = trilby.goal.at(self.size);
+            format!("{measure}: Trilby {trilby}, Dapr {dapr}, goal {goal}")
+        };
+        failed.map(describe).collect()
     }
 
     fn verdict(&self, trilby: &Measurement) -> Verdict {
@@ -216,6 +224,6 @@ mod tests {
         let rows =
             format!("| Writes | n/a | 0 | ≤ 0 | ok |\n| Restart | 8 | {value} | {result} |\n");
         assert!(table.to_string().ends_with(&rows), "{table}");
-        assert_eq!(table.has_passed(), result.ends_with("ok"));
+        assert_eq!(table.problems().is_empty(), result.ends_with("ok"));
     }
 }

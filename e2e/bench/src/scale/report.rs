@@ -2,10 +2,24 @@
 
 use std::{fmt::Display, time::Duration};
 
+use trilby_test_process::summary;
+
 use super::figures::Figures;
 
+const TABLE: &str = "figures";
+
+/// Starts the Markdown table that has all figures of a run.
+pub(super) fn header() {
+    summary::table(TABLE, "| Measure | Result |\n|---|---|");
+}
+
+/// Starts a group of figures.
+pub(super) fn heading(title: impl Display) {
+    summary::table(TABLE, format!("| **{title}** | |"));
+}
+
 pub(super) fn figure(name: &str, value: impl Display) {
-    println!("  {name:56} {value}");
+    summary::table(TABLE, format!("| {name} | {value} |"));
 }
 
 /// Prints a duration. `None` means that the event did not happen.

@@ -46,7 +46,7 @@ pub(super) async fn restore(cluster: &Cluster<'_>, file: &Path) -> Result<()> {
 
 /// Takes a backup, and verifies it.
 pub(super) async fn backup(cluster: &Cluster<'_>) -> Result<()> {
-    println!("Backup");
+    report::heading("Backup");
     rest(cluster).await;
     let file = cluster
         .testbed
@@ -68,14 +68,11 @@ pub(super) async fn backup(cluster: &Cluster<'_>) -> Result<()> {
 /// Restarts every replica as a StatefulSet does. If that times out, reports what was observed.
 pub(super) async fn restart(cluster: &Cluster<'_>) -> Result<()> {
     let replicas = cluster.testbed.schedulers().len();
-    println!(
-        "{}",
-        if replicas == 1 {
-            "Restart"
-        } else {
-            "Rolling update"
-        }
-    );
+    report::heading(if replicas == 1 {
+        "Restart"
+    } else {
+        "Rolling update"
+    });
     let start = cluster.history.now();
     let restarted = restart_replicas(cluster).await;
     let figures = cluster.figures(start);
@@ -86,7 +83,7 @@ pub(super) async fn restart(cluster: &Cluster<'_>) -> Result<()> {
 
 /// Destroys the etcd leader and another replica, and recovers from the third.
 pub(super) async fn recover(cluster: &Cluster<'_>) -> Result<()> {
-    println!("Recovery");
+    report::heading("Recovery");
     let survivor = follower().await?;
     let disaster = cluster.history.now();
     let oldest = Timestamp::now() - Duration::from_mins(1);

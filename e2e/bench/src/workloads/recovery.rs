@@ -12,7 +12,7 @@ use prost::Message;
 use tempfile::TempDir;
 use tokio::time::Instant;
 use trilby_test_postgres::{Options, Postgres};
-use trilby_test_process::Wait;
+use trilby_test_process::{Wait, summary};
 use trilby_test_tools::Progress;
 
 use crate::{
@@ -50,13 +50,16 @@ pub(crate) async fn run(flags: &Flags) -> Result<()> {
     let count = if flags.quick { 1 } else { 10 };
     let source = Postgres::start_archived(workspace, database_options())?;
     let points = run_load(workspace, &source, count).await?;
-    println!("| Restored to | Jobs | Unfinished workflows | Completed | Time |");
-    println!("|---|--:|--:|--:|--:|");
+    summary::table(
+        "restores",
+        "| Restored to | Jobs | Unfinished workflows | Completed | Time |\n|---|--:|--:|--:|--:|",
+    );
     let mut stalled = 0;
     for point in points.lines() {
         let restored = source.restore_to(point, database_options())?;
         stalled += resume(workspace, &restored, point).await?;
     }
+    summary::outcome(format!("{stalled} workflows stalled in {count} restores."));
     ensure!(stalled == 0, "{stalled} workflows did not complete");
     Ok(())
 }
@@ -97,7 +100,8 @@ async fn resume(workspace: &Path, database: &Postgres, point: &str) -> Result<us
     }
     let completed = total - remaining.len();
     let seconds = start.elapsed().as_secs();
-    println!("| {point} | {jobs} | {total} | {completed} | {seconds} s |");
+    let row = format!("| {point} | {jobs} | {total} | {completed} | {seconds} s |");
+    summary::table("restores", row);
     for id in &remaining {
         eprintln!("workflow {id} stalled, with {}", describe(database, id)?);
     }

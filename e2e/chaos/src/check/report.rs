@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
+use trilby_test_process::summary;
+
 /// Maximum number of violations to print for each combination of rule and fault.
 const MAX_EXAMPLES: usize = 3;
 
@@ -88,7 +90,16 @@ impl Report {
         });
     }
 
-    fn write_violations(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Prints the figures and the violations.
+    pub(crate) fn publish(&self) {
+        summary::table("counts", self);
+        let counts = &self.counts;
+        summary::outcome(format!(
+            "{} acknowledged jobs, {} repeated deliveries and {} violations.",
+            counts.acknowledged,
+            counts.repeats,
+            self.violations.len()
+        ));
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for violation in &self.violations {
             let fault = violation.fault.as_deref().unwrap_or("no fault");
@@ -96,40 +107,42 @@ impl Report {
             group.push(violation);
         }
         for ((rule, fault), violations) in groups {
-            writeln!(f, "  {} violations of {rule:?} ({fault})", violations.len())?;
+            let count = violations.len();
+            summary::problem(format!("{count} violations of {rule:?} ({fault})"));
             for Violation { time, detail, .. } in violations.into_iter().take(MAX_EXAMPLES) {
-                writeln!(f, "    {:.1} s: {detail}", time.as_secs_f64())?;
+                println!("  {:.1} s: {detail}", time.as_secs_f64());
             }
         }
-        Ok(())
     }
 }
 
+/// Formats the figures as a Markdown table.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let counts = &self.counts;
+        writeln!(f, "| Measure | Result |\n|---|--:|")?;
         for (label, count) in [
-            ("faults", counts.faults),
-            ("process exits", counts.exits),
-            ("jobs requested", counts.requested),
-            ("jobs acknowledged", counts.acknowledged),
-            ("deliveries", counts.deliveries),
-            ("repeated deliveries", counts.repeats),
-            ("counter writes", counts.counter_writes),
-            ("actor calls", counts.calls),
-            ("failed actor calls", counts.failed_calls),
-            ("actor activations", counts.activations),
+            ("Faults", counts.faults),
+            ("Process exits", counts.exits),
+            ("Jobs and reminders requested", counts.requested),
+            ("Jobs and reminders acknowledged", counts.acknowledged),
+            ("Deliveries", counts.deliveries),
+            ("Repeated deliveries", counts.repeats),
+            ("Counter writes", counts.counter_writes),
+            ("Actor calls", counts.calls),
+            ("Failed actor calls", counts.failed_calls),
+            ("Actor activations", counts.activations),
         ] {
-            writeln!(f, "{label:<32}{count:>8}")?;
+            writeln!(f, "| {label} | {count} |")?;
         }
         for (label, lateness) in [
-            ("worst lateness, repeating jobs", self.repeating_lateness),
-            ("worst lateness, one-shot jobs", self.one_shot_lateness),
-            ("worst lateness, harmless faults", self.harmless_delay),
+            ("of repeating jobs", self.repeating_lateness),
+            ("of one-shot jobs", self.one_shot_lateness),
+            ("during faults that are not outages", self.harmless_delay),
         ] {
-            writeln!(f, "{label:<32}{:>8.2} s", lateness.as_secs_f64())?;
+            let seconds = lateness.as_secs_f64();
+            writeln!(f, "| Worst lateness {label} | {seconds:.2} s |")?;
         }
-        writeln!(f, "{:<32}{:>8}", "violations", self.violations.len())?;
-        self.write_violations(f)
+        writeln!(f, "| Violations | {} |", self.violations.len())
     }
 }

@@ -1,7 +1,7 @@
 //! Tracks the growth of each scheduler replica's memory and disk usage, and checks that it levels off.
 //! A replica's usage includes its etcd.
 
-use std::{fmt, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
+use std::{fmt, time::Duration};
 
 use anyhow::Result;
 use tokio::time::{Instant, interval};
@@ -109,11 +109,13 @@ impl Growth {
     }
 }
 
+/// Formats the peaks as a Markdown table.
 impl fmt::Display for Growth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "| Replica | Peak growth |\n|---|---|")?;
         for replica in &self.0 {
             let node = replica.node;
-            writeln!(f, "{node} peak growth: {}", peak(&replica.growth))?;
+            writeln!(f, "| {node} | {} |", peak(&replica.growth))?;
         }
         Ok(())
     }
@@ -129,7 +131,7 @@ impl Usage {
             resident: memory.resident >> 10,
             anonymous: memory.anonymous >> 10,
             etcd: etcd.resident >> 10,
-            disk: allocated_bytes(&testbed.volume(node)) >> 20,
+            disk: usage::disk(&testbed.volume(node)) >> 20,
         })
     }
 
@@ -178,16 +180,6 @@ fn print_progress(largest: Usage, history: &History) {
     let lateness = history.read(check).repeating_lateness;
     let seconds = history.now().as_secs_f64();
     println!("{seconds:7.1} s  {largest}, worst lateness so far {lateness:.2?}");
-}
-
-/// Returns the disk space allocated under `path`, in bytes. Skips files that etcd removes while the
-/// directory is being scanned.
-fn allocated_bytes(path: &Path) -> u64 {
-    let own = fs::metadata(path).map_or(0, |metadata| metadata.blocks() * 512);
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    own + entries
-        .map(|entry| allocated_bytes(&entry.path()))
-        .sum::<u64>()
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ use std::{collections::BTreeSet, process::Command, time::Duration};
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, Install};
-use trilby_test_process::{output, until};
+use trilby_test_process::{output, program, until};
 
-use crate::cluster::stage::{local_cluster, with_apps, workspace};
+use crate::cluster::stage::{local_cluster, with_apps};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -54,7 +54,7 @@ fn install_console(install: &Install<'_>) {
 /// Runs `trilby check` on the namespace and returns the findings with a severity above "advice".
 /// Asserts that the command was able to read all the data that it needs.
 pub(crate) fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
-    let mut check = Command::new(workspace().join("target/debug/trilby"));
+    let mut check = Command::new(program("trilby"));
     check.args(["check", "-ojson", "--namespace", apps.kube.namespace()]);
     check.env("KUBECONFIG", local_cluster().kubeconfig());
     let report: Value = serde_json::from_slice(&check.output().unwrap().stdout).unwrap();

@@ -18,7 +18,7 @@ use serde_json::Value;
 use trilby_cluster::images;
 use trilby_e2e::{Apps, Kube};
 use trilby_test_process::output;
-use trilby_test_tools::{Group, Progress, Tools, debian, module_source};
+use trilby_test_tools::{Group, Progress, Tools, module_source};
 
 use crate::cluster::{
     load::while_calling,
@@ -34,17 +34,6 @@ fn tools(groups: &[Group]) -> Tools {
 
 fn source(pinned_by: &str, module: &str) -> PathBuf {
     module_source(&workspace(), pinned_by, module).unwrap()
-}
-
-/// Installs the tools that build apps with the Python, JavaScript and Java SDKs.
-fn install_sdk_toolchains() {
-    let packages = [
-        ("/usr/bin/npm", "npm"),
-        ("/usr/bin/mvn", "maven"),
-        ("/usr/bin/javac", "default-jdk-headless"),
-        ("/usr/share/doc/python3-venv", "python3-venv"),
-    ];
-    debian::ensure(&packages, Progress).unwrap();
 }
 
 /// Loads an image of `program` into the cluster, and returns the image's name.
@@ -83,11 +72,6 @@ fn read_manifests(paths: &[PathBuf]) -> String {
         .map(|file| std::fs::read_to_string(file).unwrap())
         .collect();
     documents.join("\n---\n")
-}
-
-fn wait_for_deployments(kube: &Kube) {
-    let status = kube.run(&["rollout", "status", "deployments", "--timeout=4m"]);
-    status.unwrap_or_else(|error| panic!("{error:#}\n{}", kube.pod_table()));
 }
 
 /// Returns the number of the app's pods that are not terminating.

@@ -12,10 +12,11 @@ use std::{collections::BTreeMap, path::PathBuf, sync::LazyLock};
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, hosted::Cli};
+use trilby_test_process::programs_folder;
 
-use crate::cluster::stage::{without_apps, workspace};
+use crate::cluster::stage::without_apps;
 
-pub(crate) static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| workspace().join("target/debug"));
+pub(crate) static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(programs_folder);
 
 pub(crate) fn cli<'a>(apps: &Apps<'a>) -> Cli<'a> {
     Cli {

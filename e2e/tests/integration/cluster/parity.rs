@@ -9,6 +9,7 @@ mod shutdown;
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, modes::rolled_out};
+use trilby_test_process::summary;
 
 use crate::cluster::{
     live_switch::releases::{Implementation, Releases},
@@ -63,17 +64,25 @@ fn pods_do_no_worse_than_with_dapr() {
         let releases = Releases::prepare(install, false).with_default_values();
         let dapr = run_scenarios(&releases, Implementation::Dapr, apps);
         let trilby = run_scenarios(&releases, Implementation::Trilby, apps);
-        println!("| Scenario | Measure | Dapr | Trilby | Result |\n|---|---|--:|--:|---|");
+        summary::table(
+            "scenarios",
+            "| Scenario | Measure | Dapr | Trilby | Result |\n|---|---|--:|--:|---|",
+        );
         let mut worse = 0;
         for ((scenario, dapr), (_, trilby)) in dapr.iter().zip(&trilby) {
             let is_worse = trilby.value.is_worse_than(dapr.value);
             let result = if is_worse { "WORSE" } else { "ok" };
-            println!(
+            let row = format!(
                 "| {scenario} | {} | {} | {} | {result} |",
                 dapr.name, dapr.value, trilby.value
             );
+            summary::table("scenarios", row);
             worse += usize::from(is_worse);
         }
+        summary::outcome(format!(
+            "Worse than Dapr in {worse} of {} scenarios.",
+            dapr.len()
+        ));
         assert_eq!(worse, 0, "Trilby does worse than Dapr; see the table");
         for (scenario, dapr) in &dapr {
             assert!(

@@ -10,7 +10,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use trilby_cluster::images;
 use trilby_e2e::{Apps, Kube, rollout};
-use trilby_test_process::output;
+use trilby_test_process::{output, program};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::cluster::stage::{local_cluster, with_own_control_plane, workspace};
@@ -77,7 +77,7 @@ fn wait_for_phase(apps: &Apps<'_>, phase: &str) -> Value {
 
 /// Runs `trilby rollout`, and returns its output.
 fn cli(apps: &Apps<'_>, args: &[&str]) -> anyhow::Result<String> {
-    let mut trilby = Command::new(workspace().join("target/debug/trilby"));
+    let mut trilby = Command::new(program("trilby"));
     trilby.arg("rollout").args(args);
     output(trilby.args(["--namespace", apps.kube.control_plane().namespace()]))
 }

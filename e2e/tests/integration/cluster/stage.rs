@@ -33,10 +33,6 @@ pub(crate) fn local_cluster() -> Cluster {
     Cluster::new(&workspace()).unwrap()
 }
 
-fn variable(name: &str) -> String {
-    std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: run `cargo xtask test`"))
-}
-
 /// Runs a test with the demo apps and the default control plane, which concurrent tests share.
 pub(crate) fn with_apps(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     without_apps(|install, apps| {
@@ -121,11 +117,7 @@ fn with_own_namespace(configure: fn(Kube) -> Kube, test: impl FnOnce(&Install<'_
     let name = format!("{PREFIX}{}-{}", process::id(), NEXT.fetch_add(1, Relaxed));
     println!("namespace {name}");
     let kube = &configure(Kube::local(&local_cluster()).in_namespace(&name));
-    let images = &Images {
-        registry: "docker.io/local".to_owned(),
-        tag: variable("TRILBY_TAG"),
-        daprd: variable("TRILBY_DAPRD"),
-    };
+    let images = &Images::from_environment().unwrap();
     let image = format!("{}/testapp:{}", images.registry, images.tag);
     let workspace = &workspace();
     let install = Install {

@@ -3,6 +3,7 @@
 use std::{env, path::Path, process::Command, time::Instant};
 
 use trilby_e2e::{Apps, Install, Tutorial, disks};
+use trilby_test_process::programs_folder;
 
 use crate::cluster::{
     live_switch::releases::{Releases, dapr_image_values},
@@ -74,7 +75,7 @@ fn run(tutorial: &Tutorial, install: &Install<'_>) {
 
 /// Lets a command find `kubectl`, `helm`, `trilby` and the local cluster.
 pub(crate) fn use_local_cluster(command: &mut Command) {
-    let tools = [".cache/bin", "target/debug"].map(|folder| workspace().join(folder));
+    let tools = [workspace().join(".cache/bin"), programs_folder()];
     let path = env::var_os("PATH").unwrap();
     let path = env::join_paths(tools.into_iter().chain(env::split_paths(&path))).unwrap();
     command.env("PATH", path);

@@ -16,10 +16,10 @@ use trilby_e2e::Tutorial;
 use trilby_e2e::console::Console;
 use trilby_packaging::{base::Base, bundle};
 use trilby_test_http::Http;
-use trilby_test_process::{Process, Signal, output, until};
+use trilby_test_process::{Process, Signal, output, program, until};
 use trilby_test_tools::Group;
 
-use crate::programs::{program, tool, tools};
+use crate::tools::{tool, tools};
 
 /// Timeout for any operation. It is generous so that tests pass on a slow, busy host.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(2);

@@ -3,10 +3,10 @@
 use std::{os::unix::fs::symlink, path::Path, process::Command};
 
 use trilby_packaging::packages;
-use trilby_test_process::output;
+use trilby_test_process::{output, program};
 use trilby_test_tools::Group;
 
-use crate::programs::{program, tools};
+use crate::tools::tools;
 
 /// A script that runs a command in an overlay of the root file system. The command is the script's
 /// first argument. Start the script in the folder that contains the packages. Writes to the overlay

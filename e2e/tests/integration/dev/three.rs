@@ -13,7 +13,7 @@ use trilby_test_process::{Process, output, until};
 use trilby_test_tools::Group;
 
 use crate::dev::machine::{DEADLINE, Host, call_at};
-use crate::programs::tool;
+use crate::tools::tool;
 
 pub(crate) const NAMES: [&str; 3] = ["vm1", "vm2", "vm3"];
 

@@ -1,7 +1,6 @@
 //! Runs a workspace binary as a child process.
 
 use std::{
-    path::Path,
     process::{Command, Stdio},
     time::Duration,
 };
@@ -13,13 +12,10 @@ use trilby_test_process::{CommandLine, Process, Signal, Wait};
 /// Timeout for a service to start or exit. It is generous so that tests pass on a slow, busy host.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Returns a command that runs a workspace binary built with the same Cargo profile as this test.
-/// The command's environment is cleared, as it is in Dapr's integration test harness.
+/// Returns a command that runs a workspace binary. The command's environment is cleared, as it is
+/// in Dapr's integration test harness.
 pub(crate) fn program(name: &str) -> Command {
-    let test = std::env::current_exe().unwrap();
-    // Cargo puts test executables in `deps`, a subfolder of the one with the binaries.
-    let folder = test.parent().and_then(Path::parent).unwrap();
-    let mut command = Command::new(folder.join(name));
+    let mut command = Command::new(trilby_test_process::program(name));
     command.env_clear().stdin(Stdio::null());
     command
 }

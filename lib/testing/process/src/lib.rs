@@ -14,7 +14,8 @@ mod leader_terms;
 pub mod parallel;
 mod ports;
 mod process;
-pub mod trend;
+mod programs;
+pub mod summary;
 pub mod usage;
 mod wait;
 
@@ -22,6 +23,7 @@ pub use command_line::{CommandLine, injector_environment};
 pub use leader_terms::LeaderTerms;
 pub use ports::free_ports;
 pub use process::{Process, signal};
+pub use programs::{PROGRAMS_VARIABLE, program, programs_folder};
 pub use rustix::process::Signal;
 pub use trilby_packaging::command::{output, stream_stderr};
 pub use wait::{Wait, until};

@@ -1,6 +1,7 @@
-//! Reads the resource usage of a process and its children from `/proc` (proc(5)).
+//! Reads the resource usage of a process and its children from `/proc` (proc(5)), and the disk
+//! usage of a directory.
 
-use std::{fs, time::Duration};
+use std::{fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
 use anyhow::{Context, Result};
 
@@ -77,6 +78,14 @@ pub fn family(pid: u32) -> Result<Vec<u32>> {
         }
     }
     Ok(family)
+}
+
+/// Returns the disk space allocated under `path`, in bytes. Skips files that are deleted while the
+/// directory is being scanned.
+pub fn disk(path: &Path) -> u64 {
+    let own = fs::metadata(path).map_or(0, |metadata| metadata.blocks() * 512);
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    own + entries.map(|entry| disk(&entry.path())).sum::<u64>()
 }
 
 fn read(pid: u32, file: &str) -> Result<String> {

@@ -297,7 +297,7 @@ impl Running {
 impl Implementation {
     fn program(self) -> PathBuf {
         match self {
-            Self::Trilby => env!("CARGO_BIN_EXE_placement").into(),
+            Self::Trilby => trilby_test_process::program("placement"),
             Self::Dapr => tool(Group::DaprServices, "unoptimized/placement"),
         }
     }

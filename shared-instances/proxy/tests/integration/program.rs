@@ -18,7 +18,7 @@ async fn port() -> SocketAddr {
 }
 
 fn program() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_proxy"));
+    let mut command = Command::new(trilby_test_process::program("proxy"));
     command.env_clear().stdout(Stdio::null());
     command
 }

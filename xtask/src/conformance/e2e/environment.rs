@@ -77,11 +77,11 @@ impl Environment {
     /// stores. `apps` are the names and binaries of Dapr's test apps.
     pub(super) fn start<'a>(
         workspace: &Path,
+        profile: Profile,
         apps: impl Iterator<Item = (&'a str, PathBuf)>,
     ) -> Result<Self> {
         debian::ensure(&[("/usr/lib/postgresql", "postgresql")], Progress)?;
-        let (cluster, images) =
-            local::prepare(workspace, Profile::Dev, &PROGRAMS, Group::Daprd, 1)?;
+        let (cluster, images) = local::prepare(workspace, profile, &PROGRAMS, Group::Daprd, 1)?;
         let kube = Kube::local(&cluster).in_namespace(NAMESPACES[0]);
         let install = Install {
             kube: &kube,
@@ -97,7 +97,7 @@ impl Environment {
         })?;
         let address = "--output=jsonpath={.items[0].status.addresses[0].address}";
         Ok(Self {
-            registry: registry::serve(&app_images(workspace, apps)?)?,
+            registry: registry::serve(&app_images(&profile.folder(workspace), apps)?)?,
             node_address: kube.run(&["get", "nodes", address])?,
             kubeconfig: cluster.kubeconfig(),
             kube,
@@ -148,10 +148,10 @@ fn create_resources(kube: &Kube, folder: &Path) -> Result<()> {
 }
 
 fn app_images<'a>(
-    workspace: &Path,
+    programs: &Path,
     apps: impl Iterator<Item = (&'a str, PathBuf)>,
 ) -> Result<Vec<Image>> {
-    let test_app = Profile::Dev.folder(workspace).join("testapp");
+    let test_app = programs.join("testapp");
     let image = |name: &str, program: &Path| images::from_host(&format!("e2e-{name}"), program);
     let replacements = REPLACED_APPS.into_iter().map(|(name, args)| {
         let mut image = image(name, &test_app)?;

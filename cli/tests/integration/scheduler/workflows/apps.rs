@@ -14,11 +14,11 @@ use dapr_durabletask_proto::{
 use serde_json::json;
 use tokio::{runtime::Runtime, sync::watch};
 use tonic::Status;
-use trilby_test_process::{CommandLine, Process, free_ports, until};
+use trilby_test_process::{CommandLine, Process, free_ports, program, until};
 use trilby_test_tools::Group;
 
 use super::worker::{self, Client, Stalled};
-use crate::scheduler::fixture::{DEADLINE, IN_PROCESS, Scheduler, TRILBY, tool};
+use crate::scheduler::fixture::{DEADLINE, IN_PROCESS, Scheduler, tool};
 
 pub(super) struct Apps {
     /// The sidecar of `shop`, while it runs.
@@ -40,7 +40,7 @@ pub(super) struct Sidecar {
 impl Apps {
     pub(super) fn start() -> Self {
         let [placement_port, peer] = free_ports().unwrap();
-        let mut placement = Command::new(TRILBY);
+        let mut placement = Command::new(program("trilby"));
         let id = "dapr-placement-0";
         let line = CommandLine::placement(id, [(id, format!("127.0.0.1:{peer}"))])
             .listen("127.0.0.1", placement_port)

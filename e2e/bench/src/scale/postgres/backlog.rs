@@ -28,7 +28,7 @@ const CONCURRENT_CALLS: usize = 256;
 /// Restores many due jobs of the sidecar's app. They have their own queue.
 pub(super) async fn after_restore(cluster: &Cluster<'_>) -> Result<()> {
     let jobs = cluster.flags.backlog_jobs;
-    println!("Backlog of {jobs} restored jobs");
+    report::heading(format!("Backlog of {jobs} restored jobs"));
     let now = Timestamp::now();
     // Restored jobs do not fire until the restore has finished.
     let backlog = (0..jobs).map(|index| bulk::backlog_job(index, now));
@@ -39,7 +39,7 @@ pub(super) async fn after_restore(cluster: &Cluster<'_>) -> Result<()> {
 /// Lets many jobs become due while the sidecar is down. They share a queue with the app's new jobs.
 pub(super) async fn after_outage(cluster: &Cluster<'_>) -> Result<()> {
     let jobs = cluster.flags.backlog_jobs;
-    println!("Backlog of {jobs} jobs after an outage of the app");
+    report::heading(format!("Backlog of {jobs} jobs after an outage of the app"));
     let testbed = cluster.testbed;
     testbed.terminate(SIDECAR).await?;
     let app = App {

@@ -32,7 +32,7 @@ pub(super) async fn restore(cluster: &Cluster<'_>) -> Result<()> {
 
 /// Kills the leader, and starts it again only after the standby has taken over.
 pub(super) async fn kill_leader(cluster: &Cluster<'_>) -> Result<()> {
-    println!("Loss of the leader");
+    report::heading("Loss of the leader");
     let testbed = cluster.testbed;
     let node = leader(testbed).await?;
     let start = cluster.history.now();

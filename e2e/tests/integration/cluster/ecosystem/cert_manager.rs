@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, Kube};
-use trilby_test_process::{Process, output};
+use trilby_test_process::{Process, output, summary};
 use trilby_test_tools::Group;
 
 use super::{apply_anywhere, read_manifests, source, tools, wait_until, while_calling};
@@ -41,7 +41,7 @@ fn ca_is_issued_and_renewed_twice_without_a_restart_or_a_failed_call() {
                 assert!(presents(apps, apps.kube, &name, 50002, &issuer));
                 urls.push(format!("{DAPR}/invoke/{name}/method/hello"));
             });
-            println!("certificate {revision}: {outcome}");
+            summary::outcome(format!("CA number {revision}: {outcome}."));
         }
         for (before, after) in before
             .iter()

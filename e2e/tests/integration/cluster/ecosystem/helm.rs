@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::json;
 use trilby_e2e::{Install, Kube, disks};
-use trilby_test_process::output;
+use trilby_test_process::{output, summary};
 
 use super::{tools, while_calling};
 use crate::cluster::{late, load::DAPR, stage::with_exclusive_empty_cluster};
@@ -67,7 +67,7 @@ fn subchart_is_installed_upgraded_and_rolled_back_under_calls() {
             late::start(apps, "late", "dapr.io/config: demo");
             late::wait_until_reachable(apps, &["front".to_owned()], "late");
         });
-        println!("upgrade and rollback with Helm 3, upgrade with Helm 4: {outcome}");
+        summary::outcome(format!("Upgrades and a rollback: {outcome}."));
 
         output(&mut helm_3.helm(&["uninstall", "platform", "--wait"])).unwrap();
         assert_eq!(

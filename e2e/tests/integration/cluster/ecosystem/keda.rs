@@ -10,12 +10,10 @@ use trilby_e2e::{
     Kube,
     modes::{TestApp, rolled_out},
 };
-use trilby_test_process::output;
+use trilby_test_process::{output, summary};
 use trilby_test_tools::Group;
 
-use super::{
-    apply_anywhere, load_image, replicas, source, tools, wait_for_deployments, wait_until,
-};
+use super::{apply_anywhere, load_image, replicas, source, tools, wait_until};
 use crate::cluster::{
     load::{self, DAPR},
     shared::{SHARED, broker_with_timeout, ledger, live},
@@ -70,7 +68,9 @@ fn app_scales_from_zero_to_three_and_back_without_losing_a_message() {
         let counts = ledger(apps);
         assert_eq!(counts.len(), published);
         let repeated = counts.values().filter(|count| **count > 1).count();
-        println!("0, 3 and 0 replicas: {published} messages, none lost, {repeated} repeated");
+        summary::outcome(format!(
+            "Scaling from zero and back: {published} messages, none lost, {repeated} repeated."
+        ));
     });
 }
 
@@ -89,5 +89,5 @@ fn install(kube: &Kube) {
         .replace("- /keda-adapter\n", "- /adapter\n")
         .replace("imagePullPolicy: Always", "imagePullPolicy: Never");
     apply_anywhere(kube, &manifests);
-    wait_for_deployments(kube);
+    kube.wait_for_deployments().unwrap();
 }

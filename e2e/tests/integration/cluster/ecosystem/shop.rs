@@ -1,31 +1,28 @@
 //! Runs the shop in `e2e/shop`, and compares what Trilby reports with what its customers count.
 
-mod customers;
 mod rates;
 
-use std::{collections::BTreeSet, process::Command, time::Instant};
+use std::{collections::BTreeSet, time::Instant};
 
 use serde_json::Value;
-use trilby_config::yaml;
-use trilby_e2e::{Apps, Install, console::Console, rollout};
-use trilby_test_process::output;
-use trilby_test_tools::{Progress, debian};
+use trilby_e2e::{
+    Apps, Install,
+    console::Console,
+    rollout,
+    shop::{Counts, Customers, Shop},
+};
+use trilby_test_process::summary;
 
-use self::customers::Customers;
-use super::{
-    install_sdk_toolchains,
-    prometheus::{
-        dashboard_queries, remaining_problems, rendered,
-        server::{Prometheus, items},
-        without_data,
-    },
-    wait_for_deployments,
+use super::prometheus::{
+    dashboard_queries, remaining_problems, rendered,
+    server::{Prometheus, items},
+    without_data,
 };
 use crate::cluster::{
     check::finding_names,
     keys::cli,
     rollouts::next_image,
-    stage::{local_cluster, wait_for_terminations, with_own_control_plane_only, workspace},
+    stage::{wait_for_terminations, with_own_control_plane_only},
 };
 
 /// Prefixes of the metrics of shared instances, which the shop does not use.
@@ -33,20 +30,20 @@ const UNUSED_METRICS: [&str; 2] = ["trilby_proxy_", "trilby_injector_pods_bound_
 
 #[test]
 fn reports_are_true_and_a_rollout_loses_no_order() {
-    let manifests = install_shop();
     with_own_control_plane_only(&[rollout::SHUTDOWN_DELAY], |install, apps| {
-        deploy(apps, &manifests);
+        let shop = Shop::install(install.workspace, apps.kube).unwrap();
+        shop.deploy(apps.kube).unwrap();
         let prometheus = Prometheus::start(&rendered(install, false));
         prometheus.discover(apps.kube);
         let line = format!("console --prometheus-url=http://{}", prometheus.address);
         let console = Console::start(&mut cli(apps).command(&line)).unwrap();
-        let customers = Customers::find(apps);
-        customers.start();
+        let customers = Customers::find(apps.kube).unwrap();
+        customers.start().unwrap();
         // All phases run before the assertion, so that one run reports all problems.
         let problems = [
             rates::check_rates(&console, &customers),
             check_monitoring(apps, &prometheus),
-            rates::check_workflow_runs(apps, &console, &customers.finish()),
+            rates::check_workflow_runs(apps, &console, &finish(&customers)),
             false_alarms(apps),
             check_rollout(install, apps, &customers),
             false_alarms(apps),
@@ -56,34 +53,10 @@ fn reports_are_true_and_a_rollout_loses_no_order() {
     });
 }
 
-/// Installs the shop and its dependencies in the cache, and returns its Kubernetes objects.
-fn install_shop() -> Vec<Value> {
-    install_sdk_toolchains();
-    debian::ensure(&[("/usr/lib/postgresql", "postgresql")], Progress).unwrap();
-    let folder = workspace().join(".cache/shop");
-    output(Command::new(workspace().join("e2e/shop/install.sh")).arg(&folder)).unwrap();
-    let mut kubectl = local_cluster().kubectl();
-    let text = output(kubectl.arg("kustomize").arg(folder.join("deploy"))).unwrap();
-    yaml::documents(&text.replace("${SHOP}", folder.to_str().unwrap())).unwrap()
-}
-
-fn deploy(apps: &Apps<'_>, objects: &[Value]) {
-    // The pods mount folders of the host.
-    let level = "pod-security.kubernetes.io/enforce=privileged";
-    let namespace = apps.kube.namespace();
-    let label = ["label", "--overwrite", "namespace", namespace, level];
-    apps.kube.run(&label).unwrap();
-    // The apps start last, because daprd exits if a store is not ready.
-    let has_sidecar = |object: &&Value| {
-        object["spec"]["template"]["metadata"]["annotations"]["dapr.io/enabled"] == "true"
-    };
-    let (with_sidecar, others): (Vec<_>, Vec<_>) = objects.iter().partition(has_sidecar);
-    for stage in [others, with_sidecar] {
-        let stream: String = stage.into_iter().map(Value::to_string).collect();
-        let printed = apps.kube.apply(&stream).unwrap();
-        assert!(!printed.contains("Warning"), "{printed}");
-        wait_for_deployments(apps.kube);
-    }
+/// Stops the load, waits until every accepted order has the right receipt, and returns the counts.
+fn finish(customers: &Customers<'_>) -> Counts {
+    customers.finish().unwrap();
+    customers.counts().unwrap()
 }
 
 /// Returns the dashboard queries that have no data, and the alerts of the last two minutes.
@@ -133,21 +106,22 @@ fn false_alarms(apps: &Apps<'_>) -> Vec<String> {
 /// Moves the shop to another sidecar image under load. Returns the requests that have failed.
 fn check_rollout(install: &Install<'_>, apps: &Apps<'_>, customers: &Customers<'_>) -> Vec<String> {
     let image = next_image();
-    let before = customers.counts();
+    let before = customers.counts().unwrap();
     let started = Instant::now();
-    customers.start();
+    customers.start().unwrap();
     rollout::start(install, &image, &[]).unwrap();
     let is_complete = |status: &Value| status["phase"] == "Complete";
     rollout::wait_until(apps, "the rollout is complete", is_complete).unwrap();
     let duration = started.elapsed();
     wait_for_terminations(apps.kube);
-    let after = customers.finish();
-    println!(
-        "the rollout took {duration:.0?}: {} orders, {} product views, {} failed requests",
+    let after = finish(customers);
+    summary::outcome(format!(
+        "A sidecar rollout took {duration:.0?}, with {} orders, {} views and {} failed requests.",
         after.orders - before.orders,
         after.views - before.views,
-        after.errors.len() - before.errors.len(),
-    );
+        after.failures.len() - before.failures.len(),
+    ));
     assert_eq!(rollout::images(apps, "").unwrap(), [&*image; 3]);
-    after.errors
+    let failures = after.failures.into_iter();
+    failures.map(|failure| failure.description).collect()
 }

@@ -3,7 +3,7 @@
 use std::{fs, process::Command, thread, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_test_process::{CommandLine, Process, free_ports, output, until, usage};
+use trilby_test_process::{CommandLine, Process, free_ports, output, program, until, usage};
 use trilby_test_tools::ApiServer;
 
 use crate::cluster::stage::workspace;
@@ -101,7 +101,7 @@ fn workload(namespace: &str, name: &str) -> [Value; 3] {
 
 fn start_controller(api: &ApiServer) -> Process {
     let [healthz, metrics] = free_ports().unwrap();
-    let mut command = Command::new(workspace().join("target/debug/rollouts"));
+    let mut command = Command::new(program("rollouts"));
     command.env("DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK", "true");
     command.args([
         "--namespace=default",

@@ -10,14 +10,14 @@ use std::{
 
 use anyhow::Result;
 use serde_json::Value;
-use trilby_test_process::until;
+use trilby_test_process::{summary, until};
 
 use crate::dev::{
     SLIM,
     machine::{DEADLINE, call_at, run_isolated},
     three::{NAMES, ThreeHosts, address},
 };
-use crate::programs::tools;
+use crate::tools::tools;
 
 /// Starts a Consul server and the daprd of the app `shop`, which has no app process. The app
 /// `travel` responds with the name of its host.
@@ -99,9 +99,9 @@ fn apps_call_each_other_while_a_host_fails_and_returns() {
             thread::sleep(Duration::from_millis(20));
         }
     });
-    println!(
-        "one of three hosts killed and restarted: {calls} calls, slowest {slowest:.2?}, 0 failed"
-    );
+    summary::outcome(format!(
+        "Loss of one of three hosts: {calls} calls, slowest {slowest:.2?}, 0 failed."
+    ));
 }
 
 fn write_files(home: &Path, consul: &Path) {

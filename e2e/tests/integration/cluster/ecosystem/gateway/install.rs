@@ -4,9 +4,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use serde_json::json;
 use trilby_e2e::{Install, Kube};
 
-use crate::cluster::ecosystem::{
-    apply_anywhere, load_image, read_manifests, source, tools, wait_for_deployments,
-};
+use crate::cluster::ecosystem::{apply_anywhere, load_image, read_manifests, source, tools};
 
 const TRAEFIK: &str = include_str!("../../../../../manifests/gateway.yaml");
 pub(super) const NAMESPACE: &str = "gateways";
@@ -43,7 +41,7 @@ pub(super) fn gateway(install: &Install<'_>) -> Gateway {
     kube.apply(&TRAEFIK.replace("${IMAGE}", &load_image("traefik", &traefik)))
         .unwrap();
     install.up_with(&VALUES).unwrap();
-    wait_for_deployments(kube);
+    kube.wait_for_deployments().unwrap();
     let service = kube.json(&["get", "service", "traefik"]).unwrap();
     let address = service["spec"]["clusterIP"].as_str().unwrap().to_owned();
     Gateway { address, ca }

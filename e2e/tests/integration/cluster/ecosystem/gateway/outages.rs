@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, hosted::Background, steps::post};
-use trilby_test_process::output;
+use trilby_test_process::{output, summary};
 
 use super::{Laptop, install::NAMESPACE, with_gateway};
 use crate::cluster::{
@@ -67,10 +67,10 @@ fn no_event_is_lost_when_client_instance_gateway_and_network_fail() {
         let distinct = || client.events().into_iter().collect::<BTreeSet<_>>().len();
         wait_until(apps, "all events have arrived", || distinct() == total);
         let duplicates = client.events().len() - total;
-        println!(
-            "{total} events, 0 lost, {duplicates} duplicates\n{}",
-            second.output()
-        );
+        println!("{}", second.output());
+        summary::outcome(format!(
+            "Outages: {total} events, none lost, {duplicates} repeated."
+        ));
     });
 }
 

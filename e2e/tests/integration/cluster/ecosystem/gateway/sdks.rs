@@ -15,12 +15,7 @@ use trilby_e2e::{Apps, hosted::Background, modes::rolled_out};
 use trilby_test_process::output;
 
 use super::{Laptop, install::NAMESPACE, with_gateway};
-use crate::cluster::{
-    ecosystem::{install_sdk_toolchains, wait_for_deployments},
-    keys::create_key,
-    shared::instance,
-    stage::workspace,
-};
+use crate::cluster::{keys::create_key, shared::instance, stage::workspace};
 
 /// The features that each SDK must be able to use. The JavaScript SDK has no streaming subscriptions.
 /// `fan_out` runs 4 workflows with 250 activities each, which exceeds both default limits.
@@ -76,7 +71,7 @@ fn official_sdks_need_only_the_variables_of_a_key() {
         gateways
             .run(&["delete", "pods", "--all", "--grace-period=1"])
             .unwrap();
-        wait_for_deployments(&gateways);
+        gateways.wait_for_deployments().unwrap();
         fs::write(laptop.file("restarted"), "").unwrap();
         for ((name, features), program) in SDKS.iter().zip(programs) {
             program.wait_for("done").unwrap();
@@ -153,7 +148,7 @@ fn java_trust_store(laptop: &Laptop) -> String {
 
 /// Copies the programs to the cache, installs their dependencies, and returns their directory.
 fn install() -> PathBuf {
-    install_sdk_toolchains();
+    trilby_e2e::shop::install_sdk_toolchains().unwrap();
     let script = "set -e
         mkdir -p .cache/sdks && cp -r e2e/sdks/. .cache/sdks && cd .cache/sdks
         python3 -m venv python/venv && python/venv/bin/pip install -q -r python/requirements.txt

@@ -9,6 +9,7 @@ use trilby_e2e::{
     pod,
     steps::post,
 };
+use trilby_test_process::summary;
 
 use super::install;
 use crate::cluster::{
@@ -75,9 +76,12 @@ fn queued_activities_scale_workers_from_one_to_four_and_back(apps: &Apps<'_>) {
         backlog(apps, "worker") == Some(0)
     });
     let repeated = recorded(apps, "branch-").len() - expected;
+    summary::outcome(format!(
+        "Scaling on the backlog: {expected} activities in {completed:.0?}, none lost, {repeated} \
+         repeated."
+    ));
     println!(
-        "{expected} activities, none lost, {repeated} repeated, backlog up to {peak}: 4 workers \
-         after {scaled_out:.0?}, completed after {completed:.0?}, 1 worker after {scaled_in:.0?}"
+        "backlog up to {peak}: 4 workers after {scaled_out:.0?}, 1 worker after {scaled_in:.0?}"
     );
 }
 

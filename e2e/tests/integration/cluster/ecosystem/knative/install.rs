@@ -4,9 +4,7 @@ use serde_json::json;
 use trilby_e2e::Kube;
 use trilby_test_tools::Group;
 
-use crate::cluster::ecosystem::{
-    apply_anywhere, load_image, read_manifests, source, tools, wait_for_deployments,
-};
+use crate::cluster::ecosystem::{apply_anywhere, load_image, read_manifests, source, tools};
 
 const TRAEFIK: &str = include_str!("../../../../../manifests/traefik.yaml");
 
@@ -15,7 +13,7 @@ pub(super) fn knative(kube: &Kube) {
     let kube = &kube.in_namespace("knative-serving");
     let tools = tools(&[Group::Knative]);
     if kube.run(&["get", "deployment", "traefik"]).is_ok() {
-        return wait_for_deployments(kube);
+        return kube.wait_for_deployments().unwrap();
     }
     let [serving, networking, caching] = ["serving", "networking", "caching"]
         .map(|module| source("knative", &format!("knative.dev/{module}")).join("config"));
@@ -43,14 +41,14 @@ pub(super) fn knative(kube: &Kube) {
         manifests = manifests.replace(&placeholder, &load_image(program, &tools.path(program)));
     }
     apply_anywhere(kube, &manifests);
-    wait_for_deployments(kube);
+    kube.wait_for_deployments().unwrap();
     configure(kube);
     let traefik = tools.conda_program("traefik=3.7.1", "traefik").unwrap();
     apply_anywhere(
         kube,
         &TRAEFIK.replace("${IMAGE}", &load_image("traefik", &traefik)),
     );
-    wait_for_deployments(kube);
+    kube.wait_for_deployments().unwrap();
 }
 
 fn configure(kube: &Kube) {

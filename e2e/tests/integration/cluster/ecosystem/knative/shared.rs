@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::json;
 use trilby_e2e::{Apps, modes::rolled_out};
-use trilby_test_process::output;
+use trilby_test_process::{output, summary};
 
 use super::{Service, with_knative};
 use crate::cluster::{
@@ -48,7 +48,7 @@ fn knative_scales_on_invocations_and_a_new_revision_subscribes() {
                 replicas(apps, "function") == 3
             });
         });
-        println!("from zero to three replicas: {outcome}");
+        summary::outcome(format!("Scaling from zero: {outcome}."));
 
         let outcome = while_calling(apps, &[invocation("hello")], 20, || {
             function.deploy(2);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
+use trilby_test_process::summary;
 
 use super::{Service, with_knative};
 use crate::cluster::{
@@ -38,7 +39,7 @@ fn no_call_fails_across_three_revisions_and_a_traffic_split() {
             });
             wait_for_revisions(&shop, &invocation, &["3"]);
         });
-        println!("three revisions and a traffic split: {outcome}");
+        summary::outcome(format!("A traffic split: {outcome}."));
     });
 }
 

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use trilby_e2e::{
     Apps,
     console::{Console, row},
+    shop::{Counts, Customers},
 };
 
-use super::customers::{Counts, Customers};
 use crate::cluster::ecosystem::prometheus::server::items;
 
 /// Largest accepted difference between a figure of the console and the customers' figure.
@@ -101,7 +101,7 @@ fn expected_arrows(start: &Counts, end: &Counts) -> Vec<Arrow> {
 pub(super) fn check_rates(console: &Console, customers: &Customers<'_>) -> Vec<String> {
     let has_calls = |page: &Value| page["history"][WARM_UP_ROUNDS]["callsPerSecond"].is_number();
     console.wait_for("", has_calls).unwrap();
-    let start = customers.counts();
+    let start = customers.counts().unwrap();
     let mut problems = Vec::new();
     let mut graphs = Vec::new();
     for _ in 0..ROUNDS {
@@ -112,7 +112,7 @@ pub(super) fn check_rates(console: &Console, customers: &Customers<'_>) -> Vec<S
             problems.push(format!("false verdict: {verdict}"));
         }
     }
-    let arrows = expected_arrows(&start, &customers.counts());
+    let arrows = expected_arrows(&start, &customers.counts().unwrap());
     let range = console.get("graph?range=2m").unwrap();
     problems.extend(check_total(&console.get("").unwrap(), &arrows));
     problems.extend(check_graphs("live", &graphs, &arrows));

@@ -1,4 +1,4 @@
-//! Locates the executables that tests run.
+//! Locates the third-party programs that tests run.
 
 use std::path::{Path, PathBuf};
 
@@ -15,16 +15,4 @@ pub(crate) fn tools(groups: &[Group]) -> Tools {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let workspace = workspace.canonicalize().unwrap();
     Tools::ensure(&workspace, groups, Progress).unwrap()
-}
-
-/// Returns the path of a workspace binary that was built with the same profile as this test.
-pub(crate) fn program(name: &str) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let program = test.parent().and_then(|folder| folder.parent());
-    let program = program.map(|folder| folder.join(name)).unwrap();
-    assert!(
-        program.exists(),
-        "{name} is missing; build it with `cargo build`"
-    );
-    program
 }

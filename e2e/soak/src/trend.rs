@@ -4,28 +4,28 @@ use std::time::Duration;
 
 /// The samples of one metric, in chronological order.
 #[derive(Clone, Debug, Default)]
-pub struct Trend(Vec<(Duration, f64)>);
+pub(crate) struct Trend(Vec<(Duration, f64)>);
 
 /// Allowed growth of a metric: a fraction of its earlier value plus an absolute amount.
 #[derive(Clone, Copy, Debug)]
-pub struct Tolerance {
+pub(crate) struct Tolerance {
     /// The fraction of the earlier value.
-    pub relative: f64,
+    pub(crate) relative: f64,
     /// The absolute amount, in the unit of the metric.
-    pub absolute: f64,
+    pub(crate) absolute: f64,
 }
 
 // === impl Trend ===
 
 impl Trend {
     /// Adds the sample that was taken `at` this time after the start.
-    pub fn add(&mut self, at: Duration, value: f64) {
+    pub(crate) fn add(&mut self, at: Duration, value: f64) {
         self.0.push((at, value));
     }
 
     /// Returns the median of the second quarter of the samples and the median of the last quarter.
     /// The first quarter is skipped because caches are still filling during that time.
-    pub fn medians(&self) -> Option<(f64, f64)> {
+    pub(crate) fn medians(&self) -> Option<(f64, f64)> {
         let quarter = self.0.len() / 4;
         let median = |part: &[(Duration, f64)]| {
             let mut values: Vec<f64> = part.iter().map(|(_, value)| *value).collect();
@@ -36,22 +36,36 @@ impl Trend {
         Some((second, median(self.0.get(3 * quarter..)?)?))
     }
 
-    /// Returns the growth per hour, calculated from the two values of [`Self::medians`]. The time
-    /// between those values is half of the sampled period.
-    pub fn per_hour(&self) -> Option<f64> {
-        let first = self.0.first()?.0;
-        let last = self.0.last()?.0;
-        let (before, after) = self.medians()?;
-        let hours = last.saturating_sub(first).as_secs_f64() / 2.0 / 3600.0;
-        (hours > 0.0).then(|| (after - before) / hours)
+    /// Returns the time and the value of each sample.
+    pub(crate) fn points(&self) -> impl Iterator<Item = (Duration, f64)> {
+        self.0.iter().copied()
+    }
+
+    /// Returns the largest value, or zero if there are no samples.
+    pub(crate) fn peak(&self) -> f64 {
+        self.points().map(|(_, value)| value).fold(0.0, f64::max)
+    }
+
+    /// Returns the time from the first sample to the last one.
+    pub(crate) fn span(&self) -> Duration {
+        let ends = self.0.first().zip(self.0.last());
+        ends.map_or(Duration::ZERO, |(first, last)| {
+            last.0.saturating_sub(first.0)
+        })
     }
 
     /// Returns true if the later of the two [`Self::medians`] exceeds the earlier one by more than
     /// the tolerance.
-    pub fn grows(&self, tolerance: Tolerance) -> bool {
+    pub(crate) fn grows(&self, tolerance: Tolerance) -> bool {
         self.medians().is_some_and(|(before, after)| {
             after > before * (1.0 + tolerance.relative) + tolerance.absolute
         })
+    }
+}
+
+impl FromIterator<(Duration, f64)> for Trend {
+    fn from_iter<I: IntoIterator<Item = (Duration, f64)>>(samples: I) -> Self {
+        Self(samples.into_iter().collect())
     }
 }
 
@@ -73,8 +87,6 @@ mod tests {
     fn distinguishes_leak_from_warmup_and_noise() {
         let leak = trend(|minute| 20.0 + f64::from(minute) / 10.0);
         assert!(leak.grows(TOLERANCE));
-        let per_hour = leak.per_hour().unwrap();
-        assert!((per_hour - 6.0).abs() < 0.3, "{per_hour}");
         assert!(!trend(|minute| f64::from(minute.min(20))).grows(TOLERANCE));
         assert!(!trend(|minute| f64::from(20 + minute % 2)).grows(TOLERANCE));
     }
@@ -84,7 +96,7 @@ mod tests {
         let mut short = Trend::default();
         short.add(Duration::ZERO, 1.0);
         short.add(Duration::from_mins(1), 9.0);
-        assert_eq!(short.per_hour(), None);
+        assert_eq!(short.medians(), None);
         assert!(!short.grows(TOLERANCE));
     }
 }

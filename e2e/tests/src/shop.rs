@@ -1,0 +1,79 @@
+//! The shop in `e2e/shop`, whose apps use Dapr's Python, JavaScript and Java SDKs.
+
+mod customers;
+
+use std::{path::Path, process::Command};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use trilby_config::yaml;
+use trilby_test_process::output;
+use trilby_test_tools::{Progress, debian};
+
+use crate::Kube;
+pub use customers::{Counts, Customers, Failure};
+
+/// The Kubernetes objects of an installed shop.
+#[derive(Debug)]
+pub struct Shop {
+    objects: Vec<Value>,
+}
+
+/// Installs the tools that build apps with the Python, JavaScript and Java SDKs.
+///
+/// # Errors
+/// Fails if a Debian package cannot be installed.
+pub fn install_sdk_toolchains() -> Result<()> {
+    let packages = [
+        ("/usr/bin/npm", "npm"),
+        ("/usr/bin/mvn", "maven"),
+        ("/usr/bin/javac", "default-jdk-headless"),
+        ("/usr/share/doc/python3-venv", "python3-venv"),
+    ];
+    debian::ensure(&packages, Progress)
+}
+
+// === impl Shop ===
+
+impl Shop {
+    /// Installs the shop and its dependencies in the workspace's cache.
+    ///
+    /// # Errors
+    /// Fails if a download or the build of an app fails.
+    pub fn install(workspace: &Path, kube: &Kube) -> Result<Self> {
+        install_sdk_toolchains()?;
+        let stores = [
+            ("/usr/lib/postgresql", "postgresql"),
+            ("/usr/bin/redis-server", "redis-server"),
+        ];
+        debian::ensure(&stores, Progress)?;
+        let folder = workspace.join(".cache/shop");
+        output(Command::new(workspace.join("e2e/shop/install.sh")).arg(&folder))?;
+        let text = output(kube.kubectl(&["kustomize"]).arg(folder.join("deploy")))?;
+        let folder = folder.to_str().context("the path is not valid UTF-8")?;
+        let objects = yaml::documents(&text.replace("${SHOP}", folder))?;
+        Ok(Self { objects })
+    }
+
+    /// Deploys the shop to the existing namespace of `kube`, and waits until all pods are ready.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects an object or warns about it, or if a pod does not start.
+    pub fn deploy(&self, kube: &Kube) -> Result<()> {
+        // The pods mount folders of the host.
+        let level = "pod-security.kubernetes.io/enforce=privileged";
+        kube.run(&["label", "--overwrite", "namespace", kube.namespace(), level])?;
+        // The apps start last, because daprd exits if a store is not ready.
+        let has_sidecar = |object: &&Value| {
+            object["spec"]["template"]["metadata"]["annotations"]["dapr.io/enabled"] == "true"
+        };
+        let (with_sidecar, others): (Vec<_>, Vec<_>) = self.objects.iter().partition(has_sidecar);
+        for stage in [others, with_sidecar] {
+            let stream: String = stage.into_iter().map(Value::to_string).collect();
+            let printed = kube.apply(&stream)?;
+            ensure!(!printed.contains("Warning"), "{printed}");
+            kube.wait_for_deployments()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,104 @@
+//! Controls the program in `e2e/shop/customers`, which uses the shop and counts its requests.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use serde::{Deserialize, de::DeserializeOwned};
+use trilby_test_process::until;
+
+use crate::{Kube, pod};
+
+/// How long an accepted order or coupon may take to get its receipt after the load has stopped.
+const RECEIPT_TIMEOUT: Duration = Duration::from_mins(4);
+
+/// What the customers have counted since their pod started.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Counts {
+    /// Requests for a product, including unknown and broken products.
+    pub views: f64,
+    /// Requests for the product that makes the catalog respond with status 500.
+    pub broken_views: f64,
+    /// Orders that the shop has accepted, including those that are sold out or declined later.
+    pub orders: f64,
+    /// Accepted orders for more items than the stock can hold.
+    #[serde(rename = "sold out")]
+    pub sold_out: f64,
+    /// Accepted orders with an expired card.
+    pub declined: f64,
+    /// Coupons that the shop has accepted. Each one is a job in the scheduler.
+    pub coupons: f64,
+    /// The requests that had an unexpected response, or none.
+    pub failures: Vec<Failure>,
+    /// Time of the counts, in seconds since the program started.
+    pub seconds: f64,
+    /// Number of requests that wait for a response.
+    pending: u32,
+}
+
+/// A view, an order or a coupon that the shop has not accepted.
+#[derive(Debug, Deserialize)]
+pub struct Failure {
+    /// Start of the request, in milliseconds since the Unix epoch.
+    pub started: i64,
+    /// The request, and its response or error.
+    pub description: String,
+}
+
+/// A client for the pod of the customers. Each method fails if that pod is unreachable.
+#[derive(Debug)]
+pub struct Customers<'a> {
+    kube: &'a Kube,
+    pod: String,
+}
+
+// === impl Customers ===
+
+#[expect(clippy::missing_errors_doc, reason = "the type documents the errors")]
+impl<'a> Customers<'a> {
+    /// Finds the pod in the namespace of `kube`.
+    pub fn find(kube: &'a Kube) -> Result<Self> {
+        let pod = pod(kube, "customers")?;
+        Ok(Self { kube, pod })
+    }
+
+    /// Starts eight product views and one order per second.
+    pub fn start(&self) -> Result<()> {
+        self.call("start", Some(""))
+    }
+
+    /// Also starts one coupon per second.
+    pub fn start_coupons(&self) -> Result<()> {
+        self.call("start-coupons", Some(""))
+    }
+
+    /// Returns the current counts.
+    pub fn counts(&self) -> Result<Counts> {
+        self.call("counts", None)
+    }
+
+    /// Returns the IDs of the accepted orders and coupons that do not have the right receipt yet.
+    pub fn missing(&self) -> Result<Vec<String>> {
+        self.call("missing", None)
+    }
+
+    /// Stops the load. Fails unless each accepted order and coupon then gets the right receipt.
+    pub fn finish(&self) -> Result<()> {
+        self.call::<()>("stop", Some(""))?;
+        let mut missing = Vec::new();
+        let finished = until("all receipts exist", RECEIPT_TIMEOUT, || {
+            let is_idle = self.counts()?.pending == 0;
+            missing = self.missing()?;
+            Ok((is_idle && missing.is_empty()).then_some(()))
+        });
+        finished.with_context(|| {
+            let examples = missing[..missing.len().min(10)].join(", ");
+            format!("{} receipts are missing ({examples})", missing.len())
+        })
+    }
+
+    fn call<T: DeserializeOwned>(&self, path: &str, body: Option<&str>) -> Result<T> {
+        let response = self.kube.call(&self.pod, path, body)?;
+        Ok(serde_json::from_str(&response)?)
+    }
+}

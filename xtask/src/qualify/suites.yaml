@@ -1,0 +1,256 @@
+# The suites of `cargo xtask qualify`, in the order in which they run. `suite.rs` describes the
+# fields. Links are relative to docs/testing.
+
+- name: checks
+  section: core
+  description: >-
+    **Unit, process, chart and browser tests** of all features, with the lints and the checks of the
+    docs
+  command: test --release --no-cluster
+  tests: [., ":!docs/testing", ":!docs/benchmarks.*"]
+
+- name: cluster
+  section: core
+  description: >-
+    **Cluster tests** of all features, with real pods and sidecars
+  command: test --release --only cluster
+  tests: &cluster-tests [e2e/app, e2e/cluster, e2e/manifests, e2e/tests]
+
+- name: long
+  section: core
+  description: >-
+    **Long cluster tests**: migration from Dapr and back under load, a silent API server, disaster
+    recovery, scaling, sidecar rollouts and the loss of a node
+  command: test --release --long --only long,two-node
+  tests: *cluster-tests
+
+- name: conformance
+  section: core
+  description: >-
+    **[Dapr's integration suite](conformance.md)** for the control plane, actors, jobs and workflows
+  command: conformance
+  uses: &core [operator, injector, sentry, placement, scheduler, etcd, charts/dapr]
+  tests: &conformance [e2e/conformance, xtask/src/conformance, xtask/src/conformance.rs]
+
+- name: dapr-e2e
+  section: core
+  description: >-
+    **[Dapr's end-to-end suites](conformance.md#end-to-end-suites)** on a cluster
+  command: conformance --e2e
+  uses: [operator, injector, sentry, placement, scheduler, etcd, charts/dapr, shared-instances]
+  tests: [e2e/cluster, xtask/src/conformance/e2e]
+
+- name: compare
+  section: core
+  description: >-
+    **Injection**: Trilby's and Dapr's injectors patch the same pods
+  command: compare
+  uses: [injector, sentry, charts/dapr]
+  tests: [e2e/bench]
+
+- name: parity
+  section: core
+  description: >-
+    **[Workflows, jobs and reminders](parity.md)** on both control planes. Trilby must not lose,
+    repeat or delay more than Dapr.
+  command: parity
+  uses: &testbed [sentry, placement, scheduler, etcd]
+  tests: &parity [e2e/parity, e2e/testbed]
+
+- name: parity-pods
+  section: core
+  description: >-
+    **[The life cycle of pods](parity.md#pods)** on both control planes
+  command: parity --pods
+  uses: *core
+  tests: *cluster-tests
+
+- name: large-cluster
+  section: core
+  description: >-
+    **[A large cluster](parity.md#large-cluster)** with 20,000 pods and 2,000 simulated sidecars, on
+    both control planes
+  command: parity --large-cluster
+  uses: *core
+  tests: [e2e/bench]
+
+- name: faults
+  section: core
+  description: >-
+    **[Faults](fault-testing.md)**: each kind of crash, freeze, partition and full disk, with three
+    replicas. No job may be lost, and no actor may be active twice.
+  command: chaos --once
+  uses: *testbed
+  tests: &chaos [e2e/chaos, e2e/testbed]
+
+- name: fuzz
+  section: core
+  description: >-
+    **[Fuzzing](fuzzing.md)** of the code that reads untrusted input, for a minute per target
+  command: fuzz --seconds 60
+  tests: [e2e/fuzz]
+
+- name: bench
+  section: core
+  description: >-
+    **[Benchmarks](../benchmarks.md)**, with limits on the ratio to Dapr's results
+  command: bench --check
+  uses: [operator, injector, sentry, placement, scheduler, etcd, charts/dapr, trilby]
+  tests: [e2e/app, e2e/bench]
+  images: {.cache/bench/benchmarks.svg: docs/benchmarks.svg}
+
+- name: scale
+  section: core
+  description: >-
+    **[Restarts with 100,000 jobs](scale.md)** on both control planes. Also a backup, a restore and
+    a recovery, which are alpha.
+  command: bench scale --jobs 100000
+  uses: [sentry, placement, scheduler, etcd, trilby]
+  tests: [e2e/bench, e2e/testbed]
+
+- name: rehearsal
+  section: core
+  description: >-
+    **Release rehearsal**: publish to a local registry with interruptions, then install from it
+  command: rehearse
+  tests: [packaging, xtask/src/rehearsal, xtask/src/rehearsal.rs]
+
+- name: soak
+  section: core
+  description: >-
+    **[Soak test](#soak-test)**: two hours of orders while pods, Components, certificates and the
+    API server change
+  command: soak
+  uses: *core
+  tests: [e2e/cluster, e2e/shop, e2e/soak, e2e/tests/src]
+  images: {target/soak/plots.svg: docs/testing/soak.svg}
+
+- name: conformance-postgres
+  section: options
+  description: >-
+    **Jobs in PostgreSQL**: [Dapr's integration suite](conformance.md#with-postgresql)
+  command: conformance --postgres
+  uses: *core
+  tests: *conformance
+
+- name: parity-postgres
+  section: options
+  description: >-
+    **Jobs in PostgreSQL**: [the comparison with Dapr](parity.md#with-postgresql)
+  command: parity --postgres
+  uses: &postgres [sentry, placement, scheduler]
+  tests: *parity
+
+- name: faults-postgres
+  section: options
+  description: >-
+    **Jobs in PostgreSQL**: [each kind of fault](fault-testing.md#with-postgresql), including
+    failovers of the database
+  command: chaos --postgres --once
+  uses: *postgres
+  tests: *chaos
+
+- name: recovery-postgres
+  section: options
+  description: >-
+    **Jobs in PostgreSQL**: [point-in-time recovery](postgresql.md) of running workflows
+  command: bench recovery
+  uses: *postgres
+  tests: [e2e/app, e2e/bench]
+
+- name: patroni
+  section: options
+  description: >-
+    **Jobs in PostgreSQL**: a switchover and a failover of [Patroni](ecosystem.md#patroni)
+  command: ecosystem patroni
+  uses: *postgres
+  tests: *parity
+
+- name: postgres-versions
+  section: options
+  description: >-
+    **Jobs in PostgreSQL**: [the oldest and the newest supported
+    version](ecosystem.md#versions-of-postgresql)
+  command: ecosystem postgresql
+  uses: [sentry, placement, scheduler, etcd, trilby]
+  tests: [lib/testing/postgres, scheduler]
+
+- name: hostile-tenant
+  section: options
+  description: >-
+    **Tenant limits**: [two namespaces attack the
+    scheduler](fault-testing.md#the-hostile-tenant-run) for ten minutes
+  command: chaos --hostile-tenant
+  uses: *testbed
+  tests: *chaos
+
+- name: shop
+  section: ecosystem
+  description: >-
+    **[A shop](ecosystem.md#the-shop)** with the Python, JavaScript and Java SDKs. The console, the
+    alerts and `trilby check` must be right about it.
+  command: ecosystem shop
+  tests: [e2e/cluster, e2e/shop, e2e/tests]
+
+- name: helm
+  section: ecosystem
+  description: >-
+    **[Helm](../guides/subchart.md)** 3 and 4, with Trilby as a subchart
+  command: ecosystem helm
+  tests: *cluster-tests
+
+- name: prometheus
+  section: ecosystem
+  description: >-
+    **[Prometheus](../guides/monitoring.md)** with the chart's dashboards and alerts
+  command: ecosystem prometheus
+  tests: *cluster-tests
+
+- name: cert-manager
+  section: ecosystem
+  description: >-
+    **[cert-manager](../guides/cert-manager.md)** issues and renews sentry's CA
+  command: ecosystem cert-manager
+  tests: *cluster-tests
+
+- name: gitops
+  section: ecosystem
+  description: >-
+    **[The health checks](../guides/gitops.md#health)** that Flux and Argo CD use
+  command: ecosystem gitops
+  tests: *cluster-tests
+
+- name: keda
+  section: ecosystem
+  description: >-
+    **[KEDA](../guides/keda.md)** scales apps and shared instances
+  command: ecosystem keda
+  tests: *cluster-tests
+
+- name: knative
+  section: ecosystem
+  description: >-
+    **[Knative Serving](../guides/knative.md)** with sidecars and shared instances
+  command: ecosystem knative
+  tests: *cluster-tests
+
+- name: gateway
+  section: ecosystem
+  description: >-
+    **[Traefik](../guides/hosted-api.md)** as the Gateway for API keys, with three SDKs
+  command: ecosystem gateway
+  tests: [e2e/cluster, e2e/sdks, e2e/tests]
+
+- name: oauth2-proxy
+  section: ecosystem
+  description: >-
+    **[oauth2-proxy](../guides/console.md)** for single sign-on to the console
+  command: ecosystem oauth2-proxy
+  tests: [cli/console/tests]
+
+- name: consul
+  section: ecosystem
+  description: >-
+    **[Consul](../guides/consul.md)** with three self-hosted servers
+  command: ecosystem consul
+  tests: *cluster-tests
