@@ -145,6 +145,8 @@ impl Install<'_> {
             || "global.sharedInstances.enabled=true".to_owned(),
             |name| format!("global.revision={name},dapr_scheduler.cluster.storageClassName={name}"),
         ));
+        // As in docs/guides/revisions.md. Helm 4 refuses CRDs that kubectl has applied last.
+        helm.args(kube.revision().map(|_| "--skip-crds"));
         helm.args(values.iter().flat_map(|value| ["--set-string", value]));
         helm.args(extra_values.iter().flat_map(|value| ["--set", value]));
         output(&mut helm)

@@ -127,7 +127,10 @@ fn dapr_cli_switches_from_dapr_to_trilby_and_back() {
              --set dapr_sidecar_injector.image.name={daprd} {}",
             images.join(" ")
         );
-        during(apps, &names, || dapr.run(&back));
+        during(apps, &names, || {
+            stop_placement(install);
+            dapr.run(&back)
+        });
         assert!(
             releases.roots().contains(&root),
             "the root certificate was removed"
@@ -139,6 +142,14 @@ fn dapr_cli_switches_from_dapr_to_trilby_and_back() {
         dapr.run(&format!("upgrade -k {}", dapr.values()));
         upgrade_with_helm(install);
     });
+}
+
+/// Follows "Stop placement first" in `docs/guides/migrate.md`. Dapr's chart keeps the address of a
+/// terminated placement pod in DNS, and a sidecar that dials that address waits for 20 seconds.
+fn stop_placement(install: &Install<'_>) {
+    let placement = "statefulset/dapr-placement-server";
+    let delete = ["delete", placement, "--cascade=foreground"];
+    install.kube.control_plane().run(&delete).unwrap();
 }
 
 /// Applies Dapr's CRDs. Their conversion webhook has no CA bundle and refers to a namespace that
