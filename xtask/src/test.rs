@@ -25,7 +25,7 @@ pub(crate) struct Test {
     /// Skip the checks that need root and a local cluster
     #[arg(long)]
     no_cluster: bool,
-    /// Also run the long tests (about 45 minutes). These tests switch control planes during traffic
+    /// Also run the long tests (over an hour). These tests switch control planes during traffic
     /// and disconnect a node
     #[arg(long, conflicts_with = "no_cluster")]
     long: bool,
@@ -83,7 +83,7 @@ const DAPR_SUITES: Stage = Stage {
     background: &[],
 };
 const LONG: Stage = Stage {
-    foreground: &[checks::LONG, checks::TWO_NODES],
+    foreground: &[checks::MIGRATION, checks::LONG, checks::TWO_NODES],
     background: &[],
 };
 

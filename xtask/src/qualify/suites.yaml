@@ -16,11 +16,18 @@
   command: test --release --only cluster
   tests: &cluster-tests [e2e/app, e2e/cluster, e2e/manifests, e2e/tests]
 
+- name: migration
+  section: core
+  description: >-
+    **[Migration](../guides/migrate.md)** from Dapr and back under load, with Helm and the Dapr CLI
+  command: test --release --long --only migration
+  tests: *cluster-tests
+
 - name: long
   section: core
   description: >-
-    **Long cluster tests**: migration from Dapr and back under load, a silent API server, disaster
-    recovery, scaling, sidecar rollouts and the loss of a node
+    **Long cluster tests**: a silent API server, an outage of the injector, disaster recovery,
+    scaling, sidecar rollouts and the loss of a node
   command: test --release --long --only long,two-node
   tests: *cluster-tests
 

@@ -51,6 +51,10 @@ pub(super) const DAPR_SUITES: Check = check(
 pub(super) const LONG: Check = check("long cluster tests", |workspace, profile| {
     cluster_tests(workspace, "long", profile, 1)
 });
+pub(super) const MIGRATION: Check =
+    check("migration tests on the cluster", |workspace, profile| {
+        cluster_tests(workspace, "migration", profile, 1)
+    });
 pub(super) const TWO_NODES: Check = check("two-node cluster tests", |workspace, profile| {
     cluster_tests(workspace, "two-nodes", profile, 2)
 });

@@ -80,7 +80,7 @@ fn assert_outages_appear(apps: &Apps<'_>, console: &Console) {
         problem.is_some_and(|problem| problem.contains(text))
     };
     let shows_both = |page: &Value| {
-        has(page, "front", "calls from front to payments") && has(page, "mail", "from broker/mail")
+        has(page, "front", "front to payments fail") && has(page, "mail", "from broker/mail")
     };
     console.wait_for("", shows_both).unwrap();
     println!(
