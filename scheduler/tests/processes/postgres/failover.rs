@@ -43,7 +43,10 @@ async fn leader_that_has_lost_the_database(database: &Installation) -> (Schedule
     let backends = format!("SELECT array_agg(pid) FROM pg_stat_activity WHERE usename = '{ROLE}'");
     let backends = database.sql(&backends);
     let standby = database.start().await;
-    leader.wait_for_log("found another replica").await;
+    eventually("the leader knows the standby", async || {
+        leader.log().contains("found another replica").then_some(())
+    })
+    .await;
     database.set_url("invalid");
     database.sql(&format!(
         "SELECT pg_terminate_backend(unnest('{backends}'::int[]))"

@@ -196,12 +196,13 @@ impl Scheduler {
             .await;
     }
 
-    /// Waits for a line of the log that contains `text`, and returns that line.
+    /// Waits for a line that contains `text` and that operators see by default. Returns that line.
+    /// The debug line of a failed call can have the same text, and can come first.
     pub(super) async fn wait_for_log(&self, text: &str) -> String {
         let find = async || {
             let log = self.log();
             log.lines()
-                .find(|line| line.contains(text))
+                .find(|line| line.contains(text) && !line.contains("level=debug"))
                 .map(str::to_owned)
         };
         eventually(&format!("the log contains: {text}"), find).await
