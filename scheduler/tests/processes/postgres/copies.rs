@@ -95,6 +95,20 @@ async fn a_copy_that_lacks_jobs_is_refused_until_the_url_is_corrected() {
     assert_eq!(leader.names().await, names);
 }
 
+/// Otherwise, a copy of any age would count as complete until the next regular renewal.
+#[tokio::test]
+async fn the_first_write_after_an_idle_time_is_recorded_before_the_next_write() {
+    let database = Installation::new();
+    let scheduler = database.start().await;
+    wait_for_renewal(&database).await;
+    let last_write = || database.sql("SELECT last_write FROM trilby.lease");
+    let while_idle = last_write();
+
+    scheduler.schedule(later("first")).await.unwrap();
+    scheduler.schedule(later("second")).await.unwrap();
+    assert_ne!(last_write(), while_idle);
+}
+
 #[tokio::test]
 async fn the_leader_moves_to_a_complete_copy_without_a_restart() {
     let database = Installation::new();
