@@ -3,7 +3,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::Command,
+    process::{Command, ExitStatus},
     time::{Duration, Instant},
 };
 
@@ -66,11 +66,16 @@ impl Launch {
     }
 }
 
-/// Sends SIGINT and waits until the process exits. Fails unless it exits successfully.
-pub(crate) async fn interrupt(mut process: Process) -> Result<()> {
+/// Sends SIGINT and returns the exit status. Fails if the process has exited before.
+pub(crate) async fn stop(process: &mut Process) -> Result<ExitStatus> {
     process.check_alive()?;
     process.signal(Signal::INT)?;
-    let status = process.exited(poll::DEADLINE).await?;
+    process.exited(poll::DEADLINE).await
+}
+
+/// Sends SIGINT and waits until the process exits. Fails unless it exits successfully.
+pub(crate) async fn interrupt(mut process: Process) -> Result<()> {
+    let status = stop(&mut process).await?;
     ensure!(
         status.success(),
         "failed to shut down cleanly ({status}):\n{}",

@@ -10,7 +10,7 @@ use trilby_test_tools::Progress;
 use crate::{
     figures::{Figure, Row, median},
     flags::Flags,
-    launch::interrupt,
+    launch::{interrupt, stop},
     load,
     service::{Implementation, Service},
     stage::Stage,
@@ -47,9 +47,15 @@ async fn starts(stage: &Stage, service: Service, count: u8) -> Result<[Duration;
     for _ in 0..count {
         for (implementation, times) in Implementation::BOTH.into_iter().zip(&mut times) {
             let (launch, site) = stage.launch(service, implementation)?;
-            let (running, elapsed) = launch.start_healthy(site.healthz).await?;
+            let (mut running, elapsed) = launch.start_healthy(site.healthz).await?;
             times.push(elapsed);
-            interrupt(running).await?;
+            if implementation == Implementation::Trilby {
+                interrupt(running).await?;
+            } else {
+                // Dapr's scheduler is healthy before its gRPC server runs, and exits with status 1
+                // if the signal arrives in between.
+                stop(&mut running).await?;
+            }
         }
     }
     Ok(times.map(median))

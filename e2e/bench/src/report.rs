@@ -23,7 +23,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<()> {
         fs::canonicalize(&flags.workspace).context("failed to open the workspace directory")?;
     let limits = limits::read(&workspace)?;
     let (rows, load_averages) = measure_all(&workspace, flags).await?;
-    print(&rows, &load_averages);
+    print_conclusion(&rows, &load_averages);
     let json = serde_json::to_string_pretty(&describe(&rows, flags, &load_averages))?;
     let directory = workspace.join(".cache/bench");
     write(&directory, "results.json", &json)?;
@@ -35,18 +35,22 @@ pub(crate) async fn run(flags: &Flags) -> Result<()> {
 }
 
 /// Runs the benchmarks and returns the report rows. Also returns the host's load averages, sampled
-/// at the start and after each benchmark.
+/// at the start and after each benchmark. Prints each result at once, because a later benchmark can
+/// fail.
 async fn measure_all(workspace: &Path, flags: &Flags) -> Result<(Vec<Row>, Vec<f64>)> {
     let mut rows = Vec::new();
     let mut load_averages = vec![load_average()?];
     if flags.has_workloads() {
         rows = workloads::run(workspace, flags).await?;
+        print_groups(&rows);
         load_averages.push(load_average()?);
     }
     if flags.services().next().is_some() {
         let stage = Stage::start(workspace, &Implementation::BOTH).await?;
         for service in flags.services() {
-            rows.extend(measure::service(&stage, service, flags).await?);
+            let measured = measure::service(&stage, service, flags).await?;
+            print_groups(&measured);
+            rows.extend(measured);
             load_averages.push(load_average()?);
         }
     }
@@ -68,13 +72,17 @@ fn load_average() -> Result<f64> {
     first.parse().context("failed to parse /proc/loadavg")
 }
 
-/// Prints a Markdown table for each group, and another one with the rows in which Trilby is worse.
-fn print(rows: &[Row], load_averages: &[f64]) {
+/// Prints a Markdown table for each group.
+fn print_groups(rows: &[Row]) {
     for group in rows.chunk_by(|a, b| a.service == b.service) {
         let name = group[0].service;
         println!("\n## {name}\n");
         summary::table(name, table(group, |row| row.measure.clone()));
     }
+}
+
+/// Prints a Markdown table with the rows in which Trilby is worse.
+fn print_conclusion(rows: &[Row], load_averages: &[f64]) {
     println!("\n## Where Trilby is worse\n");
     let worse: Vec<_> = rows.iter().filter(|row| row.is_worse()).cloned().collect();
     let label = |row: &Row| format!("{}: {}", row.service, row.measure);
