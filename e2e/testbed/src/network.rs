@@ -11,12 +11,17 @@ use trilby_test_process::output;
 
 use crate::{names::dns_name, node::Node};
 
+/// Keeps an outgoing connection from taking the port of a service that has not started yet. Each
+/// network namespace has its own setting.
+const RESERVE_PORTS: &str = "echo 50001-50006 >/proc/sys/net/ipv4/ip_local_reserved_ports";
+
 /// Configures the current network namespace as a router.
 pub(crate) fn create_router() -> Result<()> {
     // `ip netns` stores namespace names under /run, so hide the host's /run with a tmpfs.
     output(Command::new("mount").args(["-t", "tmpfs", "tmpfs", "/run"]))?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").context("failed to enable IP forwarding")?;
     ip("link set lo up")?;
+    output(Command::new("sh").args(["-c", RESERVE_PORTS]))?;
     name_schedulers()
 }
 
@@ -46,10 +51,9 @@ pub(crate) fn attach(node: Node) -> Result<()> {
         format!("-n {node} route add default via {gateway}"),
     ];
     commands.iter().try_for_each(|command| ip(command))?;
-    // Otherwise, an outgoing connection can take the port of a service that is starting.
-    let reserve = "echo 50001-50006 >/proc/sys/net/ipv4/ip_local_reserved_ports";
-    output(Command::new("ip").args(["netns", "exec", &node.to_string(), "sh", "-c", reserve]))
-        .map(drop)
+    let mut in_node = Command::new("ip");
+    in_node.args(["netns", "exec", &node.to_string()]);
+    output(in_node.args(["sh", "-c", RESERVE_PORTS])).map(drop)
 }
 
 /// Reverts [`attach`].

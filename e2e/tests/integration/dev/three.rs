@@ -28,6 +28,8 @@ cd "$0"
 until ip link set eth0 up 2>/dev/null; do sleep 0.1; done
 ip link set lo up
 ip addr add "$1/24" dev eth0
+# The Debian package reserves these ports, so that no outgoing connection takes one during a restart.
+echo 50001,50005,50006,58080,59090 >/proc/sys/net/ipv4/ip_local_reserved_ports
 # The TCP settings that docs/guides/self-hosted.md recommends.
 for setting in keepalive_time=4 keepalive_intvl=1 keepalive_probes=3 retries2=5; do
     echo "${setting#*=}" >"/proc/sys/net/ipv4/tcp_${setting%=*}"
