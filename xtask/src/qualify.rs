@@ -64,8 +64,7 @@ pub(crate) fn run(workspace: &Path, args: &Qualify) -> Result<()> {
         if !args.list && (!args.suites.is_empty() || results.is_due(suite, &tests)) {
             let name = format!("{} (log in {LOGS}/{}.log)", suite.name, suite.name);
             let record = Progress.step(&name, || execute(workspace, suite, &results, tests))?;
-            results.add(suite, record);
-            results.write(workspace)?;
+            results.store(workspace, suite, record)?;
             for (file, text) in page::outdated(workspace, &results, &suites)? {
                 files::write(&file, text)?;
             }

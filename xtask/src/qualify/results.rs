@@ -42,7 +42,15 @@ impl Results {
         Ok(results)
     }
 
-    pub(super) fn write(&self, workspace: &Path) -> Result<()> {
+    /// Adds a run, and writes the files. Reads them first, because a maintainer may have explained a
+    /// failure while the suite was running.
+    pub(super) fn store(&mut self, workspace: &Path, suite: &Suite, record: Record) -> Result<()> {
+        self.records = Self::read(workspace)?.records;
+        self.add(suite, record);
+        self.write(workspace)
+    }
+
+    fn write(&self, workspace: &Path) -> Result<()> {
         let file = |name: &str| workspace.join(FOLDER).join(format!("{name}.json"));
         write_json(&file(VERSION), &self.version)?;
         write_json(&file(BUILD), &self.build)?;
@@ -181,6 +189,26 @@ mod tests {
         run(&mut results, "v1", Some("lost"));
         assert!(results.is_due(&suite(), "v2"));
         assert_eq!(run(&mut results, "v2", None), Status::Passed);
+    }
+
+    #[test]
+    fn explanation_that_is_written_during_another_suite_is_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let workspace = folder.path();
+        let suites = suite::all().unwrap();
+        let mut running = results();
+        let mut finish = |suite| running.store(workspace, suite, Record::default()).unwrap();
+        finish(&suites[0]);
+
+        let mut edited = Results::read(workspace).unwrap();
+        let record = edited.records.get_mut(&suites[0].name).unwrap();
+        record.explanation = Some("cause".to_owned());
+        edited.write(workspace).unwrap();
+        finish(&suites[1]);
+
+        let stored = Results::read(workspace).unwrap();
+        let record = stored.latest(&suites[0]).unwrap();
+        assert_eq!(record.explanation.as_deref(), Some("cause"));
     }
 
     /// A mistyped name would keep a result valid after the program or the suite has changed.
