@@ -84,12 +84,13 @@ fn section(name: &str, results: &Results, suites: &[Suite]) -> Result<String> {
             .current(suite)
             .map(|record| record.summary.outcome.join(" "));
         [
+            format!("`{}`", suite.name),
             suite.description.clone(),
             status,
             figures.unwrap_or_default(),
         ]
     });
-    Ok(table(["Suite", "Result", "Figures"], rows))
+    Ok(table(["Suite", "What it tests", "Result", "Figures"], rows))
 }
 
 fn causes(results: &Results, suites: &[Suite]) -> String {
@@ -124,7 +125,7 @@ fn runs(results: &Results, suites: &[Suite]) -> String {
         ["Suite", "Arguments of `cargo xtask`", "Date", "Minutes"],
         rows,
     );
-    let total = format!("{} hours and {} minutes", minutes / 60, minutes % 60);
+    let total = format!("{} h {} min", minutes / 60, minutes % 60);
     format!("{rows}\nThese runs took {total} in total.")
 }
 

@@ -4,8 +4,8 @@
 - name: checks
   section: core
   description: >-
-    **Unit, process, chart and browser tests** of all features, with the lints and the checks of the
-    docs
+    **Tests without a cluster**, for all features. The first count is for unit tests and tests of the
+    running programs. The second is for the chart, the API server and the console.
   command: test --release --no-cluster
   tests: [., ":!docs/testing", ":!docs/benchmarks.*"]
 
@@ -26,15 +26,16 @@
 - name: long
   section: core
   description: >-
-    **Long cluster tests**: a silent API server, an outage of the injector, disaster recovery,
-    scaling, sidecar rollouts and the loss of a node
+    **Long cluster tests**: an unresponsive API server, an outage of the injector, disaster recovery,
+    scaling of the scheduler, sidecar rollouts and the loss of a node
   command: test --release --long --only long,two-node
   tests: *cluster-tests
 
 - name: conformance
   section: core
   description: >-
-    **[Dapr's integration suite](conformance.md)** for the control plane, actors, jobs and workflows
+    **[Dapr's integration suite](conformance.md)** for the control plane, actors, jobs and workflows.
+    One case cannot pass, because it expects a metric of the Go runtime.
   command: conformance
   uses: &core [operator, injector, sentry, placement, scheduler, etcd, charts/dapr]
   tests: &conformance [e2e/conformance, xtask/src/conformance, xtask/src/conformance.rs]
@@ -50,7 +51,8 @@
 - name: compare
   section: core
   description: >-
-    **Injection**: Trilby's and Dapr's injectors patch the same pods
+    **Injection**: Trilby's and Dapr's injectors patch the same pods. Each difference must be
+    [listed with a reason](../benchmarks.md#run-the-benchmarks).
   command: compare
   uses: [injector, sentry, charts/dapr]
   tests: [e2e/bench]
@@ -67,7 +69,8 @@
 - name: parity-pods
   section: core
   description: >-
-    **[The life cycle of pods](parity.md#pods)** on both control planes
+    **[The life cycle of pods](parity.md#pods)** on both control planes: shutdown, failed probes, Jobs
+    and changed Components. Trilby must not do worse than Dapr.
   command: parity --pods
   uses: *core
   tests: *cluster-tests
@@ -79,13 +82,13 @@
     both control planes
   command: parity --large-cluster
   uses: *core
-  tests: [e2e/bench]
+  tests: [e2e/bench, e2e/testbed]
 
 - name: faults
   section: core
   description: >-
-    **[Faults](fault-testing.md)**: each kind of crash, freeze, partition and full disk, with three
-    replicas. No job may be lost, and no actor may be active twice.
+    **[Faults](fault-testing.md)**: crashes, freezes, partitions and a full disk, one at a time, with
+    three replicas. No job may be lost, and no actor may be active twice.
   command: chaos --once
   uses: *testbed
   tests: &chaos [e2e/chaos, e2e/testbed]
@@ -100,7 +103,8 @@
 - name: bench
   section: core
   description: >-
-    **[Benchmarks](../benchmarks.md)**, with limits on the ratio to Dapr's results
+    **[Benchmarks](../benchmarks.md)** of speed and memory. Most limits require Trilby to be better than
+    Dapr by a fixed factor.
   command: bench --check
   uses: [operator, injector, sentry, placement, scheduler, etcd, charts/dapr, trilby]
   tests: [e2e/app, e2e/bench]
@@ -110,7 +114,7 @@
   section: core
   description: >-
     **[Restarts with 100,000 jobs](scale.md)** on both control planes. Also a backup, a restore and
-    a recovery, which are alpha.
+    a rebuild from one surviving replica, which are alpha.
   command: bench scale --jobs 100000
   uses: [sentry, placement, scheduler, etcd, trilby]
   tests: [e2e/bench, e2e/testbed]
@@ -125,8 +129,8 @@
 - name: soak
   section: core
   description: >-
-    **[Soak test](#soak-test)**: two hours of orders while pods, Components, certificates and the
-    API server change
+    **[Soak test](#soak-test)**: a sample app under load for two hours, while pods and the API server
+    restart, Components change and certificates expire
   command: soak
   uses: *core
   tests: [e2e/cluster, e2e/shop, e2e/soak, e2e/tests/src]
@@ -186,7 +190,8 @@
   section: options
   description: >-
     **Tenant limits**: [two namespaces attack the
-    scheduler](fault-testing.md#the-hostile-tenant-run) for ten minutes
+    scheduler](fault-testing.md#the-hostile-tenant-run) for ten minutes. The jobs of a third namespace
+    must not be lost, repeated or more than 2 seconds late.
   command: chaos --hostile-tenant
   uses: *testbed
   tests: *chaos
@@ -194,8 +199,8 @@
 - name: shop
   section: ecosystem
   description: >-
-    **[A shop](ecosystem.md#the-shop)** with the Python, JavaScript and Java SDKs. The console, the
-    alerts and `trilby check` must be right about it.
+    **[A sample shop](ecosystem.md#the-shop)** with the Python, JavaScript and Java SDKs. The console, the
+    alerts and `trilby check` must report its state correctly.
   command: ecosystem shop
   tests: [e2e/cluster, e2e/shop, e2e/tests]
 
@@ -223,7 +228,8 @@
 - name: gitops
   section: ecosystem
   description: >-
-    **[The health checks](../guides/gitops.md#health)** that Flux and Argo CD use
+    **[The health checks](../guides/gitops.md#health)** for Flux and Argo CD, run with their libraries
+    instead of the programs
   command: ecosystem gitops
   tests: *cluster-tests
 
