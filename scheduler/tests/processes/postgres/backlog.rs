@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use tonic::Code;
 use trilby_model::job_list::{JobList, JobSearch};
 
 use super::installation::{Installation, Scheduler};
@@ -81,20 +82,34 @@ async fn the_job_list_includes_jobs_that_are_not_in_memory() {
     assert_eq!(listed(&standby, "default", "").await, all[..0]);
 }
 
+/// Waits until the leader is in a count of the jobs that outlasts the test. A count that ends while a
+/// job is being stored can miss that job or include it a second time, until the next count.
+async fn stall_the_count(database: &Installation) {
+    database.sql(
+        "CREATE OR REPLACE FUNCTION trilby.census(now bigint, overdue bigint, max_groups bigint)
+        RETURNS TABLE (queue bytea, due bigint, attempts bigint, jobs bigint, bytes bigint)
+        LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END'",
+    );
+    let sleepers = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    let has_stalled = async || (database.sql(sleepers) == "1").then_some(());
+    eventually("a count has stalled", has_stalled).await;
+}
+
 #[tokio::test]
 async fn a_burst_of_jobs_cannot_exceed_the_space_quota_between_two_counts() {
     let database = Installation::new();
     let scheduler = database.launch_with(&["--tenant-limits", "--namespace-space-quota=100Ki"]);
     scheduler.schedule_eventually(later("first")).await;
+    stall_the_count(&database).await;
     let mut accepted = 0;
     for number in 0..20 {
         let mut large = later(&number.to_string());
         large.job.as_mut().unwrap().data.as_mut().unwrap().value = vec![0; 20 * 1024];
-        if scheduler.schedule(large).await.is_err() {
+        if let Err(status) = scheduler.schedule(large).await {
+            assert_eq!(status.code(), Code::ResourceExhausted, "{status}");
             break;
         }
         accepted += 1;
     }
-    // A count that runs during the burst can miss the jobs that are stored meanwhile.
-    assert!((4..20).contains(&accepted), "{accepted}");
+    assert_eq!(accepted, 4);
 }
