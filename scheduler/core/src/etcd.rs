@@ -5,3 +5,4 @@ pub mod maintenance;
 pub mod membership;
 pub mod pagination;
 pub mod recovery;
+pub mod split;

@@ -24,7 +24,7 @@ use crate::{
 /// How long a test waits to confirm that the member list does not change. The replicas check the
 /// list several times in this period.
 const SEVERAL_CHECKS: Duration = Duration::from_secs(4);
-const CONFLICT: &str = "scheduler-0 has the data of another etcd cluster";
+const CONFLICT: &str = "has the data of another etcd cluster than scheduler-0";
 
 /// Checks that a StatefulSet scales from one replica to five and back. The steps follow the order
 /// that Kubernetes uses with parallel pod management. New pods must be ready before an old pod gets
@@ -127,12 +127,12 @@ async fn two_clusters(api: &ApiServer, founders: usize) -> Deployment {
     pods
 }
 
-async fn wait_for_conflict(api: &ApiServer) {
+async fn wait_for_event(api: &ApiServer, text: &str) {
     let is_reported = async || {
         let mut requests = api.take_requests().into_iter();
-        requests.find(|request| request.body.to_string().contains(CONFLICT))
+        requests.find(|request| request.body.to_string().contains(text))
     };
-    eventually("an Event reports the conflict", is_reported).await;
+    eventually(&format!("an Event contains: {text}"), is_reported).await;
 }
 
 #[rstest]
@@ -141,7 +141,7 @@ async fn replicas_refuse_to_run_a_second_cluster(#[values(1, 3)] founders: usize
     let api = ApiServer::new();
     let mut pods = two_clusters(&api, founders).await;
     (1..3).for_each(|index| pods.start(index, 3));
-    wait_for_conflict(&api).await;
+    wait_for_event(&api, CONFLICT).await;
     for index in 1..3 {
         let mut recoveries = RecoveriesClient::new(pods.admin(index).await);
         let refusal = recoveries
@@ -163,6 +163,47 @@ async fn replicas_refuse_to_run_a_second_cluster(#[values(1, 3)] founders: usize
     pods.check(3).await;
 }
 
+/// The first `newer` replicas belong to the second cluster, and the others to the first.
+#[rstest]
+#[tokio::test(flavor = "multi_thread")]
+async fn older_volumes_do_not_stop_the_cluster_in_use(#[values(1, 2)] newer: usize) {
+    let api = ApiServer::new();
+    let mut pods = two_clusters(&api, 3).await;
+    pods.replicas[1..newer].fill_with(|| None);
+    pods.add(1..newer, 3).await;
+    (newer..3).for_each(|index| pods.start(index, 3));
+    sleep(SEVERAL_CHECKS).await;
+
+    pods.roll(0..newer, 3).await;
+    sleep(SEVERAL_CHECKS).await;
+    assert_eq!(pods.voters().await.len(), newer);
+    wait_for_event(&api, CONFLICT).await;
+
+    for index in newer..3 {
+        pods.replica(index).wait_for_health(503).await;
+        pods.replicas[index] = None;
+        pods.add(index..index + 1, 3).await;
+    }
+    pods.wait_for_voters(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn older_replica_that_goes_down_no_longer_blocks_the_cluster_in_use() {
+    let api = ApiServer::new();
+    let mut pods = two_clusters(&api, 3).await;
+    sleep(SEVERAL_CHECKS).await;
+    pods.stop(0..1).await;
+    pods.start(2, 3);
+    pods.connect(2).await;
+    sleep(SEVERAL_CHECKS).await;
+
+    // The older replica runs its etcd, and is killed before it has noticed the conflict.
+    pods.start(0, 3);
+    wait_for_event(&api, "has the data of another etcd cluster").await;
+    pods.replica(2).kill();
+    pods.replica(0).wait_for_health(200).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_stop_a_second_cluster_that_they_have_started_during_a_stall() {
     let api = ApiServer::new();
@@ -170,7 +211,7 @@ async fn replicas_stop_a_second_cluster_that_they_have_started_during_a_stall() 
     let frozen = pods.replica(0).freeze();
     pods.add(1..3, 3).await;
     drop(frozen);
-    wait_for_conflict(&api).await;
+    wait_for_event(&api, CONFLICT).await;
     for index in 1..3 {
         pods.replica(index).wait_for_health(503).await;
     }

@@ -32,6 +32,12 @@ pub struct ListPeersResponse {
     /// created alone, and empty for any other cluster. Absent if the responder has no data.
     #[prost(string, optional, tag = "2")]
     pub origin: ::core::option::Option<::prost::alloc::string::String>,
+    /// When the responder last had a quorum, in Unix seconds. Absent if it has no record of that.
+    #[prost(int64, optional, tag = "3")]
+    pub last_quorum: ::core::option::Option<i64>,
+    /// False until the responder has found that it may start its etcd member.
+    #[prost(bool, tag = "4")]
+    pub runs_etcd: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InspectRequest {}

@@ -4,7 +4,7 @@
 //! replica as a learner ([`api`]). Every replica promotes learners and removes surplus members
 //! ([`scaler`]). If a majority has lost its data, an administrator makes one replica the only member
 //! ([`recovery`]), and the others join it in the same way. A replica with data refuses to start next to
-//! another cluster ([`split`]). All of this requires mTLS, because any client could otherwise change
+//! a newer cluster ([`split`]). All of this requires mTLS, because any client could otherwise change
 //! the members.
 
 mod api;
@@ -14,7 +14,10 @@ mod scaler;
 mod split;
 mod stateful_set;
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use tokio::time::timeout;
 use tonic::{Status, transport::Channel};
@@ -49,6 +52,8 @@ pub(crate) struct Topology {
     stateful_set: Option<StatefulSet>,
     security: Security,
     events: PodEvents,
+    /// False while this replica checks whether it may start its etcd. See [`split`].
+    runs_etcd: Arc<AtomicBool>,
 }
 
 // === impl Topology ===
@@ -74,6 +79,7 @@ impl Topology {
                 .map(|(client, name)| StatefulSet::new(client, &settings.namespace, name)),
             security: security.clone(),
             events: PodEvents::start_until_dropped(process, client.cloned(), "dapr-scheduler"),
+            runs_etcd: Arc::default(),
         })
     }
 

@@ -207,6 +207,7 @@ impl Server {
             return Ok(ExitStatus::default());
         };
         let mut child = self.start(existing?)?;
+        self.set_runs_etcd(true);
         let log = child.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let monitoring = self.monitor(child, ready, backoff, shutdown);
         let (exit, is_removed) = tokio::join!(monitoring, log::forward(log));
@@ -272,10 +273,11 @@ impl Server {
     /// Waits until this replica may start its etcd. Returns the members of the cluster to join, if
     /// other replicas have data and this replica has none.
     async fn find_cluster(&self) -> io::Result<Option<Vec<String>>> {
+        self.set_runs_etcd(false);
         if !data_dir::is_empty(&self.data)? {
             if let Some((topology, origin)) = self.topology.as_ref().zip(origin::read(&self.data)?)
             {
-                topology.wait_for_one_cluster(&origin).await;
+                topology.wait_until_etcd_may_run(&self.data, &origin).await;
             }
             return Ok(None);
         }
@@ -290,11 +292,21 @@ impl Server {
         Ok(start.members)
     }
 
-    /// Returns only if a replica that did not respond at the start has the data of another cluster.
+    /// Returns only if etcd must stop in favor of another cluster.
     async fn find_other_cluster(&self) {
         match (&self.topology, origin::read(&self.data)) {
-            (Some(topology), Ok(Some(origin))) => topology.find_other_cluster(&origin).await,
+            (Some(topology), Ok(Some(origin))) => {
+                topology
+                    .wait_until_etcd_must_stop(&self.data, &origin)
+                    .await;
+            }
             _ => std::future::pending().await,
+        }
+    }
+
+    fn set_runs_etcd(&self, runs_etcd: bool) {
+        if let Some(topology) = &self.topology {
+            topology.set_runs_etcd(runs_etcd);
         }
     }
 

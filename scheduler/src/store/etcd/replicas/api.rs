@@ -1,7 +1,8 @@
 //! The gRPC API that scheduler replicas call on each other.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, sync::atomic::Ordering};
 
+use jiff::Timestamp;
 use tonic::{Request, Response, Status};
 use trilby_proto::{
     backup::v1::ReplicaReport,
@@ -15,7 +16,7 @@ use super::{Recovery, Topology};
 use crate::store::etcd::{
     client::{Client, Members},
     flags::Settings,
-    server::{data_dir, origin},
+    server::{data_dir, last_quorum, origin},
 };
 
 /// Serves the RPCs that only other replicas may call.
@@ -92,9 +93,12 @@ impl Replicas for ReplicasApi {
         request: Request<ListPeersRequest>,
     ) -> Result<Response<ListPeersResponse>, Status> {
         self.topology.security.authorize_replica(&request)?;
-        let peers = self.topology.entries();
-        let origin = origin::read(&self.data_dir)?;
-        Ok(Response::new(ListPeersResponse { peers, origin }))
+        Ok(Response::new(ListPeersResponse {
+            peers: self.topology.entries(),
+            origin: origin::read(&self.data_dir)?,
+            last_quorum: last_quorum::read(&self.data_dir).map(Timestamp::as_second),
+            runs_etcd: self.topology.runs_etcd.load(Ordering::Relaxed),
+        }))
     }
 
     async fn inspect(

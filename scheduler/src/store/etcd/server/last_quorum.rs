@@ -53,7 +53,7 @@ pub(crate) async fn record(etcd: &Client, data: &Path) -> Infallible {
 }
 
 /// Returns the recorded time, or `None` if there is no valid record. Dapr's scheduler writes none.
-pub(super) fn read(data: &Path) -> Option<Timestamp> {
+pub(crate) fn read(data: &Path) -> Option<Timestamp> {
     let text = fs::read_to_string(data_dir::last_quorum(data)).ok()?;
     text.trim().parse().ok()
 }
