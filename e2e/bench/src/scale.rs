@@ -116,7 +116,7 @@ impl Benchmark<'_> {
         self.on_cluster(setup, Some(self.bulk_bytes()?), async |cluster| {
             let _load = self.start_from_saved_volume(cluster).await?;
             if self.includes(&[Step::Restart]) {
-                steps::restart(cluster).await?;
+                steps::restart(cluster, Scheduler::Trilby).await?;
             }
             if self.includes(&[Step::Backup]) {
                 steps::backup(cluster).await?;
@@ -130,7 +130,7 @@ impl Benchmark<'_> {
         let setup = self.setup(Scheduler::Dapr, 1, "dapr-1");
         self.on_cluster(setup, None, async |cluster| {
             let _load = self.start_from_saved_volume(cluster).await?;
-            steps::restart(cluster).await
+            steps::restart(cluster, Scheduler::Dapr).await
         })
         .await
     }
@@ -142,7 +142,7 @@ impl Benchmark<'_> {
         self.on_cluster(setup, Some(self.bulk_bytes()?), async |cluster| {
             let load = self.start_from_saved_volume(cluster).await?;
             if self.includes(&[Step::RollingUpdate]) {
-                steps::restart(cluster).await?;
+                steps::restart(cluster, Scheduler::Trilby).await?;
             }
             if self.includes(&[Step::Recover]) {
                 steps::recover(cluster).await?;
@@ -167,7 +167,7 @@ impl Benchmark<'_> {
             // The memory is also of interest if the start has timed out.
             cluster.report_memory()?;
             let _load = load?;
-            steps::restart(cluster).await
+            steps::restart(cluster, Scheduler::Dapr).await
         })
         .await
     }

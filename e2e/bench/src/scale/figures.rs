@@ -5,6 +5,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use anyhow::{Result, ensure};
 use trilby_testbed::workload::{Entry, Event, Ticks};
 
 /// A tick counts as lost if it has been due for this long at the end of the history.
@@ -82,6 +83,13 @@ impl Figures {
     pub(super) fn delay(&self, percentile: usize) -> Option<Duration> {
         let rank = (self.delays.len() * percentile).div_ceil(100);
         self.delays.get(rank.checked_sub(1)?).copied()
+    }
+
+    /// Fails if an acknowledged job or a tick is overdue.
+    pub(super) fn ensure_no_loss(&self) -> Result<()> {
+        ensure!(self.lost_jobs == 0, "{} jobs were lost", self.lost_jobs);
+        ensure!(self.lost_ticks == 0, "{} ticks were lost", self.lost_ticks);
+        Ok(())
     }
 
     fn deliver(&mut self, job: &mut Job, time: Duration, since: Duration) {
@@ -187,6 +195,7 @@ mod tests {
             lost_ticks: 2,
         };
         assert_eq!(figures, expected);
+        assert!(figures.ensure_no_loss().is_err());
         assert_eq!(figures.delay(50), Some(seconds(1)));
         assert_eq!(figures.delay(100), Some(seconds(3)));
     }

@@ -61,7 +61,7 @@ impl Benchmark<'_> {
 
     async fn one_replica_steps(&self, cluster: &Cluster<'_>) -> Result<()> {
         if self.includes(&[Step::Restart]) {
-            super::steps::restart(cluster).await?;
+            super::steps::restart(cluster, Scheduler::Trilby).await?;
         }
         if self.includes(&[Step::Backlog]) {
             backlog::after_restore(cluster).await?;
@@ -74,7 +74,7 @@ impl Benchmark<'_> {
 
     async fn two_replica_steps(&self, cluster: &Cluster<'_>) -> Result<()> {
         if self.includes(&[Step::RollingUpdate]) {
-            super::steps::restart(cluster).await?;
+            super::steps::restart(cluster, Scheduler::Trilby).await?;
         }
         if self.includes(&[Step::KillLeader]) {
             steps::kill_leader(cluster).await?;

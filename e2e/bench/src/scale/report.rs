@@ -56,6 +56,13 @@ pub(super) fn losses(figures: &Figures) {
     figure("repeated deliveries", figures.repeats);
 }
 
+/// Reports the main figures of a step as a part of the run's result.
+pub(super) fn outcome(step: &str, figures: &Figures) {
+    let gap = figures.longest_gap.as_secs_f64();
+    let lost = figures.lost_jobs + figures.lost_ticks;
+    summary::outcome(format!("{step}: longest gap {gap:.1} s, {lost} lost."));
+}
+
 /// Prints how long after the start of the period, `since`, jobs fired again.
 pub(super) fn resumption(event: &str, since: Duration, figures: &Figures) {
     let elapsed = |time: Option<Duration>| time.map(|time| time.saturating_sub(since));

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use trilby_test_process::{Signal, signal};
 use trilby_testbed::{Node, schedulers::is_etcd_leader};
 
-use super::{bulk, cluster::Cluster, report, steady};
+use super::{Scheduler, bulk, cluster::Cluster, report, steady};
 
 /// How long the delays are observed while nothing else happens.
 pub(super) const REST: Duration = Duration::from_secs(15);
@@ -66,19 +66,26 @@ pub(super) async fn backup(cluster: &Cluster<'_>) -> Result<()> {
 }
 
 /// Restarts every replica as a StatefulSet does. If that times out, reports what was observed.
-pub(super) async fn restart(cluster: &Cluster<'_>) -> Result<()> {
+/// Fails if Trilby's scheduler has lost a job.
+pub(super) async fn restart(cluster: &Cluster<'_>, scheduler: Scheduler) -> Result<()> {
     let replicas = cluster.testbed.schedulers().len();
-    report::heading(if replicas == 1 {
+    let step = if replicas == 1 {
         "Restart"
     } else {
         "Rolling update"
-    });
+    };
+    report::heading(step);
     let start = cluster.history.now();
     let restarted = restart_replicas(cluster).await;
+    sleep(ONE_SHOT_HORIZON).await;
     let figures = cluster.figures(start);
-    report::delays("meanwhile", &figures);
-    report::figure("repeated deliveries", figures.repeats);
-    restarted.and(cluster.report_memory())
+    report::losses(&figures);
+    restarted.and(cluster.report_memory())?;
+    report::outcome(&format!("{step} of {scheduler:?}"), &figures);
+    match scheduler {
+        Scheduler::Trilby => figures.ensure_no_loss(),
+        Scheduler::Dapr => Ok(()),
+    }
 }
 
 /// Destroys the etcd leader and another replica, and recovers from the third.

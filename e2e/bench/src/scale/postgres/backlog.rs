@@ -96,7 +96,8 @@ async fn drain(cluster: &Cluster<'_>) -> Result<()> {
     report_other_jobs(cluster, start, end);
     cluster.report_memory()?;
     cluster.report_memory_of(SIDECAR)?;
-    duration.map(drop)
+    duration?;
+    cluster.figures(start).ensure_no_loss()
 }
 
 /// Reports what happened to the app's other jobs during a drain from `start` until `end`.

@@ -41,7 +41,9 @@ pub(super) async fn kill_leader(cluster: &Cluster<'_>) -> Result<()> {
     sleep(REST).await;
     cluster.settle(cluster.deadline()).await?;
     sleep(ONE_SHOT_HORIZON).await;
-    report::losses(&cluster.figures(start));
+    let figures = cluster.figures(start);
+    report::losses(&figures);
+    figures.ensure_no_loss()?;
     testbed.member(node)?.restart()?;
     let is_ready = async || testbed.check_ready(&[node]).await;
     cluster.wait(cluster.deadline(), is_ready).await?;
