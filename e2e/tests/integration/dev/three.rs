@@ -28,8 +28,7 @@ cd "$0"
 until ip link set eth0 up 2>/dev/null; do sleep 0.1; done
 ip link set lo up
 ip addr add "$1/24" dev eth0
-# The Debian package reserves these ports, so that no outgoing connection takes one during a restart.
-echo 50001,50005,50006,58080,59090 >/proc/sys/net/ipv4/ip_local_reserved_ports
+sed -n 's/^.*reserved_ports = //p' ../sysctl.conf >/proc/sys/net/ipv4/ip_local_reserved_ports
 # The TCP settings that docs/guides/self-hosted.md recommends.
 for setting in keepalive_time=4 keepalive_intvl=1 keepalive_probes=3 retries2=5; do
     echo "${setting#*=}" >"/proc/sys/net/ipv4/tcp_${setting%=*}"
@@ -47,6 +46,9 @@ while :; do
     sleep 1
 done
 "#;
+
+/// The kernel settings that the Debian package installs.
+const SYSCTL: &str = include_str!("../../../../packaging/debian/10-trilby.conf");
 
 const JOIN: &str = "
 for name in vm2 vm3; do
@@ -109,6 +111,7 @@ impl<'m> ThreeHosts<'m> {
             home.join("bundle/etcd"),
         )
         .unwrap();
+        fs::write(home.join("sysctl.conf"), SYSCTL).unwrap();
         fs::create_dir(home.join("resources")).unwrap();
         fs::write(home.join("resources/store.yaml"), STORE).unwrap();
         for name in NAMES {
