@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, process::Command, time::SystemTime};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use trilby_test_process::{PROGRAMS_VARIABLE, summary};
 
 use crate::{
@@ -10,6 +10,8 @@ use crate::{
     helpers::{NEXTEST, run_command},
 };
 
+/// Has a directory with the latest report of each tier.
+const REPORTS: &str = "target/nextest";
 const MAX_SLOWEST: usize = 10;
 
 /// The result of one test.
@@ -34,7 +36,13 @@ pub(crate) fn command(workspace: &Path, tier: &str, profile: Profile) -> Result<
 pub(crate) fn run(workspace: &Path, nextest: &mut Command, remedy: &'static str) -> Result<()> {
     let start = SystemTime::now();
     let result = run_command(nextest, remedy);
-    let cases = cases_since(workspace, start);
+    // Another tier may have run at the same time.
+    let tier = nextest
+        .get_args()
+        .skip_while(|argument| *argument != "--profile")
+        .nth(1);
+    let tier = tier.context("the command names no tier")?;
+    let cases = cases_since(&workspace.join(REPORTS).join(tier), start);
     let failed: Vec<_> = cases.iter().filter(|case| case.has_failed).collect();
     for case in &failed {
         summary::problem(format!("`{}` failed", case.name));
@@ -46,7 +54,13 @@ pub(crate) fn run(workspace: &Path, nextest: &mut Command, remedy: &'static str)
 
 /// Prints the slowest tests across all tiers that ran after `since`.
 pub(crate) fn print_slowest(workspace: &Path, since: SystemTime) {
-    let mut cases = cases_since(workspace, since);
+    let tiers = fs::read_dir(workspace.join(REPORTS))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let mut cases: Vec<_> = tiers
+        .flat_map(|tier| cases_since(&tier.path(), since))
+        .collect();
     cases.sort_by(|a, b| b.seconds.total_cmp(&a.seconds));
     if !cases.is_empty() {
         println!("\nseconds  slowest tests");
@@ -56,16 +70,14 @@ pub(crate) fn print_slowest(workspace: &Path, since: SystemTime) {
     }
 }
 
-fn cases_since(workspace: &Path, since: SystemTime) -> Vec<Case> {
-    let tiers = fs::read_dir(workspace.join("target/nextest"));
-    let reports = tiers.into_iter().flatten().flatten().filter_map(|tier| {
-        let file = tier.path().join("junit.xml");
-        if file.metadata().ok()?.modified().ok()? < since {
-            return None;
-        }
-        fs::read_to_string(file).ok()
-    });
-    parse(&reports.collect::<String>())
+/// Returns the cases of the report in the directory `tier`, unless it is older than `since`.
+fn cases_since(tier: &Path, since: SystemTime) -> Vec<Case> {
+    let file = tier.join("junit.xml");
+    let modified = file.metadata().and_then(|metadata| metadata.modified());
+    if !modified.is_ok_and(|modified| modified >= since) {
+        return Vec::new();
+    }
+    parse(&fs::read_to_string(file).unwrap_or_default())
 }
 
 fn parse(junit: &str) -> Vec<Case> {
