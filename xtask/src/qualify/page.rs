@@ -16,6 +16,13 @@ use super::{
 };
 use crate::docs::markdown_files;
 
+/// The name and the title of each section of suites.
+const SECTIONS: [(&str, &str); 3] = [
+    ("core", "The core"),
+    ("options", "Optional job stores and limits"),
+    ("ecosystem", "Other programs"),
+];
+
 /// Returns the new text of each page whose generated regions differ from the results.
 pub(super) fn outdated(
     workspace: &Path,
@@ -60,13 +67,19 @@ fn totals(results: &Results, suites: &[Suite]) -> String {
         Status::Failed,
         Status::NotRun,
     ];
-    let counts = statuses.map(|status| {
-        let has_status = |suite: &&Suite| results.status(suite) == status;
-        suites.iter().filter(has_status).count().to_string()
+    let rows = SECTIONS.map(|(section, title)| {
+        let counts = statuses.map(|status| {
+            let is_counted =
+                |suite: &&Suite| suite.section == section && results.status(suite) == status;
+            suites.iter().filter(is_counted).count().to_string()
+        });
+        format!("| {title} | {} |\n", counts.join(" | "))
     });
-    let header = "| Version | Passed | Flaky | Failed | Not run |\n|---|--:|--:|--:|--:|";
-    let version = &results.version;
-    format!("{header}\n| {version} | {} |", counts.join(" | "))
+    format!(
+        "| Test suites of {} | Passed | Flaky | Failed | Not run |\n|---|--:|--:|--:|--:|\n{}",
+        results.version,
+        rows.concat()
+    )
 }
 
 fn section(name: &str, results: &Results, suites: &[Suite]) -> Result<String> {
@@ -185,6 +198,15 @@ mod tests {
         }
     }
 
+    /// A suite in another section would be missing from the page and from its totals.
+    #[test]
+    fn each_suite_is_in_a_known_section() {
+        for suite in suite::all().unwrap() {
+            let is_known = SECTIONS.iter().any(|(name, _)| *name == suite.section);
+            assert!(is_known, "{}: {}", suite.name, suite.section);
+        }
+    }
+
     /// Returns one suite, and its failed run on a build whose only part is sentry.
     fn failed_run() -> (Results, [Suite; 1]) {
         let suite = Suite {
@@ -213,7 +235,8 @@ mod tests {
     fn failed_suite_stays_on_the_page_with_its_cause() {
         let (results, suites) = failed_run();
         let region = |name| render(name, &results, &suites).unwrap();
-        assert!(region("totals").ends_with(" | 0 | 0 | 1 | 0 |"));
+        assert!(region("totals").contains("| The core | 0 | 0 | 1 | 0 |"));
+        assert!(region("totals").contains("| Other programs | 0 | 0 | 0 | 0 |"));
         assert!(region("section core").contains("| Faults | [**Failed**]"));
         assert!(region("causes").contains(r"| `faults` | lost app\|\|job | Not analyzed yet |"));
         assert_eq!(region("faults/counts"), "| 3 |");

@@ -8,6 +8,7 @@ use std::{thread, time::Duration};
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, modes::TestApp};
+use trilby_test_process::summary;
 
 use super::{replicas, wait_until};
 use crate::cluster::{load, shared::broker_with_timeout, stage::with_apps};
@@ -107,8 +108,8 @@ impl Service<'_> {
         }
     }
 
-    /// Calls `url` at zero replicas several times, and prints the response times. Asserts that no
-    /// call fails.
+    /// Calls `url` at zero replicas several times, and reports the median response time. Asserts
+    /// that no call fails.
     fn measure_cold_starts(&self, label: &str, url: &str) {
         let mut millis = [(); COLD_STARTS].map(|()| {
             self.wait_for_zero();
@@ -117,13 +118,13 @@ impl Service<'_> {
             outcome["slowest_ms"].as_u64().unwrap()
         });
         millis.sort_unstable();
-        println!(
-            "{}, from zero to the first response {label}: {millis:?} ms",
-            self.mode
-        );
+        let median = millis[COLD_STARTS / 2];
+        self.report(&format!(
+            "{median} ms from zero to the first response {label}"
+        ));
     }
 
-    /// Prints the resident memory of one replica and of the shared instance.
+    /// Reports the resident memory of one replica and of the shared instance.
     fn measure_memory(&self) {
         let has_one = || {
             self.apps
@@ -138,12 +139,15 @@ impl Service<'_> {
             // The kubelet updates its statistics every 10 to 15 seconds.
             thread::sleep(Duration::from_secs(20));
             let (app, instance) = TestApp::new(self.name, None).memory(self.apps).unwrap();
-            println!(
-                "{}, resident memory: {} KiB per replica, {} KiB for the instance",
-                self.mode,
-                app >> 10,
-                instance >> 10
-            );
+            self.report(&format!("{} MiB for each replica", app >> 20));
+            if instance > 0 {
+                self.report(&format!("{} MiB for the instance", instance >> 20));
+            }
         });
+    }
+
+    /// Adds an item to the list of figures in docs/guides/knative.md.
+    fn report(&self, figure: &str) {
+        summary::table("figures", format!("- Mode `{}`: {figure}", self.mode));
     }
 }
