@@ -27,7 +27,8 @@
   section: core
   description: >-
     **Long cluster tests**: an unresponsive API server, an outage of the injector, disaster recovery,
-    scaling of the scheduler, sidecar rollouts and the loss of a node
+    scaling of the scheduler, sidecar rollouts and the loss of a node. The second count is for a
+    cluster with two nodes.
   command: test --release --long --only long,two-node
   tests: *cluster-tests
 
