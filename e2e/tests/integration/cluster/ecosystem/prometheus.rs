@@ -237,8 +237,11 @@ fn check_console(apps: &Apps<'_>, prometheus: Prometheus) -> Vec<String> {
     let console = Console::start(&mut cli(apps).command(&line)).unwrap();
     let is_positive = |value: &Value| value.as_f64().is_some_and(|value| value > 0.0);
     let calls = console.wait_for("graph?range=10m", |page| {
-        row(&page["calls"], "to", "missing")["success"] == 0.0
-            && is_positive(&row(&page["calls"], "to", "back")["averageLatency"])
+        // `back` also receives actor calls, whose latency daprd rounds down to milliseconds.
+        let invocations = items(&page["calls"]).filter(|call| call["kind"] == "Invocation");
+        let invocations: Value = invocations.cloned().collect();
+        row(&invocations, "to", "missing")["success"] == 0.0
+            && is_positive(&row(&invocations, "to", "back")["averageLatency"])
     });
     let history = console.wait_for(
         &format!("apps/{}/front/calls?range=10m", apps.kube.namespace()),
