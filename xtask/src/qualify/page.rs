@@ -116,7 +116,7 @@ fn causes(results: &Results, suites: &[Suite]) -> String {
     };
     let rows: Vec<_> = suites.iter().filter_map(row).collect();
     if rows.is_empty() {
-        return "No suite that ran on this build has failed or was flaky.".to_owned();
+        return "No suite is listed as failed or flaky for this build.".to_owned();
     }
     table(["Suite", "What failed", "Cause and effect"], rows)
 }
