@@ -44,12 +44,14 @@ fn check_operations(request: &TxnRequest, limit: usize) -> Result<(), Error> {
 
 /// Returns true if the request must be rejected while the store is full.
 ///
-/// As in etcd, puts in nested transactions are exempt. The scheduler uses nested puts to store the
-/// progress of existing jobs, even in a full store. Puts with a lease are also exempt, because a
-/// scheduler needs them to start.
+/// Puts in nested transactions are exempt, so that the scheduler can store the progress of existing
+/// jobs. Puts with a lease or without a value are also exempt, because it needs them to start.
 pub(crate) fn takes_space(request: &TxnRequest) -> bool {
     let mut operations = request.success.iter().chain(&request.failure);
-    operations.any(|op| matches!(&op.request, Some(Request::RequestPut(put)) if put.lease == 0))
+    operations.any(|operation| match &operation.request {
+        Some(Request::RequestPut(put)) => put.lease == 0 && !put.value.is_empty(),
+        _ => false,
+    })
 }
 
 /// Wraps one operation in an unconditional transaction.

@@ -5,8 +5,12 @@ use std::time::Duration;
 use rstest::rstest;
 use tokio::time::timeout;
 use tonic::{Code, transport::Channel};
-use trilby_proto::scheduler::v1::{
-    DeleteByNamePrefixRequest, Job, ScheduleJobRequest, scheduler_client::SchedulerClient,
+use trilby_proto::{
+    etcd::{DeleteRangeRequest, PutRequest},
+    scheduler::v1::{
+        DeleteByNamePrefixRequest, GetJobRequest, Job, ScheduleJobRequest,
+        scheduler_client::SchedulerClient,
+    },
 };
 use trilby_test_process::Wait;
 
@@ -41,13 +45,55 @@ async fn a_full_store_fires_jobs_after_a_restart_and_recovers_after_deletes(
 /// soft limit normally prevents the alarm, so the test lowers the quota to trigger the alarm.
 #[tokio::test]
 async fn an_etcd_with_an_alarm_accepts_deletes_and_recovers() {
-    let [mut replica] = Replica::cluster(&["--etcd-space-quota=32Mi"]);
+    let [mut replica] = Replica::cluster(&["--etcd-space-quota=96Mi"]);
     let mut client = replica.client().await;
     client.schedule_job(frequent()).await.unwrap();
     fill(&mut client).await;
     replica.restart_with("--etcd-space-quota=16Mi");
     assert_recovers_after_deletes(&replica).await;
     assert_fires(&replica).await;
+}
+
+#[tokio::test]
+async fn large_jobs_do_not_raise_the_alarm_of_a_small_etcd() {
+    let [replica] = Replica::cluster(&["--etcd-space-quota=16Mi"]);
+    fill(&mut replica.client().await).await;
+    replica.etcd_client().put(filler(0)).await.unwrap();
+}
+
+/// etcd refuses the progress of the recurring job. If the finished job had to wait for that write,
+/// it would fire again after a restart.
+#[tokio::test]
+async fn a_job_that_finishes_during_an_alarm_is_deleted() {
+    let [replica] = Replica::cluster(&["--etcd-space-quota=16Mi", "--workers=1"]);
+    let mut client = replica.client().await;
+    client.schedule_job(frequent()).await.unwrap();
+    client.schedule_job(job("once")).await.unwrap();
+    let free_space = raise_alarm(&replica).await;
+
+    let mut jobs = Jobs::open(&replica).await;
+    let mut due = [jobs.next().await.unwrap(), jobs.next().await.unwrap()];
+    due.sort_by_key(|job| job.name == "once");
+    for job in due {
+        jobs.acknowledge(job.id).await;
+    }
+    let is_deleted = async || {
+        let request = GetJobRequest {
+            name: "once".into(),
+            metadata: Some(metadata("app")),
+        };
+        let found = client.get_job(request).await;
+        found.is_err_and(|status| status.code() == Code::NotFound)
+    };
+    let wait = Wait::new("the finished job is deleted", DEADLINE);
+    wait.holds(is_deleted).await.unwrap();
+
+    replica
+        .etcd_client()
+        .delete_range(free_space)
+        .await
+        .unwrap();
+    assert_eq!(jobs.succeed().await, "frequent");
 }
 
 #[tokio::test]
@@ -121,6 +167,31 @@ async fn fill(client: &mut Client) {
         rejected.message().contains("database space exceeded"),
         "{rejected}"
     );
+}
+
+fn filler(number: usize) -> PutRequest {
+    PutRequest {
+        key: format!("filler/{number}").into(),
+        value: vec![0; 100_000].into(),
+        lease: 0,
+    }
+}
+
+/// Bypasses the scheduler's soft limit, like `dapr scheduler import`, until etcd raises its alarm.
+/// Returns the request that frees the space.
+async fn raise_alarm(replica: &Replica) -> DeleteRangeRequest {
+    let mut etcd = replica.etcd_client();
+    for number in 0..1000 {
+        if let Err(status) = etcd.put(filler(number)).await {
+            assert_eq!(status.code(), Code::ResourceExhausted, "{status}");
+            return DeleteRangeRequest {
+                key: "filler/".into(),
+                range_end: "filler0".into(),
+                prev_kv: false,
+            };
+        }
+    }
+    panic!("etcd should raise its alarm");
 }
 
 async fn assert_fires(replica: &Replica) {

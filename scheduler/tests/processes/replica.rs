@@ -10,7 +10,10 @@ use std::{
 use tempfile::TempDir;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
-use trilby_proto::scheduler::v1::{Host, WatchHostsRequest, scheduler_client::SchedulerClient};
+use trilby_proto::{
+    etcd::kv_client::KvClient,
+    scheduler::v1::{Host, WatchHostsRequest, scheduler_client::SchedulerClient},
+};
 use trilby_test_http::{Http, Response, local_url};
 use trilby_test_process::{
     CommandLine, Process, Signal, Wait, free_ports, output, signal, until, usage,
@@ -32,6 +35,7 @@ pub(crate) struct Replica {
     healthz: u16,
     metrics: u16,
     backlog: u16,
+    etcd: u16,
 }
 
 impl Replica {
@@ -73,6 +77,7 @@ impl Replica {
             healthz,
             metrics,
             backlog,
+            etcd: client,
         };
         replica.restart();
         replica
@@ -158,6 +163,12 @@ impl Replica {
     /// Waits until the replica accepts connections, and returns a client for it.
     pub(crate) async fn client(&self) -> SchedulerClient<Channel> {
         SchedulerClient::new(self.channel().await)
+    }
+
+    /// Returns a client for the replica's etcd.
+    pub(crate) fn etcd_client(&self) -> KvClient<Channel> {
+        let endpoint = trilby_net::http2::endpoint(local_url(self.etcd, "")).unwrap();
+        KvClient::new(endpoint.connect_lazy())
     }
 
     /// Connects to the replica as soon as it listens.

@@ -222,7 +222,7 @@ tests:
       - series: 'etcd_mvcc_db_total_size_in_use_in_bytes{namespace="dapr-system", app="dapr-scheduler-server", pod="b"}'
         values: 630x15 720x15
       - series: 'etcd_server_quota_backend_bytes{namespace="dapr-system", app="dapr-scheduler-server", pod="b"}'
-        values: 1000x31
+        values: 50332648x31 # 1,000 bytes and 48 MiB of headroom
     alert_rule_test:
       - {alertname: DaprSchedulerStoreFilling, eval_time: 15m, exp_alerts: []}
       - alertname: DaprSchedulerStoreFilling

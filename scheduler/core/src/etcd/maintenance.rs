@@ -13,6 +13,11 @@ const MIN_COMPACTION_BYTES: u64 = 16 * MIB;
 const MIN_DEFRAGMENTATION_BYTES: u64 = 256 * MIB;
 /// The space that etcd's write-ahead log needs on the volume, in bytes.
 const LOG_BYTES: u64 = 512 * MIB;
+/// The size by which the database file can exceed the quota before etcd raises its alarm, in bytes.
+///
+/// A commit copies each leaf of the B+ tree that it changes, and a leaf holds up to four jobs of
+/// 4 MiB. Without room for three such copies, a few large jobs raise the alarm in a small store.
+pub const HEADROOM_BYTES: u64 = 48 * MIB;
 
 /// One measurement of the local etcd member.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,7 +35,7 @@ pub struct Sample {
 /// The space available to one etcd member, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The file size at which etcd raises its alarm.
+    /// The configured size of the store. etcd raises its alarm [`HEADROOM_BYTES`] above it.
     pub quota: u64,
     /// The size of the volume that holds the data.
     pub volume: u64,
@@ -76,7 +81,7 @@ impl Limits {
     /// Returns the used space at which jobs of this priority are rejected, in bytes.
     ///
     /// The soft limits keep etcd from filling its volume, and from raising its `NOSPACE` alarm.
-    /// During that alarm etcd grants no leases, and a replica needs a lease to start firing jobs.
+    /// During that alarm etcd accepts only deletes, so recurring jobs stop and no replica can start.
     pub fn soft_limit(self, priority: Priority) -> u64 {
         let percent = match priority {
             Priority::NewWork => 80,
@@ -101,8 +106,8 @@ impl Limits {
         self.volume - LOG_BYTES.min(self.volume / 2)
     }
 
-    fn is_near_quota(self, file_size: u64) -> bool {
-        file_size > self.quota / 10 * 9
+    fn is_near_alarm(self, file_size: u64) -> bool {
+        file_size > self.quota.saturating_add(HEADROOM_BYTES) / 10 * 9
     }
 }
 
@@ -121,7 +126,7 @@ impl Planner {
         Plan {
             compact: self.compaction(sample, limits),
             defragment,
-            disarm: sample.has_alarm && !limits.is_near_quota(file_size),
+            disarm: sample.has_alarm && !limits.is_near_alarm(file_size),
         }
     }
 
@@ -133,7 +138,11 @@ impl Planner {
         let threshold = MIN_COMPACTION_BYTES.max(baseline / 8);
         let has_grown =
             sample.used - baseline >= threshold.min(limits.soft_limit(Priority::NewWork) / 8);
-        if revision <= self.compacted_revision || !(has_grown || limits.is_full(sample)) {
+        let has_new_history = has_grown && revision > self.compacted_revision;
+        // etcd counts compacted pages as free only after its next commit. A repeated compaction
+        // forces that commit, even during an alarm.
+        let needs_space = limits.is_full(sample) && revision > 0;
+        if !(has_new_history || needs_space) {
             return None;
         }
         self.compacted_revision = revision;
@@ -146,8 +155,8 @@ fn needs_defragmentation(sample: Sample, limits: Limits) -> bool {
     let free = sample.file_size.saturating_sub(sample.used);
     let is_mostly_free = free >= MIN_DEFRAGMENTATION_BYTES.max(sample.used);
     // etcd raises the alarm by the size of the file, even if the file has free pages.
-    let avoids_alarm = limits.is_near_quota(sample.file_size)
-        && !limits.is_near_quota(sample.used)
+    let avoids_alarm = limits.is_near_alarm(sample.file_size)
+        && !limits.is_near_alarm(sample.used)
         && free >= limits.quota / 20;
     // etcd writes a copy of the live data before it removes the old file.
     let has_room_for_copy = sample.file_size + sample.used <= limits.database_space();
@@ -198,8 +207,9 @@ mod tests {
 
     use super::*;
 
+    /// The limits of an etcd that raises its alarm at 1,000 MiB.
     const LIMITS: Limits = Limits {
-        quota: 1000 * MIB,
+        quota: 1000 * MIB - HEADROOM_BYTES,
         volume: u64::MAX,
     };
 
@@ -245,8 +255,9 @@ mod tests {
         assert_eq!(plan(sample(7, 1000, 1000, true)), (None, false, false));
         assert_eq!(plan(sample(8, 1000, 1000, true)), (Some(7), false, false));
         assert_eq!(plan(sample(8, 1000, 1000, true)), (Some(8), false, false));
-        assert_eq!(plan(sample(8, 1000, 790, true)), (None, true, true));
-        assert_eq!(plan(sample(8, 790, 790, true)), (None, false, true));
+        assert_eq!(plan(sample(8, 1000, 790, true)), (Some(8), true, true));
+        assert_eq!(plan(sample(8, 790, 790, true)), (Some(8), false, true));
+        assert_eq!(plan(sample(8, 790, 700, false)), (None, false, false));
     }
 
     #[rstest]

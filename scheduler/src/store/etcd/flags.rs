@@ -127,6 +127,17 @@ impl EtcdFlags {
         self.etcd_embed && !self.etcd_in_process
     }
 
+    /// Returns the quota of an embedded etcd, in bytes. As in Dapr, zero or a value that overflows
+    /// etcd's integer type selects etcd's default (`DefaultQuotaBytes`), and a negative value
+    /// disables the quota.
+    pub(crate) fn quota(&self) -> u64 {
+        const DEFAULT: u64 = 2 * 1024 * 1024 * 1024;
+        match self.etcd_space_quota.units() {
+            None | Some(0) => DEFAULT,
+            Some(quota) => quota.try_into().unwrap_or(u64::MAX),
+        }
+    }
+
     /// Returns the directory in which etcd's peer certificate is written.
     pub(crate) fn identity_directory(&self) -> PathBuf {
         let default = || env::temp_dir().join("secrets/dapr.io/tls");

@@ -150,8 +150,7 @@ impl JobStore for EtcdStore {
     }
 
     async fn advance(&self, writes: &[Write]) -> Result<Vec<Option<WriteResult>>, Status> {
-        let results = progress::store(&self.etcd, writes).await?;
-        Ok(results.into_iter().map(Some).collect())
+        progress::store(&self.etcd, writes).await
     }
 
     async fn check_space(&self, bytes: u64) -> Result<(), Status> {

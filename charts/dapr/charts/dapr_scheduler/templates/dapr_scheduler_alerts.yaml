@@ -49,13 +49,14 @@ spec:
             description: Jobs, reminders and workflows are blocked. Check that a majority of the scheduler pods is ready, and look for etcd errors in their logs.
             {{ include "trilby.runbook" "DaprSchedulerHasNoQuorum" }}
         {{- $volume := include "scheduler.volumeBytes" . }}
-        # The scheduler rejects jobs at 80% of etcd's quota, or of the volume without the space for
+        # The scheduler rejects jobs at 80% of its quota, or of the volume without the space for
         # the write-ahead log. No metric has the size of the volume, so the rule uses the requested size.
+        # etcd's own quota is 48 MiB above the scheduler's.
         - alert: DaprSchedulerStoreFilling
           expr: |-
             max by (namespace, pod) (
               etcd_mvcc_db_total_size_in_use_in_bytes{{ $store }}
-              / (0.8 * clamp_max(etcd_server_quota_backend_bytes{{ $store }}, scalar(clamp_min(vector({{ $volume }} - 2 ^ 29), {{ $volume }} / 2))))
+              / (0.8 * clamp_max(etcd_server_quota_backend_bytes{{ $store }} - 48 * 2 ^ 20, scalar(clamp_min(vector({{ $volume }} - 2 ^ 29), {{ $volume }} / 2))))
             ) > 0.8
           for: 10m
           labels: {severity: warning}

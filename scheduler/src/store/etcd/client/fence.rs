@@ -10,14 +10,14 @@
 
 use trilby_proto::etcd::{RequestOp, TxnRequest, TxnResponse, response_op::Response};
 
-use super::request::{get, put_despite_alarm, unmodified_since};
+use super::request::{get, put, unmodified_since};
 
 const KEY: &str = "trilby/fence";
 
 /// Returns an operation that modifies the fence key. Job writes require that key to be unmodified,
 /// so the operation invalidates all earlier write attempts.
 pub(crate) fn raise() -> RequestOp {
-    put_despite_alarm(KEY, "", 0)
+    put(KEY, "", 0)
 }
 
 /// The state of one attempt of a transaction that is conditional on the fence key. The state is
@@ -76,10 +76,7 @@ impl Attempt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::etcd::{
-        client::request::{delete, put},
-        server::with_test_store,
-    };
+    use crate::store::etcd::{client::request::delete, server::with_test_store};
 
     #[tokio::test]
     async fn an_abandoned_attempt_does_not_restore_a_deleted_key() {

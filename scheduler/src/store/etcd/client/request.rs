@@ -36,20 +36,6 @@ pub(crate) fn unmodified_since(key: impl Into<Bytes>, revision: i64) -> Compare 
     }
 }
 
-/// Returns an operation that writes a key even during a `NOSPACE` alarm. The write is nested,
-/// because etcd applies its quota only to the top-level puts of a transaction (`costTxn` in
-/// `server/etcdserver/quota.go`).
-pub(crate) fn put_despite_alarm(
-    key: impl Into<Bytes>,
-    value: impl Into<Bytes>,
-    lease: i64,
-) -> RequestOp {
-    nested(TxnRequest {
-        success: vec![put(key, value, lease)],
-        ..TxnRequest::default()
-    })
-}
-
 /// Returns an operation that writes a key. The key is deleted when `lease` expires. A `lease` of 0
 /// means no lease.
 pub(crate) fn put(key: impl Into<Bytes>, value: impl Into<Bytes>, lease: i64) -> RequestOp {

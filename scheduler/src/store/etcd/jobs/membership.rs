@@ -26,7 +26,7 @@ use crate::{
         environment::Member,
         etcd::client::{
             Client, Lease, Watch, fence,
-            request::{end, expect, put_despite_alarm},
+            request::{end, expect, put},
         },
     },
 };
@@ -205,7 +205,7 @@ impl Membership {
                     compare: vec![expect(key.clone(), TargetUnion::Value(previous.into()))],
                     // Raise the fence to invalidate the pending writes of a disconnected replica,
                     // which cannot raise the fence itself.
-                    success: vec![put_despite_alarm(key, value, lease), fence::raise()],
+                    success: vec![put(key, value, lease), fence::raise()],
                     failure: Vec::new(),
                 };
                 self.etcd.transact(transaction).await?;

@@ -4,21 +4,51 @@
 //! independently.
 
 use prost::Message;
-use tonic::Status;
+use tonic::{Code, Status};
 use trilby_proto::etcd::{RequestOp, ResponseOp, TxnRequest, compare::TargetUnion};
 use trilby_scheduler_core::{Write, WriteResult, engine::Change};
 
 use super::keys::{counter_key, job_key, stored_counter};
 use crate::store::etcd::client::{
-    Client,
+    Client, fence,
     request::{delete, expect, first_key, get, nested, nested_response, put},
 };
 
 /// Implements [`crate::store::JobStore::advance`].
-pub(super) async fn store(etcd: &Client, writes: &[Write]) -> Result<Vec<WriteResult>, Status> {
+///
+/// During a `NOSPACE` alarm, etcd refuses counters but accepts deletes. Finished jobs are then
+/// deleted separately, because they would otherwise fire again after a restart.
+pub(super) async fn store(
+    etcd: &Client,
+    writes: &[Write],
+) -> Result<Vec<Option<WriteResult>>, Status> {
+    match commit(etcd, writes).await {
+        Ok(results) => Ok(results.into_iter().map(Some).collect()),
+        Err(status) if status.code() == Code::ResourceExhausted => {
+            tracing::error!(%status, "failed to store job progress; retrying");
+            let mut finished = writes.to_vec();
+            finished.retain(is_finish);
+            let mut results = commit(etcd, &finished).await?.into_iter();
+            let result = |write| is_finish(write).then(|| results.next()).flatten();
+            Ok(writes.iter().map(result).collect())
+        }
+        Err(status) => Err(status),
+    }
+}
+
+fn is_finish(write: &Write) -> bool {
+    matches!(write.change, Change::Finish)
+}
+
+async fn commit(etcd: &Client, writes: &[Write]) -> Result<Vec<WriteResult>, Status> {
+    // During an alarm, Dapr's etcd 3.5.21 applies nested puts, and etcd 3.5.33 refuses them
+    // (`costTxn` in `server/etcdserver/quota.go`). The members of a cluster that is being migrated
+    // would diverge. Both versions refuse a top-level put, even in a branch that never runs.
+    let has_puts = !writes.iter().all(is_finish);
     let transaction = TxnRequest {
+        compare: Vec::new(),
         success: writes.iter().map(operation).collect(),
-        ..TxnRequest::default()
+        failure: has_puts.then(fence::raise).into_iter().collect(),
     };
     let response = etcd.transact(transaction).await?;
     let revision = response.header.unwrap_or_default().revision;

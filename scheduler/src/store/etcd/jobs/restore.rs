@@ -4,7 +4,7 @@ use prost::Message;
 use tonic::Status;
 use trilby_proto::{
     backup::v1::Job as ExportedJob,
-    etcd::{Compare, KeyValue, TxnRequest, compare::TargetUnion},
+    etcd::{Compare, KeyValue, RequestOp, TxnRequest, compare::TargetUnion},
 };
 use trilby_scheduler_core::{Restore, etcd::keys::RESTORE};
 
@@ -12,7 +12,7 @@ use super::keys::{counter_key, job_key};
 use crate::store::{
     etcd::client::{
         Client,
-        request::{delete, expect, first_key, get, keys_read, put, put_despite_alarm},
+        request::{delete, expect, first_key, get, keys_read, nested, put},
     },
     interface::Import,
 };
@@ -41,8 +41,7 @@ pub(super) async fn swap(
     let transaction = TxnRequest {
         compare: vec![is_current(current)],
         success: vec![match next {
-            // A restore that has filled the store must still be able to abort.
-            Some(next) => put_despite_alarm(RESTORE, next.encode_to_vec(), 0),
+            Some(next) => put_restore(etcd, next),
             None => delete(RESTORE),
         }],
         failure: vec![get(RESTORE)],
@@ -51,6 +50,19 @@ pub(super) async fn swap(
         .transact_fenced(|| transaction.clone(), &mut false)
         .await?;
     Ok(response.succeeded || first_key(response).as_ref().and_then(decode).as_ref() == next)
+}
+
+/// Returns the operation that stores `restore`. The in-process store accepts nested puts even when
+/// it is full, so that a restore can still be aborted.
+fn put_restore(etcd: &Client, restore: &Restore) -> RequestOp {
+    let put = put(RESTORE, restore.encode_to_vec(), 0);
+    if etcd.in_process.is_none() {
+        return put;
+    }
+    nested(TxnRequest {
+        success: vec![put],
+        ..TxnRequest::default()
+    })
 }
 
 /// Implements [`crate::store::JobStore::import`]. A late attempt has no effect after the restore has

@@ -4,6 +4,7 @@
 use std::{net::IpAddr, path::Path};
 
 use http::{Uri, uri::InvalidUri};
+use trilby_scheduler_core::etcd::maintenance::HEADROOM_BYTES;
 
 use crate::{
     socket,
@@ -55,8 +56,8 @@ pub(crate) fn arguments(
     let (_, own) = own.ok_or_else(|| ClusterError::Missing(settings.id.clone()))?;
     let client = client_url(etcd);
     let socket = etcd.etcd_client_socket.as_deref().map(socket::url);
-    // As in Dapr, a quota that overflows etcd's integer type selects etcd's default quota.
-    let quota = etcd.etcd_space_quota.units().unwrap_or_default();
+    // etcd treats a negative quota as unlimited.
+    let quota = i64::try_from(etcd.quota().saturating_add(HEADROOM_BYTES)).unwrap_or(-1);
     let mut arguments = vec![
         format!("--name={}", settings.id),
         format!("--data-dir={}", data.display()),
@@ -246,7 +247,7 @@ mod tests {
             "--initial-cluster=a=https://a.svc:2380,b=https://b.svc:2380",
             "--initial-advertise-peer-urls=https://b.svc:2380",
             "--listen-peer-urls=https://0.0.0.0:2380",
-            "--quota-backend-bytes=16777216",
+            "--quota-backend-bytes=67108864",
             "--peer-cert-allowed-hostname=a.svc,b.svc",
             "--peer-key-file=/tls/key.pem",
         ] {

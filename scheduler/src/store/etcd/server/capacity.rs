@@ -14,9 +14,6 @@ use trilby_scheduler_core::{
 use super::data_dir;
 use crate::store::etcd::{client::Client, flags::Settings};
 
-/// The quota that etcd applies if none is configured, in bytes (`DefaultQuotaBytes`).
-const DEFAULT_QUOTA: u64 = 2 * 1024 * 1024 * 1024;
-
 /// Tracks how full the local etcd member is. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct Capacity {
@@ -96,13 +93,8 @@ impl Capacity {
     /// Creates the capacity tracker. The tracker requests empty Raft log entries through `padding`,
     /// with one message per entry.
     pub(super) fn new(etcd: Client, settings: &Settings, padding: mpsc::Sender<()>) -> Self {
-        let quota = settings
-            .flags
-            .etcd_space_quota
-            .units()
-            .filter(|quota| *quota > 0);
         let limits = Limits {
-            quota: quota.map_or(DEFAULT_QUOTA, i64::unsigned_abs),
+            quota: settings.flags.quota(),
             volume: u64::MAX,
         };
         let estimate = Estimate::default();

@@ -14,10 +14,7 @@ use super::{Capacity, capacity::LogPadding, defragment::defragment};
 use crate::{
     events,
     store::etcd::{
-        client::{
-            Client,
-            request::{delete, put_despite_alarm},
-        },
+        client::{Client, request::delete},
         flags::Settings,
     },
 };
@@ -32,8 +29,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(8);
 const MAX_PADDING: usize = 512;
 /// A key that does not exist. Deleting it appends a log entry and creates no revision.
 const PADDING_KEY: &str = "trilby/padding";
-/// A key that is written periodically while the store is full. The write forces etcd to commit.
-const HEARTBEAT_KEY: &str = "trilby/maintenance";
 
 /// The task that compacts and defragments the member and disarms its alarm.
 #[derive(Debug)]
@@ -133,11 +128,6 @@ impl MaintenanceLoop {
         }
         if plan.disarm {
             self.disarm().await?;
-        }
-        if self.is_full && !plan.defragment {
-            // etcd counts compacted pages as free only after its next commit.
-            let heartbeat = put_despite_alarm(HEARTBEAT_KEY, "", 0);
-            self.etcd.apply(vec![heartbeat]).await?;
         }
         Ok(())
     }
