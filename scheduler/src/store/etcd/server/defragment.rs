@@ -19,30 +19,34 @@ const TIMEOUT: Duration = Duration::from_mins(15);
 
 /// Defragments the local etcd member, unless another member is being defragmented.
 ///
-/// If `has_alarm` is set, the member defragments without taking the lock. The lock needs a lease,
-/// and etcd grants no leases during a `NOSPACE` alarm. The cluster also accepts no jobs until every
-/// member is below its quota.
+/// If etcd has no space for the lock, the member defragments without it. The cluster accepts no jobs
+/// until every member is below its quota. The alarm does not reliably indicate this case, because the
+/// smaller members keep disarming it.
 ///
 /// # Errors
 /// Returns an error if etcd has no quorum to grant the lock, or if the defragmentation fails, for
 /// example because the volume is full.
-pub(super) async fn defragment(etcd: &Client, has_alarm: bool) -> Result<(), Status> {
+pub(super) async fn defragment(etcd: &Client) -> Result<(), Status> {
     let attempt = async {
-        if has_alarm {
-            return rewrite(etcd).await;
+        match rewrite_under_lock(etcd).await {
+            Err(status) if status.code() == Code::ResourceExhausted => rewrite(etcd).await,
+            result => result,
         }
-        Lease::scope(etcd, |lease| async move {
-            let is_locked = etcd.create(LOCK.into(), lease.to_string().into(), lease);
-            if is_locked.await? {
-                resign_leadership(etcd).await?;
-                rewrite(etcd).await?;
-            }
-            Ok(())
-        })
-        .await?
     };
     let finished = timeout(TIMEOUT, attempt).await;
     finished.map_err(|_| Status::deadline_exceeded("the defragmentation timed out"))?
+}
+
+async fn rewrite_under_lock(etcd: &Client) -> Result<(), Status> {
+    Lease::scope(etcd, |lease| async move {
+        let is_locked = etcd.create(LOCK.into(), lease.to_string().into(), lease);
+        if is_locked.await? {
+            resign_leadership(etcd).await?;
+            rewrite(etcd).await?;
+        }
+        Ok(())
+    })
+    .await?
 }
 
 async fn rewrite(etcd: &Client) -> Result<(), Status> {

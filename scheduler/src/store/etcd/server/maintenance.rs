@@ -124,7 +124,7 @@ impl MaintenanceLoop {
             self.compact(revision).await?;
         }
         if plan.defragment {
-            defragment(&self.etcd, sample.has_alarm).await?;
+            defragment(&self.etcd).await?;
         }
         if plan.disarm {
             self.disarm().await?;
