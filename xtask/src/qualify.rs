@@ -59,6 +59,10 @@ pub(crate) fn run(workspace: &Path, args: &Qualify) -> Result<()> {
     let mut results = Results::read(workspace)?;
     env!("CARGO_PKG_VERSION").clone_into(&mut results.version);
     results.build = checksums::build(workspace)?;
+    if !args.list {
+        // The cluster of an interrupted run would disturb the measurements.
+        while_running(workspace, false, || Ok(()))?;
+    }
     for suite in &selected {
         let tests = checksums::of_files(workspace, &suite.tests)?;
         if !args.list && (!args.suites.is_empty() || results.is_due(suite, &tests)) {
@@ -88,8 +92,6 @@ fn print_result(results: &Results, suite: &Suite) {
 
 /// Runs the command of a suite. `tests` is the checksum of the suite's own code.
 fn execute(workspace: &Path, suite: &Suite, results: &Results, tests: String) -> Result<Record> {
-    // The cluster of an interrupted run would disturb the measurements.
-    while_running(workspace, false, || Ok(()))?;
     let folder = workspace.join(LOGS).join(&suite.name);
     files::fresh(&folder)?;
     let file = File::create(folder.with_extension("log"))?;
