@@ -50,6 +50,12 @@ async fn an_etcd_with_an_alarm_accepts_deletes_and_recovers() {
     client.schedule_job(frequent()).await.unwrap();
     fill(&mut client).await;
     replica.restart_with("--etcd-space-quota=16Mi");
+    let has_alarm = async || {
+        let put = replica.etcd_client().put(filler(0)).await;
+        put.is_err_and(|status| status.code() == Code::ResourceExhausted)
+    };
+    let wait = Wait::new("etcd has started and raised its alarm", DEADLINE);
+    wait.holds(has_alarm).await.unwrap();
     assert_recovers_after_deletes(&replica).await;
     assert_fires(&replica).await;
 }
