@@ -1,11 +1,12 @@
 //! The routine operations that the soak test repeats in rounds.
 
 use std::{
+    process::Command,
     thread,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use trilby_cluster::Cluster;
@@ -71,6 +72,7 @@ pub(crate) fn repeat(stage: &Stage<'_>, end: Instant) -> Timeline {
         println!("{started:.0}  round {round}: {description}");
         let result = change(stage, round);
         thread::sleep(PAUSE);
+        let result = result.and(delete_stale_conntrack_entries(stage.install.kube));
         // Checking the receipts as they arrive keeps the final check short.
         let result = result.and(stage.customers.missing().map(drop));
         let error = result.err().map(|error| format!("{error:#}"));
@@ -85,6 +87,30 @@ pub(crate) fn repeat(stage: &Stage<'_>, end: Instant) -> Timeline {
         });
     }
     timeline
+}
+
+/// Deletes the kernel's entries for unanswered connections to the storefront's Service.
+///
+/// Such an entry keeps the address of a deleted pod for two minutes, and kube-proxy does not remove it.
+/// A request that reuses its source port would fail during a later, unrelated change.
+fn delete_stale_conntrack_entries(kube: &Kube) -> Result<()> {
+    let address = kube.run(&[
+        "get",
+        "service/storefront",
+        "--output=jsonpath={.spec.clusterIP}",
+    ])?;
+    let output = Command::new("conntrack")
+        .args(["--delete", "--proto", "tcp", "--state", "SYN_SENT"])
+        .args(["--orig-dst", address.trim()])
+        .output()
+        .context("failed to start conntrack")?;
+    // The exit status is also 1 if no entry matches.
+    let message = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        message.contains("have been deleted"),
+        "conntrack failed: {message}"
+    );
+    Ok(())
 }
 
 /// Deletes every pod in the first round, one at a time. Later rounds delete only the newest pod of
