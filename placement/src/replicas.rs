@@ -360,7 +360,10 @@ mod tests {
     }
 
     /// Returns the request with which the leader of term 1 replicates and commits `indexes`.
-    fn entries_of(leader: &str, indexes: RangeInclusive<u64>) -> AppendEntriesRequest<Types> {
+    pub(super) fn entries_of(
+        leader: &str,
+        indexes: RangeInclusive<u64>,
+    ) -> AppendEntriesRequest<Types> {
         let id = |index| match index {
             0 => LogId::new(RaftLeaderId::new(0, String::new()), 0),
             _ => LogId::new(RaftLeaderId::new(1, leader.to_owned()), index),

@@ -63,6 +63,13 @@ impl Log {
         self.0.lock().history
     }
 
+    /// Returns true if the log has the entry `id`. A purged entry does not count.
+    pub(super) fn contains(&self, id: &LogIdOf<Types>) -> bool {
+        let state = self.0.lock();
+        let entry = state.entries.get(&id.index);
+        entry.is_some_and(|entry| entry.log_id() == *id)
+    }
+
     /// Checks that this log can follow the leader with `vote`, whose log belongs to `history` and
     /// contains `ids`. A log without entries of any leader joins that history.
     ///

@@ -172,7 +172,15 @@ impl PeerServer {
         self.migration.follows_dapr() && *self.raft.node_id() > other.vote.leader_id.node_id
     }
 
-    async fn append(&self, request: AppendEntriesRequest<Types>) -> Reply {
+    async fn append(&self, mut request: AppendEntriesRequest<Types>) -> Reply {
+        // openraft keeps the commit index of a request even if it rejects the entries. A restarted
+        // replica can be elected without them, and would then apply entries that do not exist. So the
+        // replica commits only entries that it already has. The next heartbeat commits the new ones.
+        let matching = request
+            .prev_log_id
+            .clone()
+            .filter(|id| self.log.contains(id));
+        request.leader_commit = request.leader_commit.min(matching);
         let response = self.raft.append_entries(request).await;
         // A higher vote means that the sender is no longer the leader.
         if !matches!(response, Err(_) | Ok(Err(AppendError::HigherVote(_)))) {
@@ -199,5 +207,82 @@ impl LeaderContact {
     /// Returns true if this replica has heard from a leader within `time`.
     pub(super) fn within(&self, time: Duration) -> bool {
         self.0.lock().is_some_and(|last| last.elapsed() < time)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream;
+    use openraft::raft::VoteResponse;
+    use tokio::net::{TcpListener, TcpStream};
+    use trilby_runtime::Health;
+
+    use super::*;
+    use crate::replicas::{Peers, Replicas, StateMachine, tests::entries_of};
+
+    /// Acts as a replica that grants every vote and acknowledges no entry.
+    async fn run_voter(listener: TcpListener) -> Infallible {
+        let mut connections = JoinSet::new();
+        loop {
+            let (connection, _) = listener.accept().await.unwrap();
+            connections.spawn(grant_votes(connection));
+        }
+    }
+
+    async fn grant_votes(connection: TcpStream) -> io::Result<()> {
+        let mut messages = message::framed(connection);
+        while let Some(bytes) = messages.next().await {
+            if let Request::Vote(request) = message::read(&bytes?)? {
+                let granted = VoteResponse::new(request.vote, None, true);
+                messages
+                    .send(message::write(&Reply::Vote(granted))?)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the server of replica `b`, which has an empty log and is about to win an election.
+    async fn candidate(voter: &TcpListener) -> PeerServer {
+        let entry = format!("c={}", voter.local_addr().unwrap());
+        let peers = Peers::parse("b", ["a=127.0.0.1:1", "b=127.0.0.1:2", &entry]).unwrap();
+        let replicas = Replicas::new(peers, 0, None, Health::default()).unwrap();
+        let (raft, log) = replicas.start(StateMachine::default()).await.unwrap();
+        raft.runtime_config().pre_vote(false);
+        raft.runtime_config().elect(true);
+        raft.trigger().elect(false).await.unwrap();
+        PeerServer {
+            raft,
+            log,
+            diverged: CancellationToken::new(),
+            own: None,
+            contact: LeaderContact::default(),
+            migration: replicas.migration,
+            holdoff_end: Instant::now(),
+        }
+    }
+
+    /// Two restarted replicas elect a leader while the former leader still sends requests. One of the
+    /// requests must arrive before the new leader has stored its first entry, so the test sends many.
+    #[tokio::test]
+    async fn a_replica_does_not_commit_entries_that_it_lacks() {
+        let voter = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = candidate(&voter).await;
+        let late =
+            stream::repeat(entries_of("a", 7..=7)).for_each_concurrent(64, async |request| {
+                assert!(matches!(
+                    server.append(request).await,
+                    Reply::Append(Err(_))
+                ));
+            });
+        let raft = &server.raft;
+        let wait = raft.wait(Some(Duration::from_secs(20)));
+        tokio::select! {
+            never = run_voter(voter) => match never {},
+            () = late => unreachable!(),
+            elected = wait.log_index_at_least(Some(1), "the replica is elected") => elected.unwrap(),
+        };
+        let committed = raft.with_raft_state(|state| state.local_committed().cloned());
+        assert_eq!(committed.await.unwrap(), None);
     }
 }
