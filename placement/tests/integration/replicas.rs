@@ -75,6 +75,10 @@ async fn get(port: u16, path: &str, time: Duration) -> Result<String, String> {
 async fn start_with_leader() -> Replicas {
     let replicas = Replicas::start();
     replicas.wait_for_leader(FAILOVER_TIMEOUT).await;
+    // While a replica is still starting, a test's first fault would remove the majority.
+    for replica in 0..3 {
+        replicas.wait_until_ready(replica).await;
+    }
     replicas
 }
 

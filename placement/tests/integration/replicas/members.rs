@@ -139,8 +139,13 @@ impl Replicas {
         // The first use builds Dapr's program, which must not count toward the timeout.
         implementation.program();
         self.replicas[replica].running.lock().implementation = Some(implementation);
+        self.wait_until_ready(replica).await;
+    }
+
+    /// Waits until a replica leads or follows a leader.
+    pub(crate) async fn wait_until_ready(&self, replica: usize) {
         let port = self.replicas[replica].ports.health;
-        let condition = format!("replica {replica} ({implementation:?}) is ready");
+        let condition = format!("replica {replica} is ready");
         let time = FAILOVER_TIMEOUT * 3;
         let is_ready = async || get(port, "/healthz", time).await.is_ok();
         Wait::new(&condition, time)
