@@ -73,6 +73,10 @@ spec:
     timeouts:
       general: 20s
     retries:
+      forever:
+        policy: constant
+        duration: 1s
+        maxRetries: -1
       unavailable:
         policy: constant
         duration: 1s
@@ -93,6 +97,8 @@ spec:
       catalog: {timeout: general, retry: unavailable}
     components:
       events:
+        # In daprd 1.18.2, pubsub.redis drops a message after its last failed delivery.
+        inbound: {retry: forever}
         outbound: {retry: storage}
       receipts:
         outbound: {timeout: general, retry: storage, circuitBreaker: storage}
