@@ -48,7 +48,11 @@ pub(crate) fn run(workspace: &Path, nextest: &mut Command, remedy: &'static str)
         summary::problem(format!("`{}` failed", case.name));
     }
     let total = cases.len();
-    summary::outcome(format!("{} of {total} tests passed.", total - failed.len()));
+    let tests = if total == 1 { "test" } else { "tests" };
+    summary::outcome(format!(
+        "{} of {total} {tests} passed.",
+        total - failed.len()
+    ));
     result
 }
 

@@ -167,6 +167,9 @@ fn reported_table(region: &str, results: &Results, suites: &[Suite]) -> Result<S
         ));
     };
     let note = match results.status(suite) {
+        Status::NotRun if record.is_some_and(|record| !record.has_passed) => {
+            "These figures are from an earlier build. The suite failed on that build.\n\n"
+        }
         Status::NotRun => "These figures are from an earlier build.\n\n",
         _ => "",
     };
@@ -249,5 +252,6 @@ mod tests {
         let region = |name| render(name, &results, &suites).unwrap();
         assert!(region("section core").ends_with("| Faults | Not run |  |\n"));
         assert!(region("faults/counts").starts_with("These figures are from an earlier build."));
+        assert!(region("faults/counts").contains("The suite failed on that build."));
     }
 }

@@ -89,7 +89,8 @@
   section: core
   description: >-
     **[Faults](fault-testing.md)**: crashes, freezes, partitions and a full disk, one at a time, with
-    three replicas. No job may be lost, and no actor may be active twice.
+    three replicas. No job may be lost, and no actor may be active twice. As in Dapr, a job can be
+    delivered again after a fault.
   command: chaos --once
   uses: *testbed
   tests: &chaos [e2e/chaos, e2e/testbed]
