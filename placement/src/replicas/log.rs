@@ -177,7 +177,8 @@ impl State {
 
     /// Returns true if another entry than `id` is committed at its index.
     fn contradicts(&self, id: &LogIdOf<Types>) -> bool {
-        let Some(committed) = &self.committed else {
+        // When openraft installs a snapshot, it purges the log but does not save the commit index.
+        let Some(committed) = self.committed.as_ref().max(self.purged.as_ref()) else {
             return false;
         };
         if id.index > committed.index {
@@ -245,6 +246,15 @@ mod tests {
         let follow = |id| log.follow(&leader(3), log.history(), [id]);
         assert_eq!(follow(id(2, 1)), Ok(()));
         assert_eq!(follow(id(3, 1)), Err(Diverged));
+    }
+
+    #[tokio::test]
+    async fn a_leader_may_not_replace_the_entries_of_an_installed_snapshot() {
+        let mut log = log();
+        log.purge(id(2, 100)).await.unwrap();
+        let follow = |id| log.follow(&leader(3), log.history(), [id]);
+        assert_eq!(follow(id(3, 101)), Ok(()));
+        assert_eq!(follow(id(3, 70)), Err(Diverged));
     }
 
     #[test]
