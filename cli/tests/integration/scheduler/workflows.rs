@@ -107,6 +107,13 @@ fn create_reminders(apps: &mut Apps) {
     apps.wait_for("terminated", Some(Terminated));
     apps.wait_for("child-done:0000", Some(Completed));
     apps.wait_for("failed", Some(Failed));
+    // daprd saves the status of a workflow before it acknowledges the reminder. If it stopped in
+    // between, the backup would have a reminder of an instance that is not one of the cases.
+    until("only the cases have reminders", DEADLINE, || {
+        let is_case = |id: &str| CASES.iter().any(|case| case.id == id);
+        Ok(stored(apps).iter().all(|(id, _)| is_case(id)).then_some(()))
+    })
+    .unwrap();
     // The other app stores its result as a reminder only if the workflow is unreachable.
     apps.shop = None;
     apps.release("remote/activity");
@@ -207,6 +214,11 @@ fn no_reminder_reaches_a_run_with_a_purged_and_reused_id_unless_the_user_rules_t
             apps.terminate(case.id, false);
         }
         apps.purge(case.id);
+    }
+    // The end of a child wakes its terminated parent, which then terminates the child's ID again
+    // (Dapr: `terminateChildren`). That reminder must not reach the new run.
+    apps.lose_jobs();
+    for case in &CASES {
         apps.stall(&format!("{}/activity", case.id));
         let (name, status, _) = case.new_run;
         apps.create(case.id, name);
