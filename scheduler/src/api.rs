@@ -21,7 +21,7 @@ use prost::Message;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
-use trilby_net::{holding, streaming};
+use trilby_net::{Peer, holding, streaming};
 use trilby_proto::scheduler::v1::{
     DeleteByMetadataRequest, DeleteByMetadataResponse, DeleteByNamePrefixRequest,
     DeleteByNamePrefixResponse, DeleteJobRequest, DeleteJobResponse, GetJobRequest, GetJobResponse,
@@ -400,7 +400,12 @@ impl Scheduler for Api {
         request: Request<Streaming<WatchJobsRequest>>,
     ) -> RpcResult<Self::WatchJobsStream> {
         let caller = Caller::of(request.extensions(), self.has_tls);
-        let jobs = self.watcher.clone().watch(caller, request.into_inner());
+        let peer = request.extensions().get::<Peer>();
+        let address = peer.map(|peer| peer.address().ip());
+        let jobs = self
+            .watcher
+            .clone()
+            .watch(caller, address, request.into_inner());
         Ok(streaming(jobs))
     }
 

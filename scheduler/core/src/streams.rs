@@ -11,6 +11,7 @@ mod subscription;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
+    net::IpAddr,
     sync::Arc,
 };
 
@@ -77,6 +78,7 @@ pub struct Streams {
 
 #[derive(Debug)]
 struct Stream {
+    address: Option<IpAddr>,
     consumers: BTreeSet<String>,
     limits: Vec<(String, Limit)>,
     last_id: u64,
@@ -118,6 +120,7 @@ impl Streams {
         stream: StreamId,
         subscription: Subscription,
     ) -> Result<BTreeSet<String>, SubscriptionError> {
+        let address = subscription.address;
         let consumers = subscription.consumers()?;
         let limits: Vec<_> = subscription.into_limits().collect();
         let limited: BTreeSet<_> = limits
@@ -131,7 +134,8 @@ impl Streams {
             return Err(SubscriptionError::Limits);
         }
         for consumer in &consumers {
-            self.routes.entry(consumer.clone()).or_default().add(stream);
+            let route = self.routes.entry(consumer.clone()).or_default();
+            route.add(stream, address);
         }
         for (consumer, limit) in &limits {
             let gates = self.gates.entry(consumer.clone());
@@ -139,6 +143,7 @@ impl Streams {
             gates.add(limit);
         }
         let opened = Stream {
+            address,
             consumers: consumers.clone(),
             limits,
             last_id: 0,
@@ -170,9 +175,7 @@ impl Streams {
 
     /// Returns the number of open streams that accept the jobs of `consumer`.
     pub(crate) fn count_of(&self, consumer: &str) -> usize {
-        self.routes
-            .get(consumer)
-            .map_or(0, |route| route.streams().len())
+        self.routes.get(consumer).map_or(0, Route::len)
     }
 
     pub(crate) fn consumers(&self) -> impl Iterator<Item = &str> {
@@ -234,12 +237,7 @@ impl Streams {
         let Some(closed) = self.open.remove(&stream) else {
             return BTreeSet::new();
         };
-        for consumer in &closed.consumers {
-            let route = self.routes.get_mut(consumer);
-            if route.is_some_and(|route| !route.remove(stream)) {
-                self.routes.remove(consumer);
-            }
-        }
+        self.remove_from_routes(now, stream, &closed);
         for (consumer, limit) in &closed.limits {
             if let Some(gates) = self.gates.get_mut(consumer) {
                 gates.remove(limit);
@@ -291,6 +289,20 @@ impl Streams {
         }
     }
 
+    fn remove_from_routes(&mut self, now: Timestamp, id: StreamId, stream: &Stream) {
+        let unresponsive = stream.address.filter(|_| !stream.in_flight.is_empty());
+        for consumer in &stream.consumers {
+            let Some(route) = self.routes.get_mut(consumer) else {
+                continue;
+            };
+            if !route.remove(id) {
+                self.routes.remove(consumer);
+            } else if let Some(address) = unresponsive {
+                route.avoid(now, address);
+            }
+        }
+    }
+
     /// Sends the waiting jobs of `consumer` (an app or actor type), as far as the concurrency
     /// limits now allow. If `consumer` has no stream left, reports its waiting jobs as
     /// undeliverable.
@@ -318,7 +330,7 @@ impl Streams {
     }
 
     fn send(&mut self, now: Timestamp, handover: Handover, permit: Permit) {
-        let next = self.choose(handover.trigger.consumer());
+        let next = self.choose(now, handover.trigger.consumer());
         let open = next.and_then(|id| Some((id, self.open.get_mut(&id)?)));
         let Some((id, stream)) = open else {
             self.leave(handover.trigger.consumer(), &permit);
@@ -335,16 +347,16 @@ impl Streams {
     }
 
     /// Returns the stream whose turn it is, or the least loaded stream if that one is busy.
-    fn choose(&mut self, consumer: &str) -> Option<StreamId> {
+    fn choose(&mut self, now: Timestamp, consumer: &str) -> Option<StreamId> {
         let route = self.routes.get_mut(consumer)?;
-        let next = route.next()?;
+        let next = route.next(now)?;
         let load = |id: &StreamId| self.open.get(id).map(|open| open.load).unwrap_or_default();
         let is_busy = |id: &StreamId| self.busy_size.is_some_and(|size| load(id).reaches(size));
         if !is_busy(&next) {
             return Some(next);
         }
         route
-            .streams()
+            .candidates(now)
             .min_by_key(|id| (is_busy(id), load(id).jobs))
     }
 

@@ -1,6 +1,8 @@
 //! Converts between the gRPC messages of sidecars and the stored records. The two use separate
 //! protobuf types for the same data.
 
+use std::net::IpAddr;
+
 use prost::{DecodeError, Message};
 use prost_types::Any;
 use tonic::Status;
@@ -85,7 +87,10 @@ pub(super) fn delivery(id: u64, delivery: Delivery) -> Result<WatchJobsResponse,
 }
 
 /// Converts the first request of a `WatchJobs` stream into the sidecar's subscription.
-pub(super) fn subscription(initial: WatchJobsRequestInitial) -> Subscription {
+pub(super) fn subscription(
+    initial: WatchJobsRequestInitial,
+    address: Option<IpAddr>,
+) -> Subscription {
     let accept = initial.accept_job_types().map(|target| match target {
         JobTargetType::Job => TargetType::Job,
         JobTargetType::ActorReminder => TargetType::ActorReminder,
@@ -94,6 +99,7 @@ pub(super) fn subscription(initial: WatchJobsRequestInitial) -> Subscription {
         accept: accept.collect(),
         namespace: initial.namespace,
         app_id: initial.app_id,
+        address,
         actor_types: initial.actor_types,
         limits: initial
             .concurrency_limits

@@ -1,6 +1,6 @@
 //! The `WatchJobs` stream, on which a sidecar receives due jobs and reports their results.
 
-use std::time::Duration;
+use std::{net::IpAddr, time::Duration};
 
 use async_stream::try_stream;
 use futures::Stream;
@@ -80,11 +80,13 @@ impl Watcher {
     pub(super) fn watch(
         self,
         caller: Caller,
+        address: Option<IpAddr>,
         mut requests: Streaming<WatchJobsRequest>,
     ) -> impl Stream<Item = Result<(WatchJobsResponse, Permit), Status>> + Send {
         try_stream! {
             let stopping = self.stopping.clone();
-            let opened = stopping.run_until_cancelled(self.open(&caller, &mut requests)).await;
+            let opening = self.open(&caller, address, &mut requests);
+            let opened = stopping.run_until_cancelled(opening).await;
             let session = opened.ok_or_else(closing)??;
             loop {
                 let next = stopping.run_until_cancelled(self.next(&session, &mut requests)).await;
@@ -121,6 +123,7 @@ impl Watcher {
     async fn open(
         &self,
         caller: &Caller,
+        address: Option<IpAddr>,
         requests: &mut Streaming<WatchJobsRequest>,
     ) -> Result<Session, Status> {
         let first = requests
@@ -132,7 +135,7 @@ impl Watcher {
         };
         let entries = initial.actor_types.len() + initial.concurrency_limits.len();
         let size = initial.encoded_len() + entries * (ENTRY_BYTES + initial.namespace.len());
-        let subscription = subscription(initial);
+        let subscription = subscription(initial, address);
         let authorized = caller.authorize_stream(&subscription);
         authorized.inspect_err(|_| self.metrics.error(SidecarError::Authorization))?;
         let has_mtls = !matches!(caller, Caller::Plain);

@@ -1,6 +1,6 @@
 //! The jobs that a stream accepts, as declared in its first message.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, net::IpAddr};
 
 use crate::name;
 
@@ -25,6 +25,8 @@ pub struct Subscription {
     pub namespace: String,
     /// ID of the subscribing app.
     pub app_id: String,
+    /// The source address of the connection, if it is known. Several sidecars can share one.
+    pub address: Option<IpAddr>,
     /// The target types that the stream accepts. An empty list accepts all types.
     pub accept: Vec<TargetType>,
     /// The actor types that the app hosts.

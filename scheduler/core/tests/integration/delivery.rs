@@ -3,6 +3,7 @@
 mod backlog;
 mod explanations;
 pub(crate) mod fixture;
+mod frozen_sidecar;
 mod gates;
 mod isolation;
 mod loading;

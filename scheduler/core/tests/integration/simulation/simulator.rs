@@ -443,6 +443,7 @@ impl Simulation {
         let subscription = Subscription {
             namespace: "ns".into(),
             app_id: format!("app-{}", client % 2),
+            address: Some([10, 0, 0, u8::try_from(client).unwrap()].into()),
             accept: vec![TargetType::ActorReminder, TargetType::Job],
             actor_types: vec!["free".into(), "limited".into()],
             limits: vec![limit],
