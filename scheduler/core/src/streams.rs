@@ -175,7 +175,9 @@ impl Streams {
 
     /// Returns the number of open streams that accept the jobs of `consumer`.
     pub(crate) fn count_of(&self, consumer: &str) -> usize {
-        self.routes.get(consumer).map_or(0, Route::len)
+        self.routes
+            .get(consumer)
+            .map_or(0, |route| route.streams().len())
     }
 
     pub(crate) fn consumers(&self) -> impl Iterator<Item = &str> {
@@ -237,7 +239,13 @@ impl Streams {
         let Some(closed) = self.open.remove(&stream) else {
             return BTreeSet::new();
         };
-        self.remove_from_routes(now, stream, &closed);
+        for consumer in &closed.consumers {
+            let route = self.routes.get_mut(consumer);
+            if route.is_some_and(|route| !route.remove(stream)) {
+                self.routes.remove(consumer);
+            }
+        }
+        self.avoid_sidecar(&closed);
         for (consumer, limit) in &closed.limits {
             if let Some(gates) = self.gates.get_mut(consumer) {
                 gates.remove(limit);
@@ -289,16 +297,19 @@ impl Streams {
         }
     }
 
-    fn remove_from_routes(&mut self, now: Timestamp, id: StreamId, stream: &Stream) {
-        let unresponsive = stream.address.filter(|_| !stream.in_flight.is_empty());
-        for consumer in &stream.consumers {
-            let Some(route) = self.routes.get_mut(consumer) else {
-                continue;
-            };
-            if !route.remove(id) {
-                self.routes.remove(consumer);
-            } else if let Some(address) = unresponsive {
-                route.avoid(now, address);
+    /// Routes the unacknowledged jobs of a closed stream away from its sidecar.
+    fn avoid_sidecar(&mut self, closed: &Stream) {
+        let Some(address) = closed.address else {
+            return;
+        };
+        let mut by_consumer: HashMap<_, Vec<_>> = HashMap::new();
+        for (Handover { trigger, .. }, _) in closed.in_flight.values() {
+            let jobs = by_consumer.entry(trigger.consumer()).or_default();
+            jobs.push(trigger.version.name.clone());
+        }
+        for (consumer, jobs) in by_consumer {
+            if let Some(route) = self.routes.get_mut(consumer) {
+                route.avoid(address, jobs);
             }
         }
     }
@@ -330,7 +341,7 @@ impl Streams {
     }
 
     fn send(&mut self, now: Timestamp, handover: Handover, permit: Permit) {
-        let next = self.choose(now, handover.trigger.consumer());
+        let next = self.choose(&handover.trigger);
         let open = next.and_then(|id| Some((id, self.open.get_mut(&id)?)));
         let Some((id, stream)) = open else {
             self.leave(handover.trigger.consumer(), &permit);
@@ -347,16 +358,16 @@ impl Streams {
     }
 
     /// Returns the stream whose turn it is, or the least loaded stream if that one is busy.
-    fn choose(&mut self, now: Timestamp, consumer: &str) -> Option<StreamId> {
-        let route = self.routes.get_mut(consumer)?;
-        let next = route.next(now)?;
+    fn choose(&mut self, trigger: &Trigger) -> Option<StreamId> {
+        let route = self.routes.get_mut(trigger.consumer())?;
+        let next = route.next(&trigger.version.name)?;
         let load = |id: &StreamId| self.open.get(id).map(|open| open.load).unwrap_or_default();
         let is_busy = |id: &StreamId| self.busy_size.is_some_and(|size| load(id).reaches(size));
         if !is_busy(&next) {
             return Some(next);
         }
         route
-            .candidates(now)
+            .streams()
             .min_by_key(|id| (is_busy(id), load(id).jobs))
     }
 

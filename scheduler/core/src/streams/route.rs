@@ -1,14 +1,12 @@
 //! Round-robin selection among the streams that accept the same jobs.
 
-use std::net::IpAddr;
-
-use jiff::{SignedDuration, Timestamp};
+use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 use super::id::StreamId;
 
-/// How long a sidecar is avoided. The jobs that it has not acknowledged are due again at once, so a
-/// short time is enough, and a sidecar that only reconnects soon gets its share again.
-const AVOIDANCE_TIME: SignedDuration = SignedDuration::from_secs(1);
+/// Maximum number of streams that are searched for another sidecar. Thousands of streams can share
+/// an address.
+const MAX_SEARCH: usize = 32;
 
 /// The streams of one app or actor type, in the order in which they were opened. Contains at least
 /// one stream.
@@ -17,8 +15,8 @@ pub(super) struct Route {
     /// Each stream with the address of its sidecar.
     streams: Vec<(StreamId, Option<IpAddr>)>,
     next: usize,
-    /// The address of the avoided sidecar, and the time until which it is avoided.
-    avoided: Option<(IpAddr, Timestamp)>,
+    /// The address to avoid in the next delivery of a job, by the job's name.
+    avoided: HashMap<Arc<str>, IpAddr>,
 }
 
 // === impl Route ===
@@ -28,8 +26,8 @@ impl Route {
         self.streams.push((stream, address));
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.streams.len()
+    pub(super) fn streams(&self) -> impl ExactSizeIterator<Item = StreamId> {
+        self.streams.iter().map(|(id, _)| *id)
     }
 
     /// Removes a stream. Returns true if other streams remain.
@@ -38,47 +36,31 @@ impl Route {
             self.streams.remove(index);
             self.next -= usize::from(index < self.next);
         }
-        let avoided = self.avoided.map(|(address, _)| address);
-        if self.streams.iter().all(|(_, address)| *address == avoided) {
-            self.avoided = None;
-        }
         !self.streams.is_empty()
     }
 
-    /// Sends jobs to other sidecars than the one at `address` for a short time, if there are any.
+    /// Prefers a sidecar at another address for the next delivery of each of the `jobs`. Forgets the
+    /// jobs of the previous call, which have been sent again unless they wait for a limit.
     ///
     /// daprd has three streams on separate connections (`--scheduler-job-streams`). If it freezes,
     /// they time out one after another. A job could be written to each of them in turn, and daprd
     /// would run every copy when it resumes.
-    pub(super) fn avoid(&mut self, now: Timestamp, address: IpAddr) {
-        if self
-            .streams
-            .iter()
-            .any(|(_, other)| *other != Some(address))
-        {
-            self.avoided = Some((address, now + AVOIDANCE_TIME));
-        }
+    pub(super) fn avoid(&mut self, address: IpAddr, jobs: Vec<Arc<str>>) {
+        self.avoided = jobs.into_iter().map(|job| (job, address)).collect();
     }
 
-    /// Returns the streams whose sidecars are not avoided.
-    pub(super) fn candidates(&self, now: Timestamp) -> impl Iterator<Item = StreamId> {
-        (0..self.len()).filter_map(move |index| self.candidate(now, index))
-    }
-
-    /// Returns the candidate whose turn it is.
-    pub(super) fn next(&mut self, now: Timestamp) -> Option<StreamId> {
-        let mut indexes = (self.next..self.len()).chain(0..self.next);
-        let (index, stream) =
-            indexes.find_map(|index| Some((index, self.candidate(now, index)?)))?;
-        self.next = (index + 1) % self.len();
-        Some(stream)
-    }
-
-    fn candidate(&self, now: Timestamp, index: usize) -> Option<StreamId> {
-        let (stream, address) = *self.streams.get(index)?;
-        let is_avoided = self
+    /// Returns the stream whose turn it is to receive the job with this name.
+    pub(super) fn next(&mut self, job: &str) -> Option<StreamId> {
+        let turns = (self.next..self.streams.len()).chain(0..self.next);
+        let mut turns = turns.take(MAX_SEARCH).peekable();
+        let first = *turns.peek()?;
+        let elsewhere = |avoided| turns.find(|index| self.streams[*index].1 != Some(avoided));
+        let index = self
             .avoided
-            .is_some_and(|(avoided, until)| address == Some(avoided) && now < until);
-        (!is_avoided).then_some(stream)
+            .remove(job)
+            .and_then(elsewhere)
+            .unwrap_or(first);
+        self.next = (index + 1) % self.streams.len();
+        Some(self.streams[index].0)
     }
 }

@@ -27,10 +27,9 @@ fn an_unacknowledged_job_goes_to_another_sidecar() {
 }
 
 #[test]
-fn a_sidecar_that_stays_connected_soon_gets_jobs_again() {
+fn other_jobs_still_go_to_the_remaining_streams_of_the_sidecar() {
     let (mut replica, [_, same, _]) = after_timeout([1, 1, 2]);
     replica.names();
-    replica.wait(1);
     replica.put("b", job("app"));
     assert_eq!(replica.names(), [(same, "b".into())]);
 }
