@@ -8,6 +8,7 @@
 mod app;
 mod blocker;
 mod daprds;
+mod elections;
 mod fault;
 mod members;
 mod orders;
@@ -98,7 +99,7 @@ async fn kills_and_pauses_leave_one_leader() {
         longest = longest.max(fault.failover_time);
         let settled = fault.since.elapsed();
         println!("round {round}: {fault}, settled after {settled:.2?}");
-        sidecars.check_one_leader();
+        sidecars.check_one_leader(&replicas);
     }
     let orders = sidecars.orders();
     println!("longest time without a leader {longest:.2?}, {orders} orders");
@@ -131,7 +132,7 @@ async fn actors_stay_available_during_kills_and_pauses() {
             .wait_for_responses(FAILOVER_TIMEOUT, Instant::now())
             .await;
         let settled = fault.since.elapsed();
-        daprds.check_orders();
+        daprds.check_orders(&replicas);
         let outcome = visits.check(&fault);
         println!("round {round}: {fault}, all actors respond after {settled:.2?}, {outcome}");
         longest = longest.max(fault.failover_time);
@@ -172,7 +173,7 @@ async fn dapr_and_trilby_replicas_replace_each_other() {
             visits
                 .wait_for_responses(FAILOVER_TIMEOUT, Instant::now())
                 .await;
-            daprds.check_orders();
+            daprds.check_orders(&replicas);
             let next = replicas.incarnation(replicas.wait_for_leader(FAILOVER_TIMEOUT).await);
             let outcome = visits.check_replacement(next != leader);
             println!(

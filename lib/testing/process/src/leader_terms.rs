@@ -5,8 +5,7 @@ use std::{collections::BTreeMap, fmt::Debug, time::Duration};
 /// The first and last time at which each leader was observed. All times are measured from the same
 /// arbitrary starting point.
 ///
-/// The key `L` identifies a leader process, so it must change when a replica restarts. A process
-/// becomes the leader at most once, so each key stands for one leadership term.
+/// The key `L` identifies one leadership term, so it must change when a replica is elected again.
 #[derive(Clone, Debug)]
 pub struct LeaderTerms<L>(BTreeMap<L, (Duration, Duration)>);
 

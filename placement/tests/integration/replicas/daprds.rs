@@ -17,6 +17,7 @@ use trilby_test_tools::Group;
 
 use crate::replicas::{
     app,
+    elections::Elections,
     members::{Incarnation, Replica, Replicas},
     orders::{Order, Orders},
     tool, wait,
@@ -110,8 +111,10 @@ impl Daprds {
 
     /// Checks the placement orders (LOCK, UPDATE, UNLOCK) that the sidecars have received since the
     /// last check.
-    pub(crate) fn check_orders(&self) {
-        self.orders.lock().check();
+    pub(crate) fn check_orders(&self, replicas: &Replicas) {
+        self.orders
+            .lock()
+            .check(&Elections::parse(&replicas.logs()));
     }
 }
 

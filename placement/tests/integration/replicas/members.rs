@@ -4,7 +4,7 @@
 use std::{
     net::Ipv4Addr,
     path::PathBuf,
-    process::{Command, Stdio},
+    process::Command,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -13,6 +13,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tempfile::NamedTempFile;
 use tokio::{io::AsyncWriteExt, net::TcpStream, time::sleep};
 use trilby_test_process::{CommandLine, Process, Signal, Wait, free_ports};
 use trilby_test_tools::Group;
@@ -37,14 +38,15 @@ struct Ports {
     metrics: u16,
 }
 
-/// Identifies one process of a replica by the replica's index and restart count. Each process
-/// becomes the leader at most once.
+/// Identifies one process of a replica by the replica's index and restart count.
 pub(crate) type Incarnation = (usize, usize);
 
 pub(crate) struct Replica {
     ports: Ports,
     running: Mutex<Running>,
     restarts: AtomicUsize,
+    /// The output of all processes of this replica.
+    log: NamedTempFile,
 }
 
 struct Running {
@@ -74,10 +76,15 @@ impl Replicas {
     pub(crate) fn start_with(flags: &'static [&'static str]) -> Self {
         let [api] = free_ports().unwrap();
         let ports: Vec<_> = (1..=3).map(|index| Ports::free(index, api)).collect();
-        let replicas = (0..3).map(|index| Replica {
-            ports: ports[index],
-            running: Mutex::new(Running::start(Implementation::Trilby, index, &ports, flags)),
-            restarts: AtomicUsize::new(0),
+        let replicas = (0..3).map(|index| {
+            let log = NamedTempFile::new().unwrap();
+            let running = Running::start(Implementation::Trilby, index, &ports, flags, &log);
+            Replica {
+                ports: ports[index],
+                running: Mutex::new(running),
+                restarts: AtomicUsize::new(0),
+                log,
+            }
         });
         let all = Self {
             replicas: Arc::new(replicas.collect()),
@@ -101,7 +108,8 @@ impl Replicas {
                         && !stopped.load(Ordering::Acquire)
                     {
                         replica.restarts.fetch_add(1, Ordering::Relaxed);
-                        *running = Running::start(implementation, index, &ports, flags);
+                        *running =
+                            Running::start(implementation, index, &ports, flags, &replica.log);
                     }
                 }
             }
@@ -114,6 +122,12 @@ impl Replicas {
 
     pub(crate) fn replicas(&self) -> Arc<Vec<Replica>> {
         Arc::clone(&self.replicas)
+    }
+
+    /// Returns what each replica has logged.
+    pub(crate) fn logs(&self) -> Vec<String> {
+        let read = |replica: &Replica| std::fs::read_to_string(&replica.log).unwrap();
+        self.replicas.iter().map(read).collect()
     }
 
     pub(crate) fn peer_addresses(&self) -> Vec<String> {
@@ -254,6 +268,11 @@ impl Drop for Replicas {
         for replica in self.replicas.iter() {
             replica.running.lock().process.kill().unwrap();
         }
+        if std::thread::panicking() {
+            for (index, log) in self.logs().iter().enumerate() {
+                println!("log of replica {index}:\n{log}");
+            }
+        }
     }
 }
 
@@ -280,6 +299,7 @@ impl Running {
         index: usize,
         ports: &[Ports],
         flags: &[&str],
+        log: &NamedTempFile,
     ) -> Self {
         let peers = ports.iter().map(Ports::peer_address).enumerate();
         let peers = peers.map(|(id, address)| (format!("p{id}"), address));
@@ -289,12 +309,12 @@ impl Running {
             .monitoring_ports(own.health, own.metrics)
             .flag("healthz-listen-address", "127.0.0.1")
             .flag("metadata-enabled", true)
-            .flag("log-level", "warn")
             .with(flags);
+        let log = log.as_file().try_clone().unwrap();
         let mut command = Command::new(implementation.program());
         Self {
             implementation: Some(implementation),
-            process: Process::spawn(command.args(line).stdout(Stdio::null())).unwrap(),
+            process: Process::spawn(command.args(line).stdout(log)).unwrap(),
         }
     }
 }

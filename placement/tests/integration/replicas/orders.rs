@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use trilby_test_process::LeaderTerms;
 
-use crate::replicas::members::Incarnation;
+use crate::replicas::{
+    elections::{Elections, Term, time},
+    members::Incarnation,
+};
 
 /// A placement order (LOCK, UPDATE or UNLOCK) that a sidecar handled, with the order's table
 /// version.
@@ -43,7 +46,7 @@ pub(crate) struct Orders {
     /// events sorted by timestamp.
     checked: Vec<State>,
     unchecked: Vec<(Duration, usize, Event)>,
-    terms: LeaderTerms<Incarnation>,
+    terms: LeaderTerms<Term>,
 }
 
 // === impl Order ===
@@ -132,7 +135,7 @@ impl Orders {
     /// Asserts that two replicas never sent placement orders at the same time. Also asserts that
     /// each replica sent UNLOCK only after all sidecars connected to that replica had received the
     /// table.
-    pub(crate) fn check(&mut self) {
+    pub(crate) fn check(&mut self, elections: &Elections) {
         self.unchecked.sort_by_key(|(at, ..)| *at);
         for (at, sidecar, event) in std::mem::take(&mut self.unchecked) {
             self.checked[sidecar].apply(&event);
@@ -140,7 +143,7 @@ impl Orders {
                 continue;
             };
             if let Event::Handled(order) = event {
-                self.terms.record(source, at);
+                self.terms.record(elections.term(source, at), at);
                 self.check_order(source, order);
             }
         }
@@ -175,21 +178,24 @@ impl std::fmt::Debug for Orders {
     }
 }
 
-/// Returns the timestamp of a log line as the time since the Unix epoch.
-fn time(line: &str) -> Duration {
-    let stamp = line.split('"').nth(1).unwrap_or_default();
-    let stamp: jiff::Timestamp = stamp.parse().unwrap();
-    stamp.as_duration().unsigned_abs()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn log_line(second: u64, message: &str) -> String {
+        format!("time=\"2026-01-01T00:00:{second:02}Z\" msg=\"{message}\"\n")
+    }
+
+    /// Returns elections in which the first of two replicas won at the given `seconds`.
+    fn elected_at(seconds: &[u64]) -> Elections {
+        let line = |second: &u64| log_line(*second, "elected placement leader");
+        Elections::parse(&[seconds.iter().map(line).collect(), String::new()])
+    }
+
     fn orders_from(events: &[(u64, usize, Event)]) -> Orders {
         let mut orders = Orders::of(2);
         for (second, sidecar, event) in events {
-            let line = format!("time=\"2026-01-01T00:00:{second:02}Z\" level=debug");
+            let line = log_line(*second, "");
             match event {
                 Event::Connected(source) => orders.connected(*sidecar, &line, *source),
                 Event::Handled(order) => orders.handled(*sidecar, &line, *order),
@@ -220,12 +226,34 @@ mod tests {
     fn accepts_unlock_after_all_sidecars_are_updated() {
         let mut orders = round(5);
         assert_eq!(orders.unlocked_by(), Some((0, 0)));
-        orders.check();
+        orders.check(&elected_at(&[0]));
     }
 
     #[test]
     #[should_panic(expected = "had another table")]
     fn detects_early_unlock() {
-        round(3).check();
+        round(3).check(&elected_at(&[0]));
+    }
+
+    fn first_leader_returns() -> Orders {
+        orders_from(&[
+            (1, 0, CONNECTED),
+            (1, 0, Event::Handled(Order::Lock(0))),
+            (3, 0, Event::Connected((1, 0))),
+            (3, 0, Event::Handled(Order::Lock(0))),
+            (5, 0, CONNECTED),
+            (5, 0, Event::Handled(Order::Lock(0))),
+        ])
+    }
+
+    #[test]
+    fn accepts_a_leader_that_was_elected_again() {
+        first_leader_returns().check(&elected_at(&[0, 4]));
+    }
+
+    #[test]
+    #[should_panic(expected = "led at the same time")]
+    fn detects_orders_from_a_former_leader() {
+        first_leader_returns().check(&elected_at(&[0, 6]));
     }
 }

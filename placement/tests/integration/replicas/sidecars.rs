@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeSet,
     sync::Arc,
-    time::{Duration, Instant},
+    time::{Duration, UNIX_EPOCH},
 };
 
 use parking_lot::Mutex;
@@ -18,13 +18,15 @@ use trilby_test_process::LeaderTerms;
 
 use crate::replicas::{
     FAILOVER_TIMEOUT,
+    elections::Elections,
     members::{Incarnation, Replica, Replicas},
     wait,
 };
 
 /// A placement order (LOCK, UPDATE or UNLOCK) that a sidecar received.
 struct Sent {
-    at: Instant,
+    /// The time since the Unix epoch.
+    at: Duration,
     source: Incarnation,
     /// Number of hosts in the placement table, or `None` if the order contains no table.
     hosts: Option<usize>,
@@ -50,7 +52,6 @@ pub(crate) struct Sidecars {
     journal: Arc<Mutex<Journal>>,
     _tasks: JoinSet<()>,
     count: usize,
-    since: Instant,
 }
 
 const KIND: &str = "actor";
@@ -73,7 +74,6 @@ impl Sidecars {
             journal,
             _tasks: tasks,
             count,
-            since: Instant::now(),
         }
     }
 
@@ -136,10 +136,12 @@ impl Sidecars {
 
     /// Asserts that two replicas never sent placement orders (LOCK, UPDATE, UNLOCK) at the same
     /// time.
-    pub(crate) fn check_one_leader(&self) {
+    pub(crate) fn check_one_leader(&self, replicas: &Replicas) {
+        let journal = self.journal.lock();
+        let elections = Elections::parse(&replicas.logs());
         let mut terms = LeaderTerms::default();
-        for sent in &self.journal.lock().sent {
-            terms.record(sent.source, sent.at.duration_since(self.since));
+        for sent in &journal.sent {
+            terms.record(elections.term(sent.source, sent.at), sent.at);
         }
         assert_eq!(terms.overlap(), None, "two replicas led at the same time");
     }
@@ -214,7 +216,7 @@ async fn serve(index: usize, replica: usize, shared: &Shared) -> Option<Status> 
 
 impl Shared {
     fn record(&self, index: usize, source: Incarnation, hosts: usize, order: &PlacementOrder) {
-        let at = Instant::now();
+        let at = UNIX_EPOCH.elapsed().unwrap();
         let hosts_sent = table_size(order);
         let mut journal = self.journal.lock();
         journal.sent.push(Sent {
