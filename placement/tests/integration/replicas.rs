@@ -94,7 +94,7 @@ async fn kills_and_pauses_leave_one_leader() {
         random.pause().await;
         let fault = random.inject_fault(&replicas).await;
         sidecars
-            .wait_until_settled(FAILOVER_TIMEOUT, Some(fault.victim))
+            .wait_until_settled(FAILOVER_TIMEOUT, fault.ended_process())
             .await;
         longest = longest.max(fault.failover_time);
         let settled = fault.since.elapsed();
@@ -126,7 +126,7 @@ async fn actors_stay_available_during_kills_and_pauses() {
         random.pause().await;
         let fault = random.inject_fault(&replicas).await;
         daprds
-            .wait_until_settled(FAILOVER_TIMEOUT, Some(fault.victim))
+            .wait_until_settled(FAILOVER_TIMEOUT, fault.ended_process())
             .await;
         visits
             .wait_for_responses(FAILOVER_TIMEOUT, Instant::now())

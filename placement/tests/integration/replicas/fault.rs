@@ -19,7 +19,7 @@ pub(crate) struct Random(u64);
 pub(crate) struct Fault {
     pub(crate) kind: FaultKind,
     /// The replica process that the fault hit.
-    pub(crate) victim: Incarnation,
+    victim: Incarnation,
     /// Index of the replica that was the leader before the fault.
     pub(crate) leader: usize,
     pub(crate) since: Instant,
@@ -93,6 +93,13 @@ impl Fault {
     /// Returns true if the fault hit a follower.
     pub(crate) fn hit_follower(&self) -> bool {
         self.victim.0 != self.leader
+    }
+
+    /// Returns the process that has exited because of the fault, if any. A frozen follower keeps
+    /// running, and can win an election after it resumes.
+    pub(crate) fn ended_process(&self) -> Option<Incarnation> {
+        let survives = self.kind == FaultKind::Freeze && self.hit_follower();
+        (!survives).then_some(self.victim)
     }
 }
 
