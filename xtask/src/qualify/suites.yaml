@@ -53,7 +53,8 @@
   section: core
   description: >-
     **Injection**: Trilby's and Dapr's injectors patch the same pods. Each difference must be
-    [listed with a reason](../benchmarks.md#run-the-benchmarks).
+    [listed with a reason](../benchmarks.md#run-the-benchmarks). Most concern unusual numbers or pluggable
+    components. With a native sidecar, Trilby also makes the app wait for daprd.
   command: compare
   uses: [injector, sentry, charts/dapr]
   tests: [e2e/bench]
@@ -141,7 +142,8 @@
 - name: conformance-postgres
   section: options
   description: >-
-    **Jobs in PostgreSQL**: [Dapr's integration suite](conformance.md#with-postgresql)
+    **Jobs in PostgreSQL**: the cases of [Dapr's integration suite](conformance.md#with-postgresql) that
+    use a scheduler
   command: conformance --postgres
   uses: *core
   tests: *conformance
