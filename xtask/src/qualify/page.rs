@@ -20,7 +20,7 @@ use crate::docs::markdown_files;
 const SECTIONS: [(&str, &str); 3] = [
     ("core", "The core"),
     ("options", "Optional job stores and limits"),
-    ("ecosystem", "Other programs"),
+    ("ecosystem", "Third-party integrations"),
 ];
 
 /// Returns the new text of each page whose generated regions differ from the results.
@@ -239,7 +239,7 @@ mod tests {
         let (results, suites) = failed_run();
         let region = |name| render(name, &results, &suites).unwrap();
         assert!(region("totals").contains("| The core | 0 | 0 | 1 | 0 |"));
-        assert!(region("totals").contains("| Other programs | 0 | 0 | 0 | 0 |"));
+        assert!(region("totals").contains("| Third-party integrations | 0 | 0 | 0 | 0 |"));
         assert!(region("section core").contains("| Faults | [**Failed**]"));
         assert!(region("causes").contains(r"| `faults` | lost app\|\|job | Not analyzed yet |"));
         assert_eq!(region("faults/counts"), "| 3 |");

@@ -4,8 +4,8 @@
 - name: checks
   section: core
   description: >-
-    **Tests without a cluster**, for all features. The first count is for unit tests and tests of the
-    running programs. The second is for the chart, the API server and the console.
+    **Tests without pods**, for all features. The first count is for unit tests and tests of the
+    running programs. The second is for the tests that need Helm, an API server or a browser.
   command: test --release --no-cluster
   tests: [., ":!docs/testing", ":!docs/benchmarks.*"]
 
@@ -53,8 +53,9 @@
   section: core
   description: >-
     **Injection**: Trilby's and Dapr's injectors patch the same pods. Each difference must be
-    [listed with a reason](../benchmarks.md#run-the-benchmarks). Most concern unusual numbers or pluggable
-    components. With a native sidecar, Trilby also makes the app wait for daprd.
+    [listed with a reason](../benchmarks.md#run-the-benchmarks). Most concern unusual numbers in
+    annotations, or pluggable components. If a pod requests a native sidecar, Trilby also makes the app
+    wait for daprd.
   command: compare
   uses: [injector, sentry, charts/dapr]
   tests: [e2e/bench]
@@ -62,8 +63,9 @@
 - name: parity
   section: core
   description: >-
-    **[Workflows, jobs and reminders](parity.md)** on both control planes. Trilby must not lose,
-    repeat or delay more than Dapr.
+    **[Workflows, jobs and reminders](parity.md)** on both control planes. Trilby must not lose
+    or repeat more than Dapr, or take over 1.25 times as long plus a second. The scenarios with a crash
+    [allow more repeats](#known-problems).
   command: parity
   uses: &testbed [sentry, placement, scheduler, etcd]
   tests: &parity [e2e/parity, e2e/testbed]
@@ -90,8 +92,8 @@
   section: core
   description: >-
     **[Faults](fault-testing.md)**: crashes, freezes, partitions and a full disk, one at a time, with
-    three replicas. No job may be lost, and no actor may be active twice. As in Dapr, a job can be
-    delivered again after a fault.
+    three replicas each of the scheduler and placement. No job may be lost, and no actor may be active
+    twice. A job may be repeated only because of a fault, and at most twice.
   command: chaos --once
   uses: *testbed
   tests: &chaos [e2e/chaos, e2e/testbed]
@@ -116,8 +118,9 @@
 - name: scale
   section: core
   description: >-
-    **[Restarts with 100,000 jobs](scale.md)** on both control planes. Also a backup, a restore and
-    a rebuild from one surviving replica, which are alpha.
+    **[Restarts with 100,000 jobs](scale.md)** on both control planes. The gap is the time between two
+    runs of a job that is due every second. The linked page also has the results of a backup, a restore
+    and a rebuild from one surviving replica, which are alpha.
   command: bench scale --jobs 100000
   uses: [sentry, placement, scheduler, etcd, trilby]
   tests: [e2e/bench, e2e/testbed]
@@ -125,7 +128,8 @@
 - name: rehearsal
   section: core
   description: >-
-    **Release rehearsal**: publish to a local registry with interruptions, then install from it
+    **Release rehearsal**: publish and sign a release in a local registry, with interruptions. Then
+    install it, and check that the containers run the signed images.
   command: rehearse
   tests: [packaging, xtask/src/rehearsal, xtask/src/rehearsal.rs]
 
@@ -133,7 +137,7 @@
   section: core
   description: >-
     **[Soak test](#soak-test)**: a sample app under load for two hours, while pods and the API server
-    restart, Components change and certificates expire
+    restart, Components change and certificates are renewed
   command: soak
   uses: *core
   tests: [e2e/cluster, e2e/shop, e2e/soak, e2e/tests/src]
