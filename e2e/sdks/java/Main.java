@@ -13,10 +13,12 @@ import io.dapr.workflows.runtime.WorkflowRuntimeBuilder;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import reactor.core.publisher.Mono;
@@ -69,11 +71,24 @@ public class Main {
     return workflows.waitForInstanceCompletion(instance, Duration.ofSeconds(45), true).readOutputAs(int.class) == 42;
   }
 
+  static int waitThroughDeactivations(DaprWorkflowClient workflows, String instance) throws Exception {
+    Instant deadline = Instant.now().plusSeconds(90);
+    while (Instant.now().isBefore(deadline)) {
+      try {
+        Duration remaining = Duration.between(Instant.now(), deadline);
+        return workflows.waitForInstanceCompletion(instance, remaining, true).readOutputAs(int.class);
+      } catch (RuntimeException error) {
+        if (!error.toString().contains("actor is closed")) throw error;
+      }
+    }
+    throw new TimeoutException();
+  }
+
   static boolean fanOut() throws Exception {
     DaprWorkflowClient workflows = new DaprWorkflowClient();
     int total = 0;
     for (String instance : Stream.generate(() -> workflows.scheduleNewWorkflow(Counting.class, 250)).limit(4).toList()) {
-      total += workflows.waitForInstanceCompletion(instance, Duration.ofSeconds(90), true).readOutputAs(int.class);
+      total += waitThroughDeactivations(workflows, instance);
     }
     return total == 1000 && runs.get() == 1000;
   }

@@ -43,11 +43,23 @@ async function workflow() {
   assert.equal((await workflows.waitForWorkflowCompletion(instance, true, 45)).serializedOutput, "42");
 }
 
+async function waitThroughDeactivations(workflows, instance) {
+  const deadline = Date.now() + 90_000;
+  while (Date.now() < deadline) {
+    try {
+      return await workflows.waitForWorkflowCompletion(instance, true, (deadline - Date.now()) / 1000);
+    } catch (error) {
+      if (!String(error).includes("actor is closed")) throw error;
+    }
+  }
+  assert.fail("timed out");
+}
+
 async function fanOut() {
   const workflows = new DaprWorkflowClient();
   const instances = await Promise.all([1, 2, 3, 4].map(() => workflows.scheduleNewWorkflow(counting, 250)));
   for (const instance of instances) {
-    assert.equal((await workflows.waitForWorkflowCompletion(instance, true, 90)).serializedOutput, "250");
+    assert.equal((await waitThroughDeactivations(workflows, instance)).serializedOutput, "250");
   }
   assert.equal(runs, 1000);
 }

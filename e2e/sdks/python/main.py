@@ -64,10 +64,21 @@ def workflow():
     assert workflows.wait_for_workflow_completion(instance, timeout_in_seconds=45).serialized_output == "42"
 
 
+def wait_through_deactivations(workflows, instance):
+    deadline = time.monotonic() + 90
+    while (remaining := deadline - time.monotonic()) > 0:
+        try:
+            return workflows.wait_for_workflow_completion(instance, timeout_in_seconds=remaining)
+        except Exception as error:
+            if "actor is closed" not in str(error):
+                raise
+    raise TimeoutError
+
+
 def fan_out():
     workflows = DaprWorkflowClient()
     for instance in [workflows.schedule_new_workflow(counting, input=250) for _ in range(4)]:
-        assert workflows.wait_for_workflow_completion(instance, timeout_in_seconds=90).serialized_output == "250"
+        assert wait_through_deactivations(workflows, instance).serialized_output == "250"
     assert len(runs) == 1000, len(runs)
 
 

@@ -2,6 +2,10 @@
 //!
 //! Each program prints `FEATURE: ok` or `FEATURE: failed: ERROR` for each feature, and then
 //! `waiting`. After the Gateway has been restarted, it tries its streams again and prints `done`.
+//!
+//! During a fan-out, the programs wait again after the error `actor is closed`. daprd 1.18.2
+//! deactivates a running workflow's actor whenever a reminder finds its inbox empty
+//! (`pkg/actors/targets/workflow/orchestrator/run.go`), and fails a waiting call at the sixth time.
 
 use std::{
     collections::BTreeMap,
