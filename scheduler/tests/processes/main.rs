@@ -27,10 +27,10 @@ mod scaling;
 mod sidecar;
 mod small_messages;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use rstest::rstest;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tonic::Code;
 use trilby_proto::scheduler::v1::{
     DeleteJobRequest, GetJobRequest, Job, ListJobsRequest, WatchHostsRequest,
@@ -156,6 +156,58 @@ async fn replicas_share_jobs_and_take_over_from_a_dead_replica() {
         .await
         .expect("all jobs should be delivered, including those of the dead replica");
     replicas[1].wait_for_hosts(2).await;
+}
+
+/// Checks that sidecars get no new list while a crashed replica takes its jobs back. daprd cancels
+/// all running jobs whenever it gets a list.
+#[tokio::test]
+async fn a_restart_after_a_crash_does_not_make_sidecars_reconnect() {
+    let mut replicas: [Replica; 3] = Replica::cluster(&[]);
+    for replica in &replicas {
+        replica.wait_for_hosts(3).await;
+    }
+    let mut client = replicas[0].client().await;
+    for number in 0..60 {
+        let request = job(&format!("job-{number}"));
+        client.schedule_job(request).await.unwrap();
+    }
+    let lists = client.watch_hosts(WatchHostsRequest {}).await;
+    let mut lists = lists.unwrap().into_inner();
+    lists.message().await.unwrap().unwrap();
+
+    replicas[1].kill();
+    replicas[1].restart();
+    let delivery = async { Jobs::open(&replicas[1]).await.succeed().await };
+    tokio::select! {
+        biased;
+        list = lists.message() => panic!("sidecars were made to reconnect: {list:?}"),
+        name = timeout(DEADLINE, delivery) => name.expect("the replica should fire its jobs"),
+    };
+}
+
+/// Checks that sidecars get a second to replace their streams. The test asserts only a minimum, so a
+/// slow host cannot fail it.
+#[tokio::test]
+async fn no_job_fires_right_after_the_replicas_have_changed() {
+    let replicas: [Replica; 3] = Replica::cluster(&["--shutdown-delay-duration=15s"]);
+    for replica in &replicas {
+        replica.wait_for_hosts(3).await;
+    }
+    let [first, second, leaving] = &replicas;
+    let mut client = first.client().await;
+    let [mut one, mut other] = [Jobs::open(first).await, Jobs::open(second).await];
+    leaving.terminate();
+    leaving.wait_for_health(503).await;
+
+    let before_change = Instant::now();
+    leaving.terminate();
+    first.wait_for_hosts(2).await;
+    client.schedule_job(job("due")).await.unwrap();
+    tokio::select! {
+        _ = one.succeed() => {}
+        _ = other.succeed() => {}
+    }
+    assert!(before_change.elapsed() >= Duration::from_secs(1));
 }
 
 /// Checks that a replica redirects sidecars to the other replicas after it has left the cluster.

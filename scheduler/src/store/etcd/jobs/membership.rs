@@ -34,10 +34,9 @@ use crate::{
 /// Minimum and maximum backoff between attempts to join, for example while etcd is unreachable.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(3)];
 
-/// How long a replica that restarted after a crash waits before it takes its jobs back. Sidecars
-/// need a few seconds to reconnect to the restarted replica. Meanwhile, they are still connected to
-/// the other replicas.
-const TAKEOVER_DELAY: Duration = Duration::from_secs(2);
+/// How long a crashed replica that has a new address stays out of the cluster. The other replicas
+/// must notice that it has left before it joins again.
+const REJOIN_DELAY: Duration = Duration::from_secs(2);
 /// Interval between checks for stalled tasks in this process.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -151,7 +150,7 @@ impl Membership {
 
     async fn run_membership(&self, replica: &Replica, lease: i64) -> Result<Infallible, Failure> {
         if self.is_unique {
-            self.revoke_predecessor(replica).await?;
+            self.replace_predecessor(replica, lease).await?;
         }
         let (mut keys, revision) = leadership_keys(&self.etcd).await?;
         let mut changes = Watch::open(&self.etcd, LEADERSHIP, end(LEADERSHIP), revision).await?;
@@ -163,8 +162,16 @@ impl Membership {
         }
     }
 
-    /// Revokes the lease of a crashed process that had the same ID. Otherwise this replica would
-    /// have to wait for that lease to expire.
+    /// Takes over or deletes the key of a crashed process that had the same ID. Otherwise this
+    /// replica would have to wait for the lease of that process to expire.
+    async fn replace_predecessor(&self, replica: &Replica, lease: i64) -> Result<(), Failure> {
+        let (keys, _) = leadership_keys(&self.etcd).await?;
+        match replica.takeover(&keys) {
+            Some(step) => self.take_step(replica, lease, step).await,
+            None => Ok(self.revoke_predecessor(replica).await?),
+        }
+    }
+
     async fn revoke_predecessor(&self, replica: &Replica) -> Result<(), Status> {
         let Some(key) = self.etcd.get(replica.key().to_owned()).await? else {
             return Ok(());
@@ -172,7 +179,7 @@ impl Membership {
         Lease::of(&self.etcd, &key).revoke().await;
         let (others, _) = leadership_keys(&self.etcd).await?;
         if !others.is_empty() {
-            sleep(TAKEOVER_DELAY).await;
+            sleep(REJOIN_DELAY).await;
         }
         Ok(())
     }
