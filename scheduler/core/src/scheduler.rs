@@ -5,12 +5,14 @@ mod explanation;
 mod jobs;
 mod leader;
 mod messages;
+mod workflow_pause;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use trilby_model::NamespacedName;
 
+use self::workflow_pause::WorkflowPause;
 pub use self::{
     explanation::{Decision, Explanation},
     messages::{Command, Event, LeaderEvent, Ownership, PartitionEvent},
@@ -36,6 +38,7 @@ pub struct Scheduler {
     mode: Mode,
     jobs: Jobs,
     streams: Streams,
+    workflow_pause: WorkflowPause,
     leased_until: Timestamp,
 }
 
@@ -64,6 +67,7 @@ impl Scheduler {
             mode,
             jobs: Jobs::new(Engine::new(reminder_retry_time)),
             streams,
+            workflow_pause: WorkflowPause::default(),
             leased_until: Timestamp::default(),
         }
     }
@@ -118,7 +122,8 @@ impl Scheduler {
     /// Returns how long the caller may wait for an event before it calls [`Scheduler::fire_due`].
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
         let due = if self.is_leased(now) {
-            self.jobs.engine.deadline()
+            let due = self.jobs.engine.deadline().into_iter();
+            due.chain(self.workflow_pause.deadline()).min()
         } else {
             None
         };
@@ -198,6 +203,9 @@ impl Scheduler {
             PartitionEvent::Quorum(quorum) => {
                 self.jobs.engine.load(quorum.partition);
                 self.streams.set_share(now, quorum.share);
+                if quorum.hosts.len() > 1 {
+                    self.workflow_pause.start(now);
+                }
             }
             PartitionEvent::QuorumLost => self.jobs.engine.stop(),
             PartitionEvent::Put(job) => self.jobs.put(job),
@@ -222,6 +230,9 @@ impl Scheduler {
     }
 
     fn fire_queued(&mut self, now: Timestamp) {
+        for trigger in self.workflow_pause.release(now, MAX_FIRED_PER_BATCH) {
+            self.streams.deliver(now, trigger);
+        }
         for _ in 0..MAX_FIRED_PER_BATCH {
             let Some(trigger) = self.jobs.engine.next_due(now) else {
                 return;
@@ -229,7 +240,9 @@ impl Scheduler {
             self.with_horizon(|leader| {
                 leader.set_stage(now, &trigger.version.name, Stage::Throttled);
             });
-            self.streams.deliver(now, trigger);
+            if let Some(trigger) = self.workflow_pause.admit(now, trigger) {
+                self.streams.deliver(now, trigger);
+            }
         }
     }
 

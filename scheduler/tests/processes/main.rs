@@ -27,10 +27,10 @@ mod scaling;
 mod sidecar;
 mod small_messages;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use rstest::rstest;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tonic::Code;
 use trilby_proto::scheduler::v1::{
     DeleteJobRequest, GetJobRequest, Job, ListJobsRequest, WatchHostsRequest,
@@ -183,31 +183,6 @@ async fn a_restart_after_a_crash_does_not_make_sidecars_reconnect() {
         list = lists.message() => panic!("sidecars were made to reconnect: {list:?}"),
         name = timeout(DEADLINE, delivery) => name.expect("the replica should fire its jobs"),
     };
-}
-
-/// Checks that sidecars get a second to replace their streams. The test asserts only a minimum, so a
-/// slow host cannot fail it.
-#[tokio::test]
-async fn no_job_fires_right_after_the_replicas_have_changed() {
-    let replicas: [Replica; 3] = Replica::cluster(&["--shutdown-delay-duration=15s"]);
-    for replica in &replicas {
-        replica.wait_for_hosts(3).await;
-    }
-    let [first, second, leaving] = &replicas;
-    let mut client = first.client().await;
-    let [mut one, mut other] = [Jobs::open(first).await, Jobs::open(second).await];
-    leaving.terminate();
-    leaving.wait_for_health(503).await;
-
-    let before_change = Instant::now();
-    leaving.terminate();
-    first.wait_for_hosts(2).await;
-    client.schedule_job(job("due")).await.unwrap();
-    tokio::select! {
-        _ = one.succeed() => {}
-        _ = other.succeed() => {}
-    }
-    assert!(before_change.elapsed() >= Duration::from_secs(1));
 }
 
 /// Checks that a replica redirects sidecars to the other replicas after it has left the cluster.

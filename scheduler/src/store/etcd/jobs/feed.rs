@@ -29,13 +29,6 @@ use crate::{
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The time that sidecars get to fetch the last list of replicas before the only replica exits.
 const DETACH_TIME: Duration = Duration::from_millis(250);
-/// How long no job fires after the replicas have changed.
-///
-/// Sidecars replace their streams when they get the new list, and cancel the jobs that are running.
-/// A job that fires before then is delivered twice. The app also keeps working on a canceled step of
-/// a workflow. If that step fires again meanwhile, daprd 1.18.2 can mix up the results, and the
-/// workflow fails (`pkg/actors/targets/workflow/orchestrator/run.go`).
-const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Maximum number of keys read per transaction. An external etcd allows 128 operations by default.
 const BATCH_SIZE: usize = 100;
 /// Maximum number of keys per page when loading all jobs.
@@ -68,13 +61,12 @@ impl Feed {
     pub(super) async fn run(self, mut quorums: watch::Receiver<Option<Quorum>>) {
         let mut last = None;
         while let Some(quorum) = wait_for_quorum(&mut quorums).await {
-            let starts_alone = last.is_none() && quorum.others().is_empty();
             last = Some(quorum.clone());
             tokio::select! {
                 // Check for a quorum change first, so that no job fires under an outdated quorum.
                 biased;
                 _ = quorums.changed() => {}
-                Err(status) = self.follow(quorum, starts_alone) => {
+                Err(status) = self.follow(quorum) => {
                     // Without the watch, the dispatcher would fire jobs that have been deleted.
                     self.dispatcher.send(PartitionEvent::QuorumLost).await;
                     events::jobs_load_failed(&self.pod_events, status.message());
@@ -105,7 +97,7 @@ impl Feed {
         self.hosts.send_replace(None);
     }
 
-    async fn follow(&self, quorum: Quorum, starts_alone: bool) -> Result<Infallible, Status> {
+    async fn follow(&self, quorum: Quorum) -> Result<Infallible, Status> {
         let hosts = quorum.hosts.clone();
         let reporter = Reporter {
             feed: self,
@@ -113,11 +105,6 @@ impl Feed {
             usage: &self.usage,
         };
         self.dispatcher.send(PartitionEvent::Quorum(quorum)).await;
-        if !starts_alone {
-            // The pause precedes the first read, so that a job that is deleted meanwhile never fires.
-            self.hosts.send_replace(Some(hosts.clone()));
-            sleep(SETTLE_TIME).await;
-        }
         let (restore, revision) = restore::read(&self.etcd).await?;
         let mut watch = Watch::open(&self.etcd, JOBS, end(RESTORE), revision).await?;
         let restore = restore.and_then(|restore| restore.held_id());
