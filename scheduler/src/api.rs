@@ -35,7 +35,7 @@ use trilby_scheduler_core::{
 
 use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},
-    caller::Caller,
+    caller::{Caller, IfExists},
     messages::{convert, job, named_job, spec, target, unknown},
     watch_hosts::next_hosts,
     watch_jobs::Watcher,
@@ -169,20 +169,31 @@ impl Api {
         &self,
         request: &Request<T>,
         metadata: Option<&JobMetadata>,
-        new_name: Option<&str>,
     ) -> Result<record::JobMetadata, Status> {
+        let (metadata, ()) = self.authorize_with(request, metadata, Caller::authorize_job)?;
+        Ok(metadata)
+    }
+
+    /// Applies `check` to the caller. Returns the metadata as it is stored, and the check's result.
+    fn authorize_with<T, Grant>(
+        &self,
+        request: &Request<T>,
+        metadata: Option<&JobMetadata>,
+        check: impl FnOnce(&Caller, &JobMetadata) -> Result<Grant, Status>,
+    ) -> Result<(record::JobMetadata, Grant), Status> {
         let caller = Caller::of(request.extensions(), self.has_tls);
         let empty = JobMetadata::default();
         let metadata = metadata.unwrap_or(&empty);
-        let authorized = caller.authorize_job(metadata, new_name);
-        authorized.inspect_err(|_| self.watcher.metrics.error(SidecarError::Authorization))?;
-        convert(metadata).map_err(unknown)
+        let grant = check(&caller, metadata)
+            .inspect_err(|_| self.watcher.metrics.error(SidecarError::Authorization))?;
+        Ok((convert(metadata).map_err(unknown)?, grant))
     }
 
     async fn schedule(
         &self,
         request: ScheduleJobRequest,
         metadata: &record::JobMetadata,
+        if_exists: IfExists,
     ) -> Result<(), Failure> {
         let composed = name::compose(metadata, &request.name).map_err(unknown)?;
         let requested = request.job.ok_or_else(|| unknown("job is required"))?;
@@ -202,14 +213,18 @@ impl Api {
         drop(job);
         let size = size(&composed, &record);
         let _permit = self.budgets.schedule(&composed, size, priority).await?;
-        if request.overwrite {
+        if if_exists == IfExists::Replace {
             self.store.replace(&composed, record, priority).await?;
         } else if !self.create(&composed, record, priority).await? {
+            if if_exists == IfExists::Keep {
+                tracing::debug!(job = composed, "kept existing job");
+                return Ok(());
+            }
             return Err(Status::already_exists(format!("job already exists: '{composed}'")).into());
         }
         tracing::debug!(
             job = composed,
-            may_overwrite = request.overwrite,
+            may_overwrite = if_exists == IfExists::Replace,
             "stored job"
         );
         self.watcher.metrics.written(&metadata.namespace, size);
@@ -321,17 +336,14 @@ impl Scheduler for Api {
         request: Request<ScheduleJobRequest>,
     ) -> RpcResult<ScheduleJobResponse> {
         self.ready().await?;
-        let ScheduleJobRequest {
-            metadata,
-            name,
-            overwrite,
-            ..
-        } = request.get_ref();
-        let target = metadata.as_ref().and_then(target);
-        let new_name = (!overwrite).then_some(&**name);
-        let metadata = self.authorize(&request, metadata.as_ref(), new_name)?;
+        let metadata = request.get_ref().metadata.as_ref();
+        let target = metadata.and_then(target);
+        let (metadata, if_exists) =
+            self.authorize_with(&request, metadata, |caller, metadata| {
+                caller.authorize_schedule(metadata, request.get_ref())
+            })?;
         let stored = self
-            .within_budget(self.schedule(request.into_inner(), &metadata))
+            .within_budget(self.schedule(request.into_inner(), &metadata, if_exists))
             .await;
         self.watcher.metrics.scheduled(target, stored.is_ok());
         stored.map(|()| Response::new(ScheduleJobResponse {}))
@@ -340,7 +352,7 @@ impl Scheduler for Api {
     async fn get_job(&self, request: Request<GetJobRequest>) -> RpcResult<GetJobResponse> {
         self.ready().await?;
         let GetJobRequest { metadata, name } = request.get_ref();
-        let metadata = self.authorize(&request, metadata.as_ref(), None)?;
+        let metadata = self.authorize(&request, metadata.as_ref())?;
         let composed = name::compose(&metadata, name).map_err(unknown)?;
         self.within_budget(self.get(&composed, name)).await
     }
@@ -348,7 +360,7 @@ impl Scheduler for Api {
     async fn delete_job(&self, request: Request<DeleteJobRequest>) -> RpcResult<DeleteJobResponse> {
         let DeleteJobRequest { metadata, name } = request.get_ref();
         let target = metadata.as_ref().and_then(target);
-        let metadata = self.authorize(&request, metadata.as_ref(), None)?;
+        let metadata = self.authorize(&request, metadata.as_ref())?;
         let composed = name::compose(&metadata, name).map_err(unknown)?;
         self.unless_isolated(async {
             let _permit = self.budgets.delete(&metadata.namespace).await?;
@@ -362,7 +374,7 @@ impl Scheduler for Api {
 
     async fn list_jobs(&self, request: Request<ListJobsRequest>) -> RpcResult<ListJobsResponse> {
         self.ready().await?;
-        let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None)?;
+        let metadata = self.authorize(&request, request.get_ref().metadata.as_ref())?;
         let prefix = name::selection(&metadata, false).map_err(unknown)?;
         self.within_budget(self.list(&metadata.namespace, &prefix))
             .await
@@ -372,7 +384,7 @@ impl Scheduler for Api {
         &self,
         request: Request<DeleteByMetadataRequest>,
     ) -> RpcResult<DeleteByMetadataResponse> {
-        let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None);
+        let metadata = self.authorize(&request, request.get_ref().metadata.as_ref());
         let metadata = metadata.map_err(|status| bulk_delete_error(&status))?;
         let by_prefix = is_prefix(request.get_ref(), self.has_tls);
         let prefix = name::selection(&metadata, by_prefix).map_err(unknown)?;
@@ -384,7 +396,7 @@ impl Scheduler for Api {
         &self,
         request: Request<DeleteByNamePrefixRequest>,
     ) -> RpcResult<DeleteByNamePrefixResponse> {
-        let metadata = self.authorize(&request, request.get_ref().metadata.as_ref(), None);
+        let metadata = self.authorize(&request, request.get_ref().metadata.as_ref());
         let metadata = metadata.map_err(|status| bulk_delete_error(&status))?;
         let prefix = name::selection(&metadata, false).map_err(unknown)?;
         self.delete_all(
