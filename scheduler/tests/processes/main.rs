@@ -158,31 +158,29 @@ async fn replicas_share_jobs_and_take_over_from_a_dead_replica() {
     replicas[1].wait_for_hosts(2).await;
 }
 
-/// Checks that sidecars get no new list while a crashed replica takes its jobs back. daprd cancels
-/// all running jobs whenever it gets a list.
+/// Checks that a crashed replica leaves the cluster even if it restarts at once. Otherwise its jobs
+/// would wait for a sidecar that cannot reach the new process, and that sidecar would get no new
+/// list of replicas to connect to.
 #[tokio::test]
-async fn a_restart_after_a_crash_does_not_make_sidecars_reconnect() {
+async fn a_restart_after_a_crash_makes_sidecars_reconnect() {
     let mut replicas: [Replica; 3] = Replica::cluster(&[]);
     for replica in &replicas {
         replica.wait_for_hosts(3).await;
     }
     let mut client = replicas[0].client().await;
-    for number in 0..60 {
-        let request = job(&format!("job-{number}"));
-        client.schedule_job(request).await.unwrap();
-    }
     let lists = client.watch_hosts(WatchHostsRequest {}).await;
     let mut lists = lists.unwrap().into_inner();
-    lists.message().await.unwrap().unwrap();
+    let mut next_count = async || {
+        let list = timeout(DEADLINE, lists.message()).await;
+        let list = list.expect("sidecars should get a list");
+        list.unwrap().unwrap().hosts.len()
+    };
+    assert_eq!(next_count().await, 3);
 
     replicas[1].kill();
     replicas[1].restart();
-    let delivery = async { Jobs::open(&replicas[1]).await.succeed().await };
-    tokio::select! {
-        biased;
-        list = lists.message() => panic!("sidecars were made to reconnect: {list:?}"),
-        name = timeout(DEADLINE, delivery) => name.expect("the replica should fire its jobs"),
-    };
+    assert_eq!(next_count().await, 2);
+    assert_eq!(next_count().await, 3);
 }
 
 /// Checks that a replica redirects sidecars to the other replicas after it has left the cluster.

@@ -97,23 +97,6 @@ impl Replica {
         self.quorum(keys).map(Step::Quorum)
     }
 
-    /// Returns the step that replaces the key of a crashed process with the same ID and address, or
-    /// `None` if no such key exists. The caller must know that the other process is not running.
-    ///
-    /// The key is replaced instead of deleted, so that the list of replicas does not change. daprd
-    /// cancels all running jobs when that list changes (`pkg/runtime/scheduler/internal/loops`),
-    /// which repeats activities and can corrupt workflows.
-    ///
-    /// A key with another address must be deleted instead. Dapr's replicas notice only a changed
-    /// count (`elector.go` in go-etcd-cron), so they would keep advertising the old address.
-    pub fn takeover(&self, keys: &[LeadershipKey]) -> Option<Step> {
-        let own = keys.iter().find(|found| found.key == self.key)?;
-        (address(&own.value).ok()? == self.address).then(|| Step::Update {
-            previous: own.value.clone(),
-            value: self.value(keys.len()),
-        })
-    }
-
     fn value(&self, total: usize) -> Vec<u8> {
         let host = Host {
             address: self.address.clone(),
@@ -227,32 +210,8 @@ mod tests {
         assert!(matches!(one.next_step(&keys), Ok(Step::Update { .. })));
     }
 
-    #[test]
-    fn a_takeover_changes_no_quorum() {
-        let mut keys = Vec::new();
-        let mut replicas = [replica(0), replica(1), replica(2)];
-        assert_eq!(replicas[1].takeover(&keys), None);
-        let quorums = settle(&mut keys, &replicas);
-        replicas[1].uid = 77;
-        let Some(Step::Update { value, .. }) = replicas[1].takeover(&keys) else {
-            panic!("expected the restarted replica to replace its key");
-        };
-        put(&mut keys, &replicas[1], value);
-        for (replica, quorum) in replicas.iter().zip(quorums) {
-            assert_eq!(replica.next_step(&keys), Ok(Step::Quorum(quorum)));
-        }
-        assert_eq!(replica(1).next_step(&keys), Ok(Step::Wait));
-    }
-
-    #[test]
-    fn a_replica_with_a_new_address_does_not_take_its_key_over() {
-        let mut keys = Vec::new();
-        settle(&mut keys, &[replica(0), replica(1)]);
-        let moved = Replica::new("m-1", 77, "10.0.1.1:50006".to_owned());
-        assert_eq!(moved.takeover(&keys), None);
-    }
-
-    /// Checks that a second process with the same replica ID waits, unless it takes the key over.
+    /// Checks that a second process with the same replica ID waits. A replica that restarts after a
+    /// crash also waits, until its predecessor's lease has expired.
     #[test]
     fn another_process_with_the_same_id_waits() {
         let mut keys = Vec::new();

@@ -34,8 +34,9 @@ use crate::{
 /// Minimum and maximum backoff between attempts to join, for example while etcd is unreachable.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(3)];
 
-/// How long a crashed replica that has a new address stays out of the cluster. The other replicas
-/// must notice that it has left before it joins again.
+/// How long a replica that restarted after a crash stays out of the cluster. The other replicas
+/// must notice that it has left, and they fire its jobs meanwhile. The delay is shorter than the
+/// pause of workflows, so that the second list of replicas cancels no step.
 const REJOIN_DELAY: Duration = Duration::from_secs(2);
 /// Interval between checks for stalled tasks in this process.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -150,7 +151,7 @@ impl Membership {
 
     async fn run_membership(&self, replica: &Replica, lease: i64) -> Result<Infallible, Failure> {
         if self.is_unique {
-            self.replace_predecessor(replica, lease).await?;
+            self.revoke_predecessor(replica).await?;
         }
         let (mut keys, revision) = leadership_keys(&self.etcd).await?;
         let mut changes = Watch::open(&self.etcd, LEADERSHIP, end(LEADERSHIP), revision).await?;
@@ -162,16 +163,8 @@ impl Membership {
         }
     }
 
-    /// Takes over or deletes the key of a crashed process that had the same ID. Otherwise this
-    /// replica would have to wait for the lease of that process to expire.
-    async fn replace_predecessor(&self, replica: &Replica, lease: i64) -> Result<(), Failure> {
-        let (keys, _) = leadership_keys(&self.etcd).await?;
-        match replica.takeover(&keys) {
-            Some(step) => self.take_step(replica, lease, step).await,
-            None => Ok(self.revoke_predecessor(replica).await?),
-        }
-    }
-
+    /// Revokes the lease of a crashed process that had the same ID. Otherwise this replica would
+    /// have to wait for that lease to expire.
     async fn revoke_predecessor(&self, replica: &Replica) -> Result<(), Status> {
         let Some(key) = self.etcd.get(replica.key().to_owned()).await? else {
             return Ok(());
