@@ -166,9 +166,9 @@ impl Dispatcher {
     fn handle(&mut self, message: Message) {
         let event = match message {
             Message::Event(event, _room) => event,
-            Message::Elected(reads) => {
+            Message::Elected { reads, is_first } => {
                 self.reads = Some(reads);
-                LeaderEvent::Elected.into()
+                LeaderEvent::Elected { is_first }.into()
             }
             Message::Consumers(sender) => {
                 let _ = sender.send(self.scheduler.consumers().map(str::to_owned).collect());

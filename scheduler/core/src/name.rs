@@ -152,6 +152,14 @@ pub(crate) fn is_workflow(consumer: &str) -> bool {
     !is_app(consumer) && target.starts_with(WORKFLOW_TYPE_PREFIX)
 }
 
+/// Returns the part of a composed name that all reminders of one workflow instance share. Returns
+/// `None` for other jobs, including a workflow's activities.
+pub(crate) fn workflow_instance(name: &str) -> Option<&str> {
+    let (_, actor_type) = namespace_and_target(name);
+    let (instance, _reminder) = name.rsplit_once("||")?;
+    (is_workflow(name) && actor_type.ends_with(".workflow")).then_some(instance)
+}
+
 /// Returns the name prefix shared by all jobs of an app.
 pub(crate) fn app(namespace: &str, app_id: &str) -> String {
     format!("app||{namespace}||{app_id}||")

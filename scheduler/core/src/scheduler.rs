@@ -83,7 +83,7 @@ impl Scheduler {
         match event {
             Event::Leased { until } => self.leased_until = until,
             Event::Partition(event) => self.handle_partition(now, event),
-            Event::Leader(event) => self.with_horizon(|leader| leader.handle(now, event)),
+            Event::Leader(event) => self.handle_leader(now, event),
             Event::Deleted { name } => {
                 self.jobs.delete(&name);
                 self.with_horizon(|leader| leader.forget(now, &name));
@@ -112,6 +112,7 @@ impl Scheduler {
     /// Call this each time the duration from [`Scheduler::wait`] has elapsed, even if that duration
     /// is zero several times in a row. Additional calls are harmless.
     pub fn fire_due(&mut self, now: Timestamp) -> Vec<Command> {
+        self.workflow_pause.sweep(now);
         if self.is_leased(now) {
             self.fire_queued(now);
         }
@@ -204,7 +205,7 @@ impl Scheduler {
                 self.jobs.engine.load(quorum.partition);
                 self.streams.set_share(now, quorum.share);
                 if quorum.hosts.len() > 1 {
-                    self.workflow_pause.start(now);
+                    self.workflow_pause.pause_all(now);
                 }
             }
             PartitionEvent::QuorumLost => self.jobs.engine.stop(),
@@ -212,6 +213,14 @@ impl Scheduler {
             PartitionEvent::Loaded => self.jobs.engine.finish_load(),
             PartitionEvent::Restore(restore) => self.jobs.engine.set_restore(restore),
         }
+    }
+
+    fn handle_leader(&mut self, now: Timestamp, event: LeaderEvent) {
+        let Mode::Leader(_) = self.mode else { return };
+        if let LeaderEvent::Elected { is_first: false } = event {
+            self.workflow_pause.pause_all(now);
+        }
+        self.with_horizon(|leader| leader.handle(now, event));
     }
 
     /// Runs `update` only with [`Ownership::Leader`].
@@ -230,8 +239,11 @@ impl Scheduler {
     }
 
     fn fire_queued(&mut self, now: Timestamp) {
-        for trigger in self.workflow_pause.release(now, MAX_FIRED_PER_BATCH) {
-            self.streams.deliver(now, trigger);
+        for _ in 0..MAX_FIRED_PER_BATCH {
+            let Some(trigger) = self.workflow_pause.release(now) else {
+                break;
+            };
+            self.deliver(now, trigger);
         }
         for _ in 0..MAX_FIRED_PER_BATCH {
             let Some(trigger) = self.jobs.engine.next_due(now) else {
@@ -240,9 +252,15 @@ impl Scheduler {
             self.with_horizon(|leader| {
                 leader.set_stage(now, &trigger.version.name, Stage::Throttled);
             });
-            if let Some(trigger) = self.workflow_pause.admit(now, trigger) {
-                self.streams.deliver(now, trigger);
-            }
+            self.deliver(now, trigger);
+        }
+    }
+
+    fn deliver(&mut self, now: Timestamp, trigger: Trigger) {
+        let name = trigger.version.name.clone();
+        match self.workflow_pause.admit(now, trigger) {
+            Some(trigger) => self.streams.deliver(now, trigger),
+            None => self.jobs.explain(&name, Decision::Paused),
         }
     }
 
@@ -300,14 +318,21 @@ impl Scheduler {
         }
     }
 
+    /// Returns false if the job has changed, the replica has stopped firing, or the job's workflow
+    /// was paused while the trigger waited at a gate.
+    fn may_send(&self, now: Timestamp, trigger: &Trigger) -> bool {
+        self.is_leased(now)
+            && self.jobs.engine.is_deliverable(trigger)
+            && !self.workflow_pause.applies_to(now, trigger)
+    }
+
     fn execute(&mut self, now: Timestamp, output: Output) {
         match output {
-            // The job changed, or the replica stopped firing, while the job waited at a gate.
             Output::Send {
                 stream,
                 id,
                 trigger,
-            } if !(self.is_leased(now) && self.jobs.engine.is_deliverable(&trigger)) => {
+            } if !self.may_send(now, &trigger) => {
                 self.streams
                     .acknowledge(now, stream, id, Outcome::Undeliverable);
             }
@@ -355,6 +380,9 @@ impl Scheduler {
         outcome: Outcome,
     ) {
         let name = &trigger.version.name;
+        if stream.is_some_and(|stream| !self.streams.is_open(stream)) {
+            self.workflow_pause.pause_instance(now, trigger);
+        }
         let was_current = self.jobs.is_explained && self.jobs.engine.is_in_flight(trigger);
         if let Some(write) = self.jobs.engine.resolve(now, trigger, outcome) {
             self.write(now, write);

@@ -44,7 +44,10 @@ pub(crate) struct DispatcherHandle {
 pub(super) enum Message {
     Event(Event, Option<OwnedSemaphorePermit>),
     Open(StreamId, Subscription, Arc<Mailbox>),
-    Elected(UnboundedSender<Read>),
+    Elected {
+        reads: UnboundedSender<Read>,
+        is_first: bool,
+    },
     Consumers(oneshot::Sender<HashSet<String>>),
     List(JobSearch, oneshot::Sender<JobList>),
     Backlog(
@@ -104,11 +107,12 @@ impl DispatcherHandle {
     }
 
     /// Reports that this replica has become the only leader. Returns the reads that the store must
-    /// answer until it sends `LeaderEvent::Resigned`.
-    pub(crate) fn elected(&self) -> UnboundedReceiver<Read> {
-        let (sender, reads) = mpsc::unbounded_channel();
-        let _ = self.messages.send(Message::Elected(sender));
-        reads
+    /// answer until it sends `LeaderEvent::Resigned`. `is_first` is true if the store has never had a
+    /// leader.
+    pub(crate) fn elected(&self, is_first: bool) -> UnboundedReceiver<Read> {
+        let (reads, receiver) = mpsc::unbounded_channel();
+        let _ = self.messages.send(Message::Elected { reads, is_first });
+        receiver
     }
 
     /// Returns the name prefix of each app and actor type whose jobs a stream accepts.

@@ -31,6 +31,8 @@ pub enum Decision {
     NoStream,
     /// The job is due, but a concurrency limit is reached.
     Throttled,
+    /// The job belongs to a workflow, and waits because daprd may have canceled a running step.
+    Paused,
     /// The stream reported success.
     Succeeded(StreamId),
     /// The stream reported a failure, and the job is retried.
@@ -83,11 +85,12 @@ impl fmt::Display for Decision {
             Self::Deferred => "left job in the store until it is needed",
             Self::NoStream => "job waits, because no connected sidecar accepts it",
             Self::Throttled => "job waits for a concurrency limit",
+            Self::Paused => "workflow waits for the app to finish canceled steps",
             Self::Succeeded(_) => "job succeeded",
             Self::Retried(_) => "job failed; retrying",
             Self::GaveUp(_) => "job failed and has no retries left",
             Self::StreamClosed(_) => "stream closed before job was acknowledged",
-            Self::Withheld => "withheld job, because this replica has stopped firing",
+            Self::Withheld => "withheld job, because this replica may no longer fire it",
             Self::Obsolete => "dropped delivery of job that was overwritten, deleted or moved",
             Self::ProgressStored => "stored progress of job",
             Self::Finished => "deleted finished job",

@@ -25,7 +25,7 @@ pub(super) struct Leader<'s> {
 impl Leader<'_> {
     pub(super) fn handle(&mut self, now: Timestamp, event: LeaderEvent) {
         match event {
-            LeaderEvent::Elected => {
+            LeaderEvent::Elected { .. } => {
                 self.jobs.engine.resume();
                 self.horizon.start();
                 self.count_streams(now, self.streams.consumers());

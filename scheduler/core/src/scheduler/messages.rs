@@ -95,7 +95,10 @@ pub enum PartitionEvent {
 pub enum LeaderEvent {
     /// This replica became the leader. The caller must report each later write as a
     /// [`Self::Indexed`] or an [`Event::Deleted`].
-    Elected,
+    Elected {
+        /// True if the store has never had a leader.
+        is_first: bool,
+    },
     /// This replica is no longer the leader. Firing stops, but streams stay open. The caller must
     /// not answer earlier reads.
     Resigned,

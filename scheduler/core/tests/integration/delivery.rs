@@ -8,7 +8,7 @@ mod gates;
 mod isolation;
 mod loading;
 mod progress;
-mod workflow_pause;
+pub(crate) mod workflow_pause;
 
 use jiff::SignedDuration;
 use prost::Message;

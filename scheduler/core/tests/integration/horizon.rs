@@ -11,7 +11,10 @@ use trilby_scheduler_core::{
 };
 
 use self::leader::Leader;
-use crate::delivery::fixture::{job, limited, reminder, subscription};
+use crate::delivery::{
+    fixture::{job, limited, reminder, subscription},
+    workflow_pause::WORKFLOW,
+};
 
 type Job = (JobMetadata, Spec);
 
@@ -27,6 +30,34 @@ fn drain(leader: &mut Leader) -> Vec<String> {
         leader.acknowledge(Outcome::Success)
     };
     std::iter::from_fn(next).collect()
+}
+
+#[test]
+fn only_workflows_wait_after_a_change_of_the_leader() {
+    let mut leader = Leader::new();
+    leader.open(subscription("app", &[WORKFLOW]));
+    leader.put("first", reminder(WORKFLOW, None));
+    assert_eq!(drain(&mut leader), ["first"]);
+    leader.reconnect(|leader| {
+        leader.store("step", reminder(WORKFLOW, None));
+        leader.store("job", job("app"));
+    });
+    assert_eq!(drain(&mut leader), ["job"]);
+    leader.wait(3);
+    assert_eq!(drain(&mut leader), ["step"]);
+}
+
+#[test]
+fn a_leader_delays_the_retry_of_an_interrupted_workflow_step() {
+    let mut leader = Leader::new();
+    let closed = leader.open(subscription("app", &[WORKFLOW]));
+    leader.put("step", reminder(WORKFLOW, None));
+    leader.wait(0);
+    leader.close(closed);
+    leader.open(subscription("app", &[WORKFLOW]));
+    assert_eq!(drain(&mut leader), [""; 0]);
+    leader.wait(3);
+    assert_eq!(drain(&mut leader), ["step"]);
 }
 
 #[test]

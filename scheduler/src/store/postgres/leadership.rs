@@ -267,7 +267,7 @@ impl<'l> Leadership<'l> {
         self.term = Some(Term {
             started: sent,
             record,
-            reads: Reads::start(self.subscribers.dispatcher.source(), scans),
+            reads: Reads::start(self.subscribers.dispatcher.source(), epoch, scans),
         });
         self.candidate.elected();
         self.extend(sent);

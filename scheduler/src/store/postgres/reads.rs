@@ -54,10 +54,10 @@ pub(super) enum Step {
 }
 
 impl Reads {
-    /// Tells the dispatcher that this replica is the leader. Scans use `pool`.
-    pub(super) fn start(dispatcher: DispatcherHandle, pool: Pool) -> Self {
+    /// Tells the dispatcher that this replica is the leader in `epoch`. Scans use `pool`.
+    pub(super) fn start(dispatcher: DispatcherHandle, epoch: i64, pool: Pool) -> Self {
         Self {
-            requested: dispatcher.elected(),
+            requested: dispatcher.elected(epoch == 1),
             separate: VecDeque::new(),
             scans: JoinSet::new(),
             pool,

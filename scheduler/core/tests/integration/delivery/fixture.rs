@@ -37,11 +37,19 @@ pub(crate) fn every_second(app_id: &str) -> (JobMetadata, Spec) {
 
 /// Returns an actor reminder that is due immediately.
 pub(crate) fn reminder(actor_type: &str, key: Option<&str>) -> (JobMetadata, Spec) {
-    let target = TargetActorReminder {
-        id: "id".into(),
+    due(metadata("app", actor(actor_type, "id"), key))
+}
+
+/// Returns a reminder for the actor with this ID that is due immediately.
+pub(crate) fn reminder_of(actor_type: &str, id: &str) -> (JobMetadata, Spec) {
+    due(metadata("app", actor(actor_type, id), None))
+}
+
+fn actor(actor_type: &str, id: &str) -> Target {
+    Target::Actor(TargetActorReminder {
+        id: id.into(),
         r#type: actor_type.into(),
-    };
-    due(metadata("app", Target::Actor(target), key))
+    })
 }
 
 fn metadata(app_id: &str, target: Target, key: Option<&str>) -> JobMetadata {
@@ -186,9 +194,13 @@ impl Fixture {
     pub(crate) fn wait(&mut self, seconds: i64) {
         self.now += SignedDuration::from_secs(seconds);
         while self.scheduler.wait(self.now).is_zero() {
-            let commands = self.scheduler.fire_due(self.now);
-            self.execute(commands);
+            self.fire();
         }
+    }
+
+    pub(crate) fn fire(&mut self) {
+        let commands = self.scheduler.fire_due(self.now);
+        self.execute(commands);
     }
 
     /// Returns the stream and the plain name of each job that was sent since the last call.

@@ -1,10 +1,13 @@
-//! Tests for the pause of workflows after the replicas have changed.
+//! Tests for the pause of workflows after daprd may have canceled their steps.
 
-use trilby_scheduler_core::{Partition, PartitionEvent, Quorum, StreamId};
+use trilby_scheduler_core::{
+    Event, Outcome, Partition, PartitionEvent, Quorum, StreamId, Subscription, streams::Limit,
+};
 
-use crate::delivery::fixture::{Fixture, job, reminder, subscription};
+use crate::delivery::fixture::{Fixture, job, reminder, reminder_of, subscription};
 
-const WORKFLOW: &str = "dapr.internal.ns.app.workflow";
+pub(crate) const WORKFLOW: &str = "dapr.internal.ns.app.workflow";
+const ACTIVITY: &str = "dapr.internal.ns.app.activity";
 
 fn reach_quorum(replica: &mut Fixture, replicas: usize) {
     replica.handle(PartitionEvent::Quorum(Quorum {
@@ -14,9 +17,13 @@ fn reach_quorum(replica: &mut Fixture, replicas: usize) {
     }));
 }
 
+fn open(replica: &mut Fixture) -> StreamId {
+    replica.open(subscription("app", &[WORKFLOW, ACTIVITY, "cart"]))
+}
+
 fn after_quorum(replicas: usize) -> (Fixture, StreamId) {
     let mut replica = Fixture::new();
-    let stream = replica.open(subscription("app", &[WORKFLOW, "cart"]));
+    let stream = open(&mut replica);
     reach_quorum(&mut replica, replicas);
     (replica, stream)
 }
@@ -55,4 +62,90 @@ fn only_the_current_version_of_an_owned_step_fires_after_two_changes() {
     assert_eq!(replica.names(), []);
     replica.wait(1);
     assert_eq!(replica.names(), [(stream, "kept".into())]);
+}
+
+#[test]
+fn only_the_workflow_of_an_interrupted_step_waits() {
+    let (mut replica, closed) = after_quorum(1);
+    replica.put("step", reminder_of(WORKFLOW, "interrupted"));
+    replica.put("activity", reminder_of(ACTIVITY, "other"));
+    replica.put("finished", reminder_of(WORKFLOW, "other"));
+    replica.acknowledge(closed, 3, Outcome::Success);
+    assert_eq!(replica.names().len(), 3);
+
+    let stream = open(&mut replica);
+    replica.handle(Event::Closed { stream: closed });
+    replica.put("event", reminder_of(WORKFLOW, "interrupted"));
+    replica.put("next", reminder_of(WORKFLOW, "other"));
+    let others = [(stream, "activity".into()), (stream, "next".into())];
+    assert_eq!(replica.names(), others);
+    replica.wait(2);
+    replica.fire();
+    replica.put("timer", reminder_of(WORKFLOW, "interrupted"));
+    assert_eq!(replica.names(), []);
+    replica.wait(1);
+    let waited = ["step", "event", "timer"].map(|name| (stream, name.into()));
+    assert_eq!(replica.names(), waited);
+}
+
+#[test]
+fn a_step_that_found_no_stream_does_not_wait() {
+    let mut replica = Fixture::new();
+    replica.put("step", reminder(WORKFLOW, None));
+    let stream = open(&mut replica);
+    assert_eq!(replica.names(), [(stream, "step".into())]);
+}
+
+#[test]
+fn a_clock_that_is_set_back_does_not_prolong_the_pause() {
+    let (mut replica, stream) = after_quorum(3);
+    replica.put("step", reminder(WORKFLOW, None));
+    replica.wait(-60);
+    replica.fire();
+    assert_eq!(replica.names(), [(stream, "step".into())]);
+}
+
+#[test]
+fn the_pause_of_one_workflow_does_not_prolong_that_of_another() {
+    let (mut replica, first) = after_quorum(1);
+    replica.put("early", reminder_of(WORKFLOW, "a"));
+    replica.handle(Event::Closed { stream: first });
+    replica.wait(2);
+    let other_app = "dapr.internal.ns.other.workflow";
+    let second = replica.open(subscription("other", &[other_app]));
+    replica.put("late", reminder_of(other_app, "b"));
+    replica.open(subscription("other", &[other_app]));
+    replica.handle(Event::Closed { stream: second });
+    replica.sent.clear();
+
+    let stream = open(&mut replica);
+    assert_eq!(replica.names(), []);
+    replica.wait(1);
+    assert_eq!(replica.names(), [(stream, "early".into())]);
+}
+
+#[test]
+fn a_step_that_waits_for_a_concurrency_limit_is_paused_too() {
+    let limited = || Subscription {
+        limits: vec![Limit {
+            actor_type: WORKFLOW.into(),
+            name: None,
+            max_concurrent: 1,
+        }],
+        ..subscription("app", &[WORKFLOW])
+    };
+    let mut replica = Fixture::new();
+    let closed = replica.open(limited());
+    replica.put("first", reminder(WORKFLOW, None));
+    replica.put("second", reminder(WORKFLOW, None));
+    assert_eq!(replica.names(), [(closed, "first".into())]);
+
+    let stream = replica.open(limited());
+    replica.handle(Event::Closed { stream: closed });
+    assert_eq!(replica.names(), []);
+    replica.wait(3);
+    let (_, id, _) = replica.sent[0];
+    assert_eq!(replica.names(), [(stream, "first".into())]);
+    replica.acknowledge(stream, id, Outcome::Success);
+    assert_eq!(replica.names(), [(stream, "second".into())]);
 }

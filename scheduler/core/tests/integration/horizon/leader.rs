@@ -66,7 +66,7 @@ impl Leader {
         leader.handle(Event::Leased {
             until: Timestamp::MAX,
         });
-        leader.handle(LeaderEvent::Elected);
+        leader.handle(LeaderEvent::Elected { is_first: true });
         leader
     }
 
@@ -117,7 +117,7 @@ impl Leader {
         self.reads.clear();
         self.deferred.clear();
         meanwhile(self);
-        self.handle(LeaderEvent::Elected);
+        self.handle(LeaderEvent::Elected { is_first: false });
     }
 
     /// Acknowledges the oldest delivery, and returns the job's plain name.
