@@ -876,7 +876,7 @@ dapr_sidecar_injector:
   component: sidecar-injector
   # Log level of the injector: `debug`, `info`, `warn`, `error` or `fatal`.
   logLevel: info
-  # Image of the daprd sidecar. An empty name selects `ghcr.io/dapr/daprd:1.18.11`, regardless of
+  # Image of the daprd sidecar. An empty name selects `ghcr.io/dapr/daprd:1.18.12`, regardless of
   # `global.registry` and `global.tag`. A name without a slash uses both. An upgrade that would lower
   # the sidecars' minor version fails unless the name is a full reference.
   image: {name: ""}

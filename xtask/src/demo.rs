@@ -49,7 +49,7 @@ const CORE_PROGRAMS: [&str; 6] = [
     "testapp",
 ];
 /// Sidecar image for clusters that pull their images.
-const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.11";
+const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.12";
 
 // === impl Demo ===
 

@@ -75,7 +75,7 @@ otherwise. The control plane without a revision runs it for the whole cluster. *
 {{- /* Expands dapr_sidecar_injector.image.name. Takes (list root name). The default is not in
 values.yaml, so that the chart can tell whether the user has chosen an image. */}}
 {{- define "trilby.daprdImage" -}}
-{{- include "trilby.image" (list (index . 0) (index . 1 | default "ghcr.io/dapr/daprd:1.18.11")) }}
+{{- include "trilby.image" (list (index . 0) (index . 1 | default "ghcr.io/dapr/daprd:1.18.12")) }}
 {{- end }}
 
 {{- /* Returns the sidecar image that the injector is configured with. Takes the parent chart. */}}

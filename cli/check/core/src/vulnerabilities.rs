@@ -18,7 +18,7 @@ struct Vulnerability {
 const METADATA_FIXES: &[[u16; 3]] = &[[1, 17, 19], [1, 18, 10], [1, 19, 1]];
 
 /// Minor versions before `since` may be affected too, but their release notes were not available.
-const VULNERABILITIES: [Vulnerability; 12] = [
+const VULNERABILITIES: [Vulnerability; 13] = [
     Vulnerability {
         summary: "API token authentication can be bypassed (GHSA-59m6-82qm-vqgj)",
         since: (1, 11),
@@ -79,6 +79,12 @@ const VULNERABILITIES: [Vulnerability; 12] = [
         since: (1, 18),
         fixes: &[[1, 18, 11], [1, 19, 2]],
     },
+    // The notes of the corresponding release of 1.19 were not available.
+    Vulnerability {
+        summary: "other apps can call actors across namespaces, forge workflow events and crash daprd",
+        since: (1, 18),
+        fixes: &[[1, 18, 12]],
+    },
 ];
 
 /// Returns the summary of each known vulnerability of a release, with the release that fixes it.
@@ -112,9 +118,10 @@ mod tests {
     #[case([1, 16, 14], &[])]
     #[case([1, 17, 0], &["1.17.3", "1.17.5", "1.17.16", "1.17.19"])]
     #[case([1, 17, 19], &[])]
-    #[case([1, 18, 2], &["1.18.6", "1.18.8", "1.18.10", "1.18.11"])]
-    #[case([1, 18, 9], &["1.18.10", "1.18.11"])]
-    #[case([1, 18, 11], &[])]
+    #[case([1, 18, 2], &["1.18.6", "1.18.8", "1.18.10", "1.18.11", "1.18.12"])]
+    #[case([1, 18, 9], &["1.18.10", "1.18.11", "1.18.12"])]
+    #[case([1, 18, 11], &["1.18.12"])]
+    #[case([1, 18, 12], &[])]
     #[case([1, 19, 0], &["1.19.1", "1.19.2"])]
     #[case([1, 19, 2], &[])]
     fn names_the_fixes_in_the_same_minor_version(

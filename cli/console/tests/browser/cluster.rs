@@ -13,7 +13,7 @@ use trilby_fake_kube::{ApiServer, Reaction, Request};
 
 /// Manifests of a healthy control plane and of one app in the `shop` namespace.
 const HEALTHY: &str = include_str!("../../../check/core/tests/checks/sound.yaml");
-const RELEASES: [&str; 2] = ["1.18.11", "1.17.4"];
+const RELEASES: [&str; 2] = ["1.18.12", "1.17.4"];
 /// Metrics of the placement leader.
 const PLACEMENT: &str = "dapr_placement_runtimes_total{host_namespace=\"bank\"} 8
 dapr_placement_actor_runtimes_total{host_namespace=\"bank\"} 3
@@ -230,7 +230,7 @@ fn metadata(namespace: &str, id: &str) -> Value {
         "ledger" => json!([{"type": "Account", "count": 1290}, {"type": "Transfer", "count": 3}]),
         _ => json!([]),
     };
-    json!({"id": id, "runtimeVersion": "1.18.11", "components": [{"name": component}],
+    json!({"id": id, "runtimeVersion": "1.18.12", "components": [{"name": component}],
         "subscriptions": [{"topic": "orders", "pubsubname": "broker", "rules": [{"path": "/orders"}], "type": "DECLARATIVE"}],
         "appConnectionProperties": {"port": 8080, "protocol": "http"},
         "actorRuntime": {"activeActors": types, "placement": "placement: connected"},

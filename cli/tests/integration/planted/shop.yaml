@@ -51,7 +51,7 @@ spec:
   containers:
     - {name: checkout, image: checkout}
     - name: daprd
-      image: ghcr.io/dapr/daprd:1.18.11
+      image: ghcr.io/dapr/daprd:1.18.12
       env: [{name: DAPR_TRUST_ANCHORS, value: "@ROOTS@"}]
 ---
 # A pod that is unrelated to Dapr.

@@ -8,7 +8,7 @@ use crate::chart::{upgrade, upgrade_in, workspace};
 
 const IMAGE: &str = "dapr_sidecar_injector.image.name";
 const NEWER: &str = "registry.test:5000/daprd:1.19.2-mariner@sha256:12";
-const DEFAULT: &str = "ghcr.io/dapr/daprd:1.18.11";
+const DEFAULT: &str = "ghcr.io/dapr/daprd:1.18.12";
 
 fn injected(api: &ApiServer) -> String {
     let mut get = api.kubectl();
@@ -33,7 +33,7 @@ fn upgrade_that_drops_the_image_is_refused_if_it_could_downgrade() {
     }
     // The user asks for the older version, although it is also the default.
     upgrade(api, &[&format!("{IMAGE}={DEFAULT}")]).unwrap();
-    for current in ["a.test/daprd:1.18.12", "a.test/daprd:1.9.0"] {
+    for current in ["a.test/daprd:1.18.13", "a.test/daprd:1.9.0"] {
         upgrade(api, &[&format!("{IMAGE}={current}")]).unwrap();
         upgrade(api, &[]).unwrap();
         assert_eq!(injected(api), DEFAULT);

@@ -21,7 +21,7 @@ fn registry_and_tag_do_not_change_the_daprd_image() {
         assert!(images.contains(&&*expected), "{expected}: {images:?}");
     }
     let sidecar = variable(&objects, "dapr-sidecar-injector", "SIDECAR_IMAGE");
-    assert_eq!(sidecar.as_deref(), Some("ghcr.io/dapr/daprd:1.18.11"));
+    assert_eq!(sidecar.as_deref(), Some("ghcr.io/dapr/daprd:1.18.12"));
 }
 
 /// Checks that the chart's version differs from every Dapr release. `dapr renew-certificate` reads

@@ -91,7 +91,7 @@ fn maps_annotations_to_arguments(#[case] annotations: &[(&str, &str)], #[case] e
 #[case::app_port(&[("app-port", "0")], "--app-port")]
 #[case::concurrency(&[("app-max-concurrency", "x")], "--app-max-concurrency")]
 #[case::binding_in_an_older_daprd(&[("sidecar-image", "daprd:1.18.2"), ("app-binding-options-timeout", "3s")], "--app-binding")]
-#[case::placement_in_an_older_daprd(&[("sidecar-image", "daprd:1.18.11"), ("actors-placement-startup-timeout", "9s")], "--actors-placement")]
+#[case::placement_in_an_older_daprd(&[("sidecar-image", "daprd:1.18.12"), ("actors-placement-startup-timeout", "9s")], "--actors-placement")]
 fn omits_disabled_or_unsupported_arguments(
     #[case] annotations: &[(&str, &str)],
     #[case] absent: &str,

@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::{APP, BROKER, INJECTOR, POD, POLICY, annotation, image, policy_with_condition};
 
 const TRILBY: &str = "1.18.2-trilby.2";
-const OLD: &str = "ghcr.io/dapr/daprd:1.18.12";
+const OLD: &str = "ghcr.io/dapr/daprd:1.18.13";
 const NEW: &str = "ghcr.io/dapr/daprd:1.19.2";
 const CONFIGURATION: &str = "Configuration shop/strict";
 
@@ -60,10 +60,10 @@ fn lost_by_default(cluster: &Cluster) -> Option<Finding> {
 #[case::unknown("a.test/daprd@sha256:12", TRILBY, json!({}), Some(Critical))]
 #[case::unknown_but_named("a.test/daprd@sha256:12", TRILBY, named(OLD), None)]
 #[case::back_to_the_same_dapr(NEW, "1.19.2", json!({}), None)]
-#[case::back_to_an_older_dapr(NEW, "1.18.11", json!({}), Some(Critical))]
+#[case::back_to_an_older_dapr(NEW, "1.18.12", json!({}), Some(Critical))]
 #[case::back_with_an_older_image(NEW, "1.19.2", named(OLD), Some(Critical))]
 #[case::no_injector(NEW, TRILBY, json!({"dapr_sidecar_injector": {"enabled": false}}), None)]
-#[case::back_with_an_older_tag(NEW, "1.19.2", json!({"global": {"tag": "1.18.11"}}), Some(Critical))]
+#[case::back_with_an_older_tag(NEW, "1.19.2", json!({"global": {"tag": "1.18.12"}}), Some(Critical))]
 fn reports_an_older_minor_version(
     #[case] injected: &str,
     #[case] version: &str,

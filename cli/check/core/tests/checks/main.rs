@@ -141,7 +141,7 @@ fn policy_with_condition(scope: &str) -> Value {
     {"type": "Ready", "status": "True", "lastHeartbeatTime": "2026-05-31T23:50:00Z"}]}}))]
 // Sidecars
 #[case("NoGoMemoryLimit", POD, json!({"spec": {"containers": [
-    {"name": "daprd", "image": "daprd:1.18.12", "resources": {"limits": {"memory": "1Mi"}}}]}}))]
+    {"name": "daprd", "image": "daprd:1.18.13", "resources": {"limits": {"memory": "1Mi"}}}]}}))]
 #[case("SidecarMissing", POD, json!({"metadata": {"labels": null}, "spec": {"containers": [{"name": "checkout"}]}}))]
 #[case("SidecarCrashing", POD, daprd(&json!({"restartCount": 4, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
     "lastState": {"terminated": {"exitCode": 1, "message": "level=fatal msg=\"no redis\""}}})))]
@@ -149,10 +149,10 @@ fn policy_with_condition(scope: &str) -> Value {
 #[case("SecretNotFound", POD, daprd(&json!({"state": {"waiting": {"reason": "CreateContainerConfigError",
     "message": "secret \"token\" not found"}}})))]
 #[case("SidecarWaitingForApp", POD, daprd(&json!({"state": {"running": {"startedAt": "2026-05-31T23:50:00Z"}}})))]
-#[case("SidecarOutdated", POD, image("daprd:1.18.11"))]
+#[case("SidecarOutdated", POD, image("daprd:1.18.12"))]
 #[case("SidecarOutdated", POD, image("daprd:1.17.19"))]
 #[case("SidecarTooNew", POD, image("daprd:1.19.2"))]
-#[case("NoSidecarResources", POD, json!({"spec": {"containers": [{"name": "daprd", "image": "daprd:1.18.12"}]}}))]
+#[case("NoSidecarResources", POD, json!({"spec": {"containers": [{"name": "daprd", "image": "daprd:1.18.13"}]}}))]
 #[case("JobNeverCompletes", POD, json!({
     "metadata": {"ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": "j", "uid": "j", "controller": true}]},
     "status": {"containerStatuses": [

@@ -13,7 +13,7 @@ fn sidecar_without_security_fixes_is_a_warning() {
     let first = cluster.report().findings.remove(0);
     assert_eq!(first.reason.name(), "SidecarVulnerable");
     assert!(
-        first.message.contains("fixes of 1.18.11"),
+        first.message.contains("fixes of 1.18.12"),
         "{}",
         first.message
     );
@@ -47,7 +47,7 @@ fn metadata_is_writable_only_in_older_sidecars(#[case] pod: Value, #[case] expec
 
 #[rstest]
 #[case::new_sidecar("daprd:1.19.2", "checkout")]
-#[case::old_sidecar_is_out_of_scope("daprd:1.18.12", "other")]
+#[case::old_sidecar_is_out_of_scope("daprd:1.18.13", "other")]
 fn access_condition_needs_new_sidecars_only_in_its_scope(#[case] daprd: &str, #[case] scope: &str) {
     let mut cluster = Cluster::healthy();
     cluster.patch(POD, &image(daprd));

@@ -48,7 +48,7 @@ spec:
       containers:
         - name: dapr-sidecar-injector
           image: ghcr.io/trilby-dev/injector:1.18.2-trilby.2
-          env: [{name: SIDECAR_IMAGE, value: "ghcr.io/dapr/daprd:1.18.12"}]
+          env: [{name: SIDECAR_IMAGE, value: "ghcr.io/dapr/daprd:1.18.13"}]
           resources: {requests: {memory: 16Mi}}
 status: {readyReplicas: 1}
 ---
@@ -178,7 +178,7 @@ spec:
   containers:
     - {name: checkout}
     - name: daprd
-      image: ghcr.io/dapr/daprd:1.18.12
+      image: ghcr.io/dapr/daprd:1.18.13
       env: [{name: DAPR_TRUST_ANCHORS, value: "@ROOTS@"}, {name: GOMEMLIMIT, value: 230MiB}]
       resources: {limits: {memory: 256Mi}}
 status:

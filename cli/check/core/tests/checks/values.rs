@@ -45,7 +45,7 @@ fn strict_values_make_the_finding_critical() {
 
 #[rstest]
 #[case::only_the_registry("mirror.example", Value::Null, &[Reason::SidecarImageNotMirrored])]
-#[case::both("mirror.example", json!("mirror.example/daprd:1.18.11"), &[])]
+#[case::both("mirror.example", json!("mirror.example/daprd:1.18.12"), &[])]
 #[case::default_registry("ghcr.io/trilby-dev", Value::Null, &[])]
 fn a_mirror_needs_a_sidecar_image(
     #[case] registry: &str,
