@@ -25,13 +25,16 @@ use clap::Args;
 use trilby_test_tools::{DaprModule, Group, Progress, Tools};
 
 use crate::build::{self, Profile};
-use report::Report;
+use report::{Report, SUITE};
 
 /// Default filter, which selects the test cases for the features that Trilby implements. The filter
 /// excludes one Helm test case. That case requires the CRD descriptions to match Dapr's source
 /// verbatim, but Trilby's wording differs.
 const DEFAULT: &str = "^(operator|sentry|placement|injector|scheduler|healthz|ports|actors\
     |helm/(containers|service)|daprd/(workflow|jobs|scheduler|metadata/scheduler|actors))/";
+/// The test case that runs after all others. This case and `diskfull` each start a copy of the
+/// suite, and both copies choose the same ports (`tests/integration/framework/process/ports`).
+const SERIAL_CASE: &str = "daprd/workflow/disk/diskfullmidrun";
 /// UID and GID of the Linux user `nobody`.
 const NOBODY: u32 = 65534;
 /// Name of the wrapper binary that starts each service behind the API server adapter.
@@ -204,9 +207,11 @@ impl StagingDir {
             DEFAULT
         };
         let focus = args.focus.as_deref().unwrap_or(default);
-        let mut suite = self.command(focus, args.parallel);
-        suite.args(args.postgres.then(postgres::skip_flag));
-        Self::run_once(suite, &mut report, &mut log)?;
+        for (flag, pattern) in passes(args.postgres) {
+            let mut suite = self.command(focus, args.parallel);
+            suite.arg(format!("{flag}={pattern}"));
+            Self::run_once(suite, &mut report, &mut log)?;
+        }
         for name in report.unfinished() {
             Self::run_once(self.command(&format!("^{name}$"), 1), &mut report, &mut log)?;
         }
@@ -270,6 +275,24 @@ impl StagingDir {
         }
         suite
     }
+}
+
+/// Returns the flag and the pattern that select the test cases for each run of the suite.
+fn passes(has_postgres: bool) -> Vec<(&'static str, String)> {
+    if has_postgres {
+        // The skipped cases include the serial one.
+        return vec![("-test.skip", pattern(postgres::skipped()))];
+    }
+    let serial = pattern([SERIAL_CASE]);
+    vec![("-test.skip", serial.clone()), ("-test.run", serial)]
+}
+
+/// Returns the pattern with which Go's test flags match exactly these test cases or groups.
+fn pattern<'c>(cases: impl IntoIterator<Item = &'c str>) -> String {
+    // Go matches each part of a name separately.
+    let exactly = |case| format!("^{SUITE}{case}$").replace('/', "$/^");
+    let patterns: Vec<_> = cases.into_iter().map(exactly).collect();
+    patterns.join("|")
 }
 
 /// Copies a directory recursively. File permissions are not preserved.

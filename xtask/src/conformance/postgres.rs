@@ -6,7 +6,7 @@ use anyhow::Result;
 use trilby_test_postgres::{Options, Postgres, ROLE};
 use trilby_test_tools::Progress;
 
-use super::{StagingDir, report::SUITE};
+use super::StagingDir;
 use crate::build::{self, Profile};
 
 /// Default filter, which selects the test cases that use a scheduler.
@@ -36,11 +36,8 @@ pub(super) fn start(workspace: &Path, staging: &StagingDir) -> Result<Postgres> 
     Ok(server)
 }
 
-/// Returns the suite's flag that skips the cases that do not apply to PostgreSQL.
-pub(super) fn skip_flag() -> String {
+/// Returns the test cases and groups that do not apply to PostgreSQL.
+pub(super) fn skipped() -> impl Iterator<Item = &'static str> {
     let is_case = |line: &&str| !line.is_empty() && !line.starts_with('#');
-    // Go matches each part of a name separately.
-    let pattern = |case| format!("^{SUITE}{case}$").replace('/', "$/^");
-    let patterns: Vec<_> = SKIPPED.lines().filter(is_case).map(pattern).collect();
-    format!("-test.skip={}", patterns.join("|"))
+    SKIPPED.lines().filter(is_case)
 }
