@@ -4,14 +4,25 @@
 //! caller can never choose the contents of its certificate.
 
 use rustls_pki_types::pem::{SectionKind, from_buf};
-use x509_parser::{certification_request::X509CertificationRequest, prelude::FromDer as _};
+use x509_parser::{
+    certification_request::X509CertificationRequest, prelude::FromDer as _,
+    x509::SubjectPublicKeyInfo,
+};
 
-use crate::x509::signature;
+use crate::x509::{der, signature};
 use crate::{Error, Result};
 
 /// A public key whose owner has proved possession of the private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicKey(Vec<u8>);
+
+/// Encodes the parsed parts of a key. x509-parser also accepts encodings that are not DER, which
+/// must not be copied into a certificate because peers cannot parse them.
+fn encode(key: &SubjectPublicKeyInfo<'_>) -> Option<Vec<u8>> {
+    let algorithm = der::sequence(&[&signature::identifier(&key.algorithm)?]);
+    let bits = der::bit_string(&key.subject_public_key.data);
+    Some(der::sequence(&[&algorithm, &bits]))
+}
 
 // === impl PublicKey ===
 
@@ -45,7 +56,13 @@ impl PublicKey {
         let signature = &request.signature_value;
         signature::verify(&info.subject_pki, algorithm, signature, info.raw)
             .map_err(|error| error.during("invalid signature"))?;
-        Ok(Self(info.subject_pki.raw.to_vec()))
+        let key = encode(&info.subject_pki).filter(|key| key == info.subject_pki.raw);
+        key.map(Self).ok_or_else(|| {
+            Error::Detail(
+                "failed to parse certificate signing request",
+                "the public key is not valid DER".to_owned(),
+            )
+        })
     }
 
     /// Returns the key as a DER-encoded `SubjectPublicKeyInfo`.
