@@ -155,8 +155,10 @@ impl Subscriber {
 
     /// Renders the JSON for an update.
     ///
-    /// A deletion is sent even if the resource's secrets cannot be resolved. For other updates,
-    /// returns `None` if a Secret is missing or forbidden. The sidecar then gets the resource after
+    /// A deletion has no secret values. The app has lost its access to the resource, and the Secrets
+    /// may have been rotated since.
+    ///
+    /// Returns `None` if a Secret is missing or forbidden. The sidecar then gets the resource after
     /// a later list request. Returns an error if a Secret cannot be read for another reason. The
     /// error makes the sidecar list the resources again immediately.
     async fn json(
@@ -164,12 +166,15 @@ impl Subscriber {
         resource: &Resource,
         event_type: EventType,
     ) -> Result<Option<Vec<u8>>, Status> {
+        if event_type == EventType::Deleted {
+            return Ok(Some(resource.json().to_vec()));
+        }
         let error = match event(resource, &self.api.secrets).await {
             Ok(json) => return Ok(Some(json)),
             Err(error) => error,
         };
         let app_id = &self.app.app_id;
-        if error.is_permanent() && event_type != EventType::Deleted {
+        if error.is_permanent() {
             log_resource!(
                 warn,
                 resource,
@@ -186,10 +191,7 @@ impl Subscriber {
             error = chain(&error),
             "failed to resolve Secrets"
         );
-        match event_type {
-            EventType::Deleted => Ok(Some(resource.json().to_vec())),
-            _ => Err(Status::unavailable(chain(&error))),
-        }
+        Err(Status::unavailable(chain(&error)))
     }
 
     /// Returns true if the app may read the resource. A Configuration must be referenced by one of

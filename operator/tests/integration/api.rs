@@ -557,6 +557,21 @@ async fn stream_sends_changes_in_order() {
     assert_eq!(next(&mut events).await.0, ResourceEventType::Created);
 }
 
+#[rstest]
+#[case::deleted(|store: &Store, component| store.delete(&component))]
+#[case::removed_from_scopes(|store: &Store, component| store.apply(component))]
+#[tokio::test(start_paused = true)]
+async fn deletion_has_no_secret_values(#[case] revoke: fn(&Store, Resource)) {
+    let fixture = Fixture::new(json!([]));
+    fixture.add_with_secret("c", "redis");
+    let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
+    let component = resource(Kind::Component, "c", json!({"scopes": ["other"]}));
+    revoke(fixture.stores.of(Kind::Component), component);
+    let (event_type, sent) = next(&mut events).await;
+    assert_eq!(event_type, ResourceEventType::Deleted);
+    assert_eq!(sent["spec"]["metadata"], secret_reference("redis"));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_stream_continues_after_a_missing_secret_and_ends_if_one_cannot_be_read() {
     let fixture = Fixture::new(json!([]));
