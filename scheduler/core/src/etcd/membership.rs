@@ -210,8 +210,8 @@ mod tests {
         assert!(matches!(one.next_step(&keys), Ok(Step::Update { .. })));
     }
 
-    /// Checks that a second process with the same replica ID waits. A replica that restarts after a
-    /// crash also waits, until its predecessor's lease has expired.
+    /// Checks that a second process with the same replica ID waits. If IDs are unique, a replica
+    /// that restarts after a crash avoids this wait by revoking its predecessor's lease.
     #[test]
     fn another_process_with_the_same_id_waits() {
         let mut keys = Vec::new();
