@@ -72,6 +72,8 @@ pub fn convert(mut object: Value, desired: &str) -> Result<Value, ConversionErro
 ///
 /// If any object cannot be converted, the whole request fails.
 pub fn handle_review(review: Value) -> Option<Value> {
+    // serde also reads a struct from an array, which would hide the objects from `embedded_json`.
+    review["request"].as_object()?;
     let mut request = ConversionRequest::from_review(serde_json::from_value(review).ok()?).ok()?;
     let objects = std::mem::take(&mut request.objects).into_iter();
     let converted: Result<Vec<Value>, ConversionError> = objects
@@ -83,6 +85,17 @@ pub fn handle_review(review: Value) -> Option<Value> {
         Err(error) => response.failure(Status::failure(&error.to_string(), "Invalid")),
     };
     serde_json::to_value(response.into_review()).ok()
+}
+
+/// Returns the JSON texts in the annotations of a `ConversionReview` that [`handle_review`] may
+/// parse. A limit on the review's memory must count them too.
+pub fn embedded_json(review: &Value) -> impl Iterator<Item = &str> {
+    let objects = review["request"]["objects"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let older = objects.filter(|object| object["apiVersion"] == OLDER);
+    older.filter_map(|object| object["metadata"]["annotations"][ROUTES].as_str())
 }
 
 fn to_newer(object: &mut Value) {

@@ -76,10 +76,19 @@ fn handle_review(body: &[u8], decide: impl FnOnce(Value) -> Option<Value>) -> Re
     }
     let review = serde_json::from_slice(&body);
     let review = review.inspect_err(|error| tracing::debug!(%error, "failed to parse review"));
+    if review.as_ref().is_ok_and(embeds_too_much) {
+        return StatusCode::PAYLOAD_TOO_LARGE.into_response();
+    }
     match review.ok().and_then(decide) {
         Some(response) => Json(response).into_response(),
         None => StatusCode::BAD_REQUEST.into_response(),
     }
+}
+
+/// Returns true if the JSON in the annotations of a review would take too much memory once parsed.
+fn embeds_too_much(review: &Value) -> bool {
+    let texts = conversion::embedded_json(review).map(str::as_bytes);
+    texts.map(trilby_net::tree_size).sum::<usize>() > MAX_TREE_BYTES
 }
 
 #[cfg(test)]
@@ -135,6 +144,27 @@ mod tests {
         let (_, response) = post("/convert", review.to_string()).await;
         let converted = &response["response"]["convertedObjects"][0];
         assert_eq!(converted["metadata"]["annotations"], annotations);
+    }
+
+    #[rstest]
+    #[case(1, StatusCode::OK)]
+    #[case(500, StatusCode::PAYLOAD_TOO_LARGE)]
+    #[tokio::test]
+    async fn memory_limit_counts_the_routes_in_all_annotations(
+        #[case] count: usize,
+        #[case] expected: StatusCode,
+    ) {
+        let routes = json!({"rules": vec![json!({}); 1000]}).to_string();
+        let object = json!({
+            "apiVersion": "dapr.io/v1alpha1", "kind": "Subscription",
+            "metadata": {"annotations": {"trilby.dev/routes": routes}}, "spec": {"route": "/a"},
+        });
+        let objects = vec![object; count];
+        let review = json!({
+            "apiVersion": "apiextensions.k8s.io/v1", "kind": "ConversionReview",
+            "request": {"uid": "u", "desiredAPIVersion": "dapr.io/v2alpha1", "objects": objects},
+        });
+        assert_eq!(post("/convert", review.to_string()).await.0, expected);
     }
 
     #[tokio::test]

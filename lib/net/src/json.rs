@@ -36,7 +36,8 @@ pub fn tree_exceeds(json: &[u8], limit: usize) -> bool {
     json.len().saturating_mul(CONTAINER_BYTES + 1) > limit && tree_size(json) > limit
 }
 
-fn tree_size(json: &[u8]) -> usize {
+/// Estimates the memory that a JSON text takes once it is parsed, in bytes.
+pub fn tree_size(json: &[u8]) -> usize {
     let mut scanner = JsonScanner::default();
     let sizes = json
         .iter()

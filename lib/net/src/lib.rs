@@ -42,7 +42,7 @@ mod waiting;
 pub use call_limit::{CallLimit, LimitedCalls};
 pub use grpc::grpc;
 pub use https::{HttpsClient, http_get, https_client, read_body};
-pub use json::{JsonScanner, tree_exceeds};
+pub use json::{JsonScanner, tree_exceeds, tree_size};
 pub use listener::{Accept, Listener};
 pub use peer::Peer;
 pub use quota::{Quota, Share};

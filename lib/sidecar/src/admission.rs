@@ -26,6 +26,9 @@ pub use self::denial::Denial;
 /// Maximum length of an app ID. The Service name `<app-id>-dapr` must fit into the 63 characters of
 /// a DNS label.
 const MAX_APP_ID_LEN: usize = 58;
+/// Maximum total size of a pod's annotations. The API server enforces the same limit, but only after
+/// the mutating webhooks. Parsed annotations take many times their size in memory.
+const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
 /// The decision for one admission request.
 #[derive(Debug)]
@@ -135,6 +138,10 @@ fn with_dapr(
     config: &SidecarConfig,
     defaults: &Defaults,
 ) -> Result<InjectionPlan, Denial> {
+    let bytes = pod.metadata.annotation_bytes();
+    if bytes > MAX_ANNOTATION_BYTES {
+        return Err(Denial::AnnotationSize(bytes));
+    }
     let opt_in = pod.metadata.opt_in();
     let is_function = opt_in.is_some_and(|opt_in| opt_in.is_function);
     let (mode, origin) = mode(opt_in.and_then(|opt_in| opt_in.mode), config, defaults)?;

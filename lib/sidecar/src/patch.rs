@@ -42,9 +42,9 @@ impl Candidate {
         let containers = self.component_containers(components);
         let component_count = containers.len();
         let sockets = self.sockets(component_count > 0);
-        let mounts = self.mounts(inputs, sockets.as_ref());
-        let delay = self.shutdown_delay();
         let mut volumes = Volumes::of(&self.pod);
+        let mounts = self.mounts(&volumes, inputs, sockets.as_ref());
+        let delay = self.shutdown_delay();
         let mut operations = Operations::default();
         self.add_parents(&mut operations)?;
         operations.add_volumes(&mut volumes, self.volumes(config, inputs))?;
@@ -270,13 +270,14 @@ impl Candidate {
     /// that mount is skipped with a warning.
     fn mounts(
         &mut self,
+        volumes: &Volumes,
         inputs: &InjectionInputs,
         sockets: Option<&VolumeMount>,
     ) -> Vec<VolumeMount> {
         let container = &self.options.container;
         let mut mounts = Vec::new();
         for requested in &container.mounts {
-            if self.pod.has_volume(&requested.volume) {
+            if volumes.contains(&requested.volume) {
                 mounts.push(volumes::annotated_mount(requested));
             } else {
                 self.warnings

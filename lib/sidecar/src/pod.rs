@@ -249,6 +249,14 @@ impl Metadata {
         opt_in(&self.annotations, |label| self.labels.contains_key(label))
     }
 
+    /// Returns the total length of the annotations' keys and values, in bytes.
+    pub(crate) fn annotation_bytes(&self) -> usize {
+        let annotations = self.annotations.iter();
+        annotations
+            .map(|(key, value)| key.len() + value.len())
+            .sum()
+    }
+
     /// Returns the owner reference of the pod's controller, if it has one.
     fn controller(&self) -> Option<&Owner> {
         self.owner_references.iter().find(|owner| owner.controller)
@@ -331,10 +339,6 @@ impl AdmissionPod {
         let mut contexts =
             variables.filter(|variable| FUNCTION_CONTEXTS.contains(&variable.name.as_str()));
         contexts.find_map(|context| function_app_id(&context.value, namespace))
-    }
-
-    pub(crate) fn has_volume(&self, name: &str) -> bool {
-        self.spec.volumes.iter().any(|volume| volume.name == name)
     }
 
     pub(crate) fn tolerates_any(&self, marks: &[Toleration]) -> bool {

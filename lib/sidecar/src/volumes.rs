@@ -46,6 +46,10 @@ impl Volumes {
         self.names.is_empty()
     }
 
+    pub(crate) fn contains(&self, name: &str) -> bool {
+        self.names.contains(name)
+    }
+
     /// Reserves the volume's name and returns the volume. Returns `None` if a volume with that name
     /// already exists. The existing volume is then assumed to be suitable.
     pub(crate) fn claim(&mut self, volume: Volume) -> Option<Volume> {

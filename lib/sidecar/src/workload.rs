@@ -1,5 +1,7 @@
 //! Derives the pod that a controller would create from a workload manifest.
 
+use std::collections::HashSet;
+
 use serde_json::{Value, json};
 
 /// Returns `object` itself if it is a Pod. Otherwise, builds a pod from the pod template of
@@ -71,7 +73,8 @@ fn add_identity(pod: &mut Value, name: &str, spec: &Value) {
         .as_array()
         .cloned()
         .unwrap_or_default();
-    own.retain(|own| volumes.iter().all(|claim| claim["name"] != own["name"]));
+    let claimed: HashSet<&Value> = volumes.iter().map(|claim| &claim["name"]).collect();
+    own.retain(|own| !claimed.contains(&own["name"]));
     volumes.extend(own);
     pod["spec"]["volumes"] = volumes.into();
 }

@@ -74,6 +74,9 @@ impl Template {
         }
         let mut template = Self::of_pod(&pod, annotations)?;
         template.warnings.extend(misspelt(annotations));
+        // The template stays in memory, and one annotation can cause thousands of warnings.
+        template.warnings.truncate(MAX_PROBLEMS);
+        template.warnings.shrink_to_fit();
         Some(template)
     }
 

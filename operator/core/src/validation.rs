@@ -106,6 +106,9 @@ fn contextual_warnings(
 }
 
 #[cfg(test)]
+mod large_inputs;
+
+#[cfg(test)]
 mod tests {
     use rstest::rstest;
 

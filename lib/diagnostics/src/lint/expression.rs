@@ -11,6 +11,9 @@ use pest::error::{ErrorVariant, InputLocation};
 /// Maximum number of opening brackets in an expression. An expression with more brackets is not
 /// validated. Resources are untrusted input, so the parser's recursion depth must be limited.
 const MAX_BRACKETS: usize = 32;
+/// Maximum length of an expression that is validated, in bytes. The parser's tokens take many times
+/// the size of the text.
+const MAX_BYTES: usize = 100_000;
 
 /// Built-in type names, and the first segment of protobuf message type names (`google`).
 const TYPES: &str = "bool bytes double dyn google int list map null_type string type uint";
@@ -40,7 +43,7 @@ pub(super) enum ExpressionError {
 /// Returns the first error in the expression `text`. `variables` lists the variables that the
 /// expression may use.
 pub(super) fn check(text: &str, variables: &[&str]) -> Option<ExpressionError> {
-    if text.matches(['(', '[', '{']).count() > MAX_BRACKETS {
+    if text.len() > MAX_BYTES || text.matches(['(', '[', '{']).count() > MAX_BRACKETS {
         return None;
     }
     let pairs = match Cel::parse(Rule::input, text) {
@@ -183,6 +186,21 @@ mod tests {
         #[values("(", "[", "a.all(x,", "a?b:", "!", "a+", "{a:")] part: &str,
     ) {
         check(&part.repeat(10_000), &[]);
+    }
+
+    #[rstest]
+    fn rejects_unclosed_brackets_at_the_nesting_limit(
+        #[values("(", "[", "a[", "f(", "a.f(", "a.all(x,", "a.map(x,y,", "a{b:", "{a:")] part: &str,
+    ) {
+        let error = check(&part.repeat(MAX_BRACKETS), &[]);
+        assert!(matches!(error, Some(ExpressionError::Syntax(_))));
+    }
+
+    #[rstest]
+    #[case(MAX_BYTES, true)]
+    #[case(MAX_BYTES + 1, false)]
+    fn validates_only_up_to_the_length_limit(#[case] length: usize, #[case] is_validated: bool) {
+        assert_eq!(check(&"a".repeat(length), &[]).is_some(), is_validated);
     }
 
     proptest! {

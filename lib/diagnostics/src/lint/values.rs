@@ -8,7 +8,10 @@ const MAX_EDIT_DISTANCE: usize = 2;
 /// Finds the name in `known` that is most similar to `name`, which may be misspelled. Returns
 /// `None` if no known name is similar enough.
 pub fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let distances = known.map(|known| (strsim::damerau_levenshtein(name, known), known));
+    // The edit distance takes time and memory in proportion to both lengths, and `name` is untrusted.
+    let length = name.chars().count();
+    let similar = known.filter(|known| known.chars().count().abs_diff(length) <= MAX_EDIT_DISTANCE);
+    let distances = similar.map(|known| (strsim::damerau_levenshtein(name, known), known));
     let (distance, known) = distances.min()?;
     (distance <= MAX_EDIT_DISTANCE).then_some(known)
 }

@@ -11,6 +11,12 @@ pub enum Denial {
     /// The object cannot be parsed as a pod.
     #[error("failed to unmarshal the pod: {0}")]
     Object(serde_json::Error),
+    /// The annotations have this many bytes, which is more than Kubernetes allows.
+    #[error(
+        "metadata.annotations: {0} bytes exceed the Kubernetes limit of 256 KiB; shorten the \
+         annotations"
+    )]
+    AnnotationSize(usize),
     /// The app ID is missing or invalid.
     #[error(transparent)]
     AppId(#[from] AppIdError),

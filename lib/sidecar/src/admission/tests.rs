@@ -119,3 +119,12 @@ fn falls_back_to_the_pods_name(#[case] name: Value, #[case] expected: Option<&st
         }
     }
 }
+
+#[test]
+fn annotations_may_be_as_large_as_kubernetes_allows() {
+    let others = "dapr.io/enabled true dapr.io/app-id app1 dapr.io/x".replace(' ', "");
+    let with_total = |bytes: usize| pod(&[("x", &"a".repeat(bytes - others.len()))]);
+    let plan = admitted(&with_total(262_144), true, &config()).plan;
+    assert!(matches!(plan, InjectionPlan::Inject(_)));
+    assert!(denied(&with_total(262_145)).starts_with("metadata.annotations: 262145 bytes"));
+}

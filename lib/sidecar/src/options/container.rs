@@ -1,7 +1,7 @@
 //! Container options: image, environment, resources, probes, volume mounts and pluggable
 //! components.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::{
     api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity as Amount,
@@ -61,7 +61,7 @@ pub(crate) struct Components {
     /// pod's namespace define these containers.
     pub(crate) inject: bool,
     /// Names of the pod's existing containers that are pluggable components.
-    pub(crate) declared: Vec<String>,
+    pub(crate) declared: BTreeSet<String>,
     pub(crate) folder: String,
 }
 

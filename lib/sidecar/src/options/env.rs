@@ -128,14 +128,8 @@ fn parts(text: &str) -> Vec<&str> {
 /// Returns true if `text` starts with optional whitespace, an identifier and `=`.
 fn begins_assignment(text: &str) -> bool {
     let text = text.trim_start_matches([' ', '\t', '\n', '\r', '\x0c']);
-    let name = text
-        .split('=')
-        .next()
-        .filter(|name| name.len() < text.len());
-    name.is_some_and(|name| {
-        name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
-            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
-    })
+    let after_name = text.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
+    text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && after_name.starts_with('=')
 }
 
 #[cfg(test)]

@@ -500,3 +500,17 @@ fn app_that_failed_in_a_rollout_keeps_its_image() {
     let injected = injected(&pod(&[]), &config, &inputs(), &[]);
     assert_eq!(injected.container("daprd")["image"], "daprd:old");
 }
+
+/// Work that grows with the product of two lists exceeds the timeout of the test runner.
+#[rstest]
+#[case("volume-mounts", "a:/,", "volumes")]
+#[case("pluggable-components", "a,", "containers")]
+fn terminates_on_long_lists(#[case] key: &str, #[case] entry: &str, #[case] list: &str) {
+    let mut pod = pod(&[(key, &entry.repeat(60_000))]);
+    pod["spec"][list] = vec![json!({"name": "b"}); 200_000].into();
+    let InjectionPlan::Inject(pod) = admitted(&pod, true, &config()).plan else {
+        unreachable!()
+    };
+    let fits = list == "volumes";
+    assert_eq!(pod.inject(&config(), &inputs(), &[]).is_ok(), fits);
+}

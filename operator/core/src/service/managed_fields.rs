@@ -1,6 +1,8 @@
 //! Reads which fields of a Service the operator manages, and takes over fields from previous field
 //! managers.
 
+use std::collections::HashMap;
+
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use serde_json::{Map, Value};
@@ -70,21 +72,25 @@ fn select(value: &Value, fields: &Value) -> Value {
             };
             object.iter().filter_map(field).collect()
         }
-        Value::Array(items) => {
-            let item = |item: &Value| {
-                let (_, fields) = fields.iter().find(|(key, _)| names_item(key, item))?;
-                Some(select(item, fields))
-            };
-            items.iter().filter_map(item).collect()
-        }
+        Value::Array(items) => select_items(items, fields),
         _ => value.clone(),
     }
 }
 
-fn names_item(key: &str, item: &Value) -> bool {
-    let key = key.strip_prefix("k:");
-    let key = key.and_then(|json| serde_json::from_str::<Map<_, _>>(json).ok());
-    key.is_some_and(|key| key.iter().all(|(name, value)| item[name] == *value))
+fn select_items(items: &[Value], fields: &Map<String, Value>) -> Value {
+    let parse = |key: &str| serde_json::from_str(key.strip_prefix("k:")?).ok();
+    let by_key: HashMap<Map<String, Value>, &Value> = fields
+        .iter()
+        .filter_map(|(key, fields)| Some((parse(key)?, fields)))
+        .collect();
+    // All keys of one list have the same fields, such as `port` and `protocol`.
+    let example = by_key.keys().next();
+    let selected = |item: &Value| {
+        let field = |name: &String| Some((name.clone(), item.get(name)?.clone()));
+        let key: Map<_, _> = example?.keys().map(field).collect::<Option<_>>()?;
+        Some(select(item, by_key.get(&key)?))
+    };
+    items.iter().filter_map(selected).collect()
 }
 
 fn is_former(entry: &ManagedFieldsEntry) -> bool {

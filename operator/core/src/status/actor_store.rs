@@ -1,6 +1,8 @@
 //! Finds problems with actor state stores. daprd fails to start if an app has more than one actor
 //! state store (Dapr: `pkg/runtime/compstore`).
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 use trilby_config::truthy;
 use trilby_diagnostics::lint::{Effect, Problem};
@@ -34,10 +36,10 @@ pub fn other_actor_stores<'a>(store: &Resource, components: &[&'a Resource]) -> 
     if !is_actor_store(store) {
         return Vec::new();
     }
+    let apps: BTreeSet<_> = store.scopes().iter().collect();
     let overlaps = |other: &&Resource| {
-        let left = store.scopes();
-        let right = other.scopes();
-        left.is_empty() || right.is_empty() || left.iter().any(|scope| right.contains(scope))
+        let scopes = other.scopes();
+        apps.is_empty() || scopes.is_empty() || scopes.iter().any(|scope| apps.contains(scope))
     };
     let others = components.iter().copied().filter(overlaps);
     others

@@ -109,6 +109,7 @@ pub fn plan(
         worsened.extend(is_worse(old, new).then(|| assessment.clone()));
         conditions.push(assessment.condition);
     }
+    let are_unchanged = conditions.iter().all(|new| before.contains(new));
     let kept = before.iter().filter(|old| {
         let is_undecided = inputs.apps.is_none() && old.type_ == SCOPES;
         is_undecided || !MANAGED_TYPES.contains(&old.type_.as_str())
@@ -117,9 +118,7 @@ pub fn plan(
     let observed_generation = readiness.observed_generation(resource);
     let same = observed_generation == resource.observed_generation()
         && conditions.len() == before.len()
-        && conditions
-            .iter()
-            .all(|condition| before.contains(condition));
+        && are_unchanged;
     (!same).then_some(StatusPlan {
         observed_generation,
         conditions,

@@ -1,5 +1,8 @@
 //! Checks that each Component that a resource references exists in the resource's namespace.
 
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde_json::Value;
 use trilby_diagnostics::Reason;
 use trilby_model::Kind;
@@ -35,7 +38,8 @@ pub fn missing_components(resource: &Resource, components: &[&Resource]) -> Vec<
 fn missing_targets(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
     let targets = spec["targets"]["components"].as_object().into_iter();
     let names = targets.flat_map(|targets| targets.keys());
-    let missing = names.filter(|name| components.iter().all(|component| component.name() != *name));
+    let existing: BTreeSet<_> = components.iter().copied().map(Resource::name).collect();
+    let missing = names.filter(|name| !existing.contains(name.as_str()));
     let texts =
         missing.map(|name| format!("spec.targets.components: there is no Component {name:?}"));
     texts
@@ -52,10 +56,9 @@ fn missing_pubsub(
         .as_str()
         .filter(|name| !name.is_empty())?;
     let text = if let Some(pubsub) = all.iter().find(|component| component.name() == name) {
-        let app = subscription
-            .scopes()
-            .iter()
-            .find(|app| !pubsub.is_visible_to(app))?;
+        let allowed: BTreeSet<_> = pubsub.scopes().iter().collect();
+        let mut apps = subscription.scopes().iter();
+        let app = apps.find(|app| !allowed.is_empty() && !allowed.contains(app))?;
         format!("scopes: app {app} is not in the scopes of Component {name:?}")
     } else {
         format!("spec.pubsubname: there is no Component {name:?}")
@@ -67,15 +70,14 @@ fn missing_pubsub(
 /// skip such handlers silently (Dapr: `pkg/middleware`). A Configuration can only reference the
 /// default version of a Component.
 fn missing_middleware(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
+    // A Component is parsed at most once, however many handlers name it.
+    let types: BTreeMap<_, _> = components
+        .iter()
+        .map(|component| (component.name(), LazyCell::new(|| handler_type(component))))
+        .collect();
     let is_loaded = |handler: &Value| {
-        let mut named = components
-            .iter()
-            .filter(|component| handler["name"] == component.name());
-        named.any(|component| {
-            let component = &component.to_value()["spec"];
-            let version = component["version"].as_str().unwrap_or_default();
-            component["type"] == handler["type"] && ["", "v1"].contains(&version)
-        })
+        let known = handler["name"].as_str().and_then(|name| types.get(name));
+        known.is_some_and(|known| known.as_ref() == Some(&handler["type"]))
     };
     let mut missing = Vec::new();
     for pipeline in PIPELINES {
@@ -93,6 +95,14 @@ fn missing_middleware(spec: &Value, components: &[&Resource]) -> Vec<(Reason, St
         }
     }
     missing
+}
+
+/// Returns the type with which a handler can reference the Component. Returns `None` unless the
+/// Component has the default version.
+fn handler_type(component: &Resource) -> Option<Value> {
+    let spec = &component.to_value()["spec"];
+    let version = spec["version"].as_str().unwrap_or_default();
+    ["", "v1"].contains(&version).then(|| spec["type"].clone())
 }
 
 #[cfg(test)]

@@ -152,3 +152,10 @@ fn reports_misspelled_enabled_annotation() {
 fn workloads_without_dapr_have_no_problems(#[case] workload: Value) {
     assert_eq!(Template::new("Deployment", workload), Template::default());
 }
+
+#[test]
+fn keeps_only_the_warnings_that_it_reports() {
+    let workload = workload(&[("dapr.io/volume-mounts", &"a,".repeat(1000))]);
+    let template = Template::new("Deployment", workload);
+    assert_eq!(template.warnings.len(), MAX_PROBLEMS);
+}
