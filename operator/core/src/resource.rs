@@ -101,6 +101,14 @@ impl Resource {
         &self.secrets
     }
 
+    /// Returns true if the resource references every Secret key that `earlier` references.
+    pub fn keeps_secrets_of(&self, earlier: &Self) -> bool {
+        let kind = self.kind();
+        self == earlier
+            || secrets::referenced_keys(kind, &self.to_value())
+                .is_superset(&secrets::referenced_keys(kind, &earlier.to_value()))
+    }
+
     /// Returns `metadata.generation`, if the API server set it.
     pub fn generation(&self) -> Option<i64> {
         self.generation

@@ -62,6 +62,14 @@ pub fn referenced(kind: Kind, object: &Value) -> Box<[Box<str>]> {
     names.into_iter().map(Box::from).collect()
 }
 
+/// Returns the Secret name and the key of each reference to a Kubernetes Secret.
+pub fn referenced_keys(kind: Kind, object: &Value) -> BTreeSet<(&str, &str)> {
+    let slots = slots(kind, object).into_iter();
+    slots
+        .map(|(_, reference)| (reference.secret, reference.key.unwrap_or(reference.secret)))
+        .collect()
+}
+
 /// Finds the first secret reference for which `has` returns false, and returns its Secret name and
 /// key. References are checked in sorted order.
 pub fn first_missing_key(
@@ -69,10 +77,8 @@ pub fn first_missing_key(
     object: &Value,
     has: impl Fn(&str, &str) -> bool,
 ) -> Option<(String, String)> {
-    let slots = slots(kind, object).into_iter();
-    let named =
-        slots.map(|(_, reference)| (reference.secret, reference.key.unwrap_or(reference.secret)));
-    let first = named.filter(|(secret, key)| !has(secret, key)).min()?;
+    let mut keys = referenced_keys(kind, object).into_iter();
+    let first = keys.find(|(secret, key)| !has(secret, key))?;
     Some((first.0.to_owned(), first.1.to_owned()))
 }
 

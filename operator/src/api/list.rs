@@ -17,7 +17,7 @@ use trilby_operator_core::{
 use trilby_runtime::chain;
 
 use super::caller::{Caller, Stage};
-use super::render::{RenderError, response};
+use super::render::RenderError;
 use super::{Api, unread};
 use crate::resource_log::{log_resource, out_of_scope};
 
@@ -109,7 +109,7 @@ impl Api {
         if resource.secrets().is_empty() {
             return Ok(Entry::Complete(resource.typed_json()));
         }
-        let reading = response(resource, &self.secrets);
+        let reading = self.render_response(resource, &caller.app);
         let error = match self.disconnect_if_slow(caller, reading).await {
             Ok(json) => return Ok(Entry::Complete(json)),
             Err(error) => error,
@@ -121,7 +121,7 @@ impl Api {
                 log_resource!(debug, resource, app_id, reason, "withheld resource");
                 return Ok(Entry::Withheld(reason));
             }
-            RenderError::Secret(_) => Status::new(error.code(), &reason),
+            RenderError::Secret(_) | RenderError::Revoked => Status::new(error.code(), &reason),
             RenderError::Unresolved(_) if self.is_essential(&caller.app, resource).await => {
                 Status::unavailable(format!("the app needs {resource:?} to start: {reason}"))
             }

@@ -14,7 +14,6 @@ use trilby_runtime::chain;
 
 use super::Api;
 use super::caller::{Caller, authorize};
-use super::render::response;
 use super::updates::Update;
 use crate::resource_log::{log_resource, out_of_scope};
 
@@ -57,7 +56,7 @@ impl Api {
             out_of_scope(&resource, &caller.app_id);
             return Err(not_found(kind, &caller.namespace, name));
         }
-        let json = response(&resource, &self.secrets).await;
+        let json = self.render_response(&resource, caller).await;
         let json = json.map_err(|error| {
             let place = format!("{}/{name}", caller.namespace);
             let text = format!("error getting {place}: {}", chain(&error));

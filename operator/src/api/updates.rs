@@ -21,7 +21,7 @@ use trilby_proto::operator::v1::ResourceEventType;
 use trilby_runtime::{chain, now};
 
 use super::caller::Caller;
-use super::render::event;
+use super::render::RenderError;
 use super::rolling_restarts::Replica;
 use super::{Api, stopping};
 use crate::resource_log::{log_resource, out_of_scope};
@@ -169,11 +169,17 @@ impl Subscriber {
         if event_type == EventType::Deleted {
             return Ok(Some(resource.json().to_vec()));
         }
-        let error = match event(resource, &self.api.secrets).await {
+        let app_id = &self.app.app_id;
+        let error = match self.api.render_event(resource, &self.app).await {
             Ok(json) => return Ok(Some(json)),
+            // A sidecar lists these kinds only when it restarts, and the stream may close before
+            // the next event. The restart needs no secret values.
+            Err(RenderError::Revoked) if self.kind.restarts_sidecars() => {
+                return Ok(Some(resource.json().to_vec()));
+            }
+            Err(RenderError::Revoked) => return Ok(None),
             Err(error) => error,
         };
-        let app_id = &self.app.app_id;
         if error.is_permanent() {
             log_resource!(
                 warn,
@@ -299,7 +305,7 @@ impl Subscriber {
         let has_any =
             |component: &Arc<Resource>| !component.secrets().is_empty() && had_secrets(component);
         for component in self.components().filter(has_any) {
-            if let Err(error) = event(&component, &self.api.secrets).await {
+            if let Err(error) = self.api.render_event(&component, &self.app).await {
                 log_resource!(
                     debug,
                     component,

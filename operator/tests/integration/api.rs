@@ -1,6 +1,7 @@
 //! In-memory tests of the operator API: authorization, list responses and update streams.
 
 mod logs;
+mod revocation;
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -162,6 +163,7 @@ impl Fixture {
         match kind {
             Kind::Component => watch!(component_update(ComponentUpdateRequest)),
             Kind::Configuration => watch!(configuration_update(ConfigurationUpdateRequest)),
+            Kind::HttpEndpoint => watch!(http_endpoint_update(HttpEndpointUpdateRequest)),
             Kind::McpServer => watch!(mcp_server_update(McpServerUpdateRequest)),
             Kind::Resiliency => watch!(resiliency_update(ResiliencyUpdateRequest)),
             _ => unreachable!("no test watches {kind:?}"),
