@@ -3,9 +3,9 @@
 use std::{net::IpAddr, time::Duration};
 
 use async_stream::try_stream;
-use futures::Stream;
+use futures::{FutureExt, Stream};
 use prost::Message;
-use tokio::time::sleep;
+use tokio::{task::unconstrained, time::sleep};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 use trilby_net::Quota;
@@ -51,6 +51,9 @@ pub(super) struct Watcher {
 /// An open stream.
 struct Session {
     jobs: JobStream,
+    requests: Streaming<WatchJobsRequest>,
+    /// The number of jobs that were sent and have no result yet.
+    unacknowledged: usize,
     tenant: String,
     _subscription: Permit,
 }
@@ -81,33 +84,39 @@ impl Watcher {
         self,
         caller: Caller,
         address: Option<IpAddr>,
-        mut requests: Streaming<WatchJobsRequest>,
+        requests: Streaming<WatchJobsRequest>,
     ) -> impl Stream<Item = Result<(WatchJobsResponse, Permit), Status>> + Send {
         try_stream! {
             let stopping = self.stopping.clone();
-            let opening = self.open(&caller, address, &mut requests);
+            let opening = self.open(&caller, address, requests);
             let opened = stopping.run_until_cancelled(opening).await;
-            let session = opened.ok_or_else(closing)??;
+            let mut session = opened.ok_or_else(closing)??;
             loop {
-                let next = stopping.run_until_cancelled(self.next(&session, &mut requests)).await;
+                let next = stopping.run_until_cancelled(self.next(&mut session)).await;
                 yield next.ok_or_else(closing)??;
             }
         }
     }
 
     /// Waits for the next due job, and processes the sidecar's acknowledgments in the meantime.
-    async fn next(
-        &self,
-        session: &Session,
-        requests: &mut Streaming<WatchJobsRequest>,
-    ) -> Result<(WatchJobsResponse, Permit), Status> {
-        let Session { jobs, tenant, .. } = session;
+    async fn next(&self, session: &mut Session) -> Result<(WatchJobsResponse, Permit), Status> {
+        let Session {
+            jobs,
+            requests,
+            unacknowledged,
+            tenant,
+            ..
+        } = session;
         loop {
+            // Wait before reading, because the stream can be dropped during any wait.
+            let room = jobs.reserve().await;
             let (id, trigger) = tokio::select! {
                 biased;
                 request = requests.message() => {
                     let request = request.inspect_err(|_| self.metrics.error(SidecarError::Receive));
-                    acknowledge(jobs, request?).await?;
+                    let (id, outcome) = job_result(request?)?;
+                    *unacknowledged = unacknowledged.saturating_sub(1);
+                    jobs.acknowledge(id, outcome, room);
                     continue;
                 }
                 job = jobs.next() => job.map_err(unknown)?,
@@ -115,6 +124,7 @@ impl Watcher {
             let permit = queue(&self.deliveries, tenant, trigger.size() / KIB).await;
             let permit = permit.map_err(|Rejection(status)| status)?;
             if let Some(job) = jobs.claim(id, &trigger) {
+                *unacknowledged += 1;
                 return Ok((delivery(id, job).map_err(unknown)?, permit));
             }
         }
@@ -124,7 +134,7 @@ impl Watcher {
         &self,
         caller: &Caller,
         address: Option<IpAddr>,
-        requests: &mut Streaming<WatchJobsRequest>,
+        mut requests: Streaming<WatchJobsRequest>,
     ) -> Result<Session, Status> {
         let first = requests
             .message()
@@ -153,9 +163,33 @@ impl Watcher {
         outlast_reconnection(self.hosts.clone()).await;
         Ok(Session {
             jobs: self.dispatcher.open(subscription),
+            requests,
+            unacknowledged: 0,
             tenant,
             _subscription: permit,
         })
+    }
+}
+
+// === impl Session ===
+
+impl Drop for Session {
+    /// Reports the successes that have arrived but are unread, so that their jobs are not repeated.
+    /// hyper drops a stream as soon as the sidecar resets it, even if it has unread requests.
+    ///
+    /// The other jobs are delivered again. A failure does not count against the job's retries here,
+    /// because daprd also reports one for a job that its shutdown has canceled.
+    fn drop(&mut self) {
+        for _ in 0..self.unacknowledged {
+            let request = unconstrained(self.requests.message()).now_or_never();
+            match request.map(|request| job_result(request?)) {
+                Some(Ok((id, Outcome::Success))) => {
+                    self.jobs.acknowledge(id, Outcome::Success, None);
+                }
+                Some(Ok(_)) => {}
+                Some(Err(_)) | None => return,
+            }
+        }
     }
 }
 
@@ -171,7 +205,8 @@ async fn outlast_reconnection(mut hosts: Hosts) {
     }
 }
 
-async fn acknowledge(jobs: &JobStream, request: Option<WatchJobsRequest>) -> Result<(), Status> {
+/// Returns the delivery ID and the outcome that a request reports.
+fn job_result(request: Option<WatchJobsRequest>) -> Result<(u64, Outcome), Status> {
     let Some(request) = request else {
         return Err(Status::cancelled("context canceled"));
     };
@@ -184,8 +219,7 @@ async fn acknowledge(jobs: &JobStream, request: Option<WatchJobsRequest>) -> Res
         Ok(WatchJobsRequestResultStatus::Failed) => Outcome::Failed,
         Err(_) => return Err(unknown(format!("unknown job result status: {status}"))),
     };
-    jobs.acknowledge(id, outcome).await;
-    Ok(())
+    Ok((id, outcome))
 }
 
 fn closing() -> Status {

@@ -185,24 +185,31 @@ impl JobStream {
             let job = &*trigger.version.name;
             tracing::debug!(job, stream = self.id.0, due = %trigger.due, "sent job");
         } else {
-            self.dispatcher.send_now(Event::Acknowledged {
-                stream: self.id,
-                id,
-                outcome: Outcome::Undeliverable,
-            });
+            self.acknowledge(id, Outcome::Undeliverable, None);
         }
         delivery
     }
 
-    /// Reports the outcome of a delivery to the dispatcher.
-    pub(crate) async fn acknowledge(&self, id: u64, outcome: Outcome) {
+    /// Reserves room for one acknowledgment. Waits if this stream has too many unhandled events.
+    pub(crate) async fn reserve(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.dispatcher.room).acquire_owned().await.ok()
+    }
+
+    /// Reports the outcome of a delivery to the dispatcher. Without `room` from [`Self::reserve`],
+    /// the event does not count against the limit on unhandled events.
+    pub(crate) fn acknowledge(
+        &self,
+        id: u64,
+        outcome: Outcome,
+        room: Option<OwnedSemaphorePermit>,
+    ) {
         let stream = self.id;
         let event = Event::Acknowledged {
             stream,
             id,
             outcome,
         };
-        self.dispatcher.send(event).await;
+        let _ = self.dispatcher.messages.send(Message::Event(event, room));
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tokio::time::sleep;
 use trilby_test_process::Wait;
 
 use crate::{
@@ -10,6 +11,7 @@ use crate::{
 };
 
 const DUE: u64 = 60;
+const FLUSH_TIME: Duration = Duration::from_millis(250);
 
 async fn until(condition: &str, check: impl AsyncFnMut() -> bool) {
     let wait = Wait::new(condition, DEADLINE).every(Duration::from_millis(10));
@@ -65,4 +67,37 @@ async fn a_burst_of_acknowledgments_does_not_close_the_connection() {
     drop(frozen);
     client.schedule_job(job("after")).await.unwrap();
     assert_eq!(jobs.succeed().await, "after");
+}
+
+/// A busy scheduler reads a sidecar's last acknowledgments together with the reset of its stream.
+#[tokio::test]
+async fn jobs_that_are_acknowledged_just_before_a_reset_are_not_repeated() {
+    let [replica] = Replica::cluster(&[]);
+    replica.wait_for_hosts(1).await;
+    let mut client = replica.client().await;
+    let mut jobs = Jobs::open(&replica).await;
+    let mut finished = Vec::new();
+    for number in 0..DUE {
+        client.schedule_job(job(&number.to_string())).await.unwrap();
+        finished.push(jobs.next().await.unwrap().id);
+    }
+    client.schedule_job(job("unfinished")).await.unwrap();
+    jobs.next().await.unwrap();
+
+    let frozen = replica.freeze();
+    for id in finished {
+        jobs.acknowledge(id).await;
+    }
+    // The client sends its frames from another task.
+    sleep(FLUSH_TIME).await;
+    drop(jobs);
+    sleep(FLUSH_TIME).await;
+    drop(frozen);
+
+    assert_eq!(
+        Jobs::open(&replica).await.next().await.unwrap().name,
+        "unfinished"
+    );
+    let has_one_job = async || replica.backlog("app").await == Some(1);
+    until("only the unfinished job remains", has_one_job).await;
 }
