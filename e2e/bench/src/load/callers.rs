@@ -141,7 +141,7 @@ mod tests {
         );
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn runs_callers_concurrently_and_fails_if_one_fails() {
         let time = Duration::from_millis(30);
         let calls = call_all(&mut [Sleeper(1), Sleeper(2)], time).await.unwrap();
