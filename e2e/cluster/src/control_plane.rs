@@ -141,6 +141,7 @@ fn client_arguments(
     Ok(vec![
         format!("--kubeconfig={}", config.display()),
         "--leader-elect=false".into(),
-        "--bind-address=127.0.0.1".into(),
+        // Nothing uses the port, and another program could take it while the component restarts.
+        "--secure-port=0".into(),
     ])
 }
