@@ -9,7 +9,7 @@ mod messages;
 mod watch_hosts;
 mod watch_jobs;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{
@@ -127,6 +127,22 @@ impl Api {
         }
     }
 
+    /// Waits like [`Self::ready`]. If that took a new list of replicas, also gives the sidecar time
+    /// to cancel a request that is not idempotent.
+    ///
+    /// daprd 1.18.12 cancels its calls when it gets that list, and repeats them
+    /// (`pkg/runtime/scheduler/internal/clients`). If the first call had stored the job, the second
+    /// would fail with `ALREADY_EXISTS`.
+    async fn ready_to_schedule(&self, request: &ScheduleJobRequest) -> Result<(), Status> {
+        const CANCELLATION_TIME: Duration = Duration::from_millis(200);
+        let awaits_list = self.hosts.borrow().is_none();
+        self.ready().await?;
+        if awaits_list && !request.overwrite {
+            sleep(CANCELLATION_TIME).await;
+        }
+        Ok(())
+    }
+
     /// Runs a delete request, even if this replica has not joined the other replicas. A full store
     /// can prevent replicas from joining, and only deletes can free space. If the replica has not
     /// joined and the store does not respond, this method fails like [`Self::ready`].
@@ -196,7 +212,9 @@ impl Api {
         if_exists: IfExists,
     ) -> Result<(), Failure> {
         let composed = name::compose(metadata, &request.name).map_err(unknown)?;
-        let requested = request.job.ok_or_else(|| unknown("job is required"))?;
+        let requested = request
+            .job
+            .ok_or_else(|| Status::invalid_argument("job is required"))?;
         tracing::debug!(
             job = composed,
             due_time = requested.due_time,
@@ -335,7 +353,7 @@ impl Scheduler for Api {
         &self,
         request: Request<ScheduleJobRequest>,
     ) -> RpcResult<ScheduleJobResponse> {
-        self.ready().await?;
+        self.ready_to_schedule(request.get_ref()).await?;
         let metadata = request.get_ref().metadata.as_ref();
         let target = metadata.and_then(target);
         let (metadata, if_exists) =

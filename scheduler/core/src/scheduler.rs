@@ -5,6 +5,7 @@ mod explanation;
 mod jobs;
 mod leader;
 mod messages;
+mod reconnection_pause;
 mod workflow_pause;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use trilby_model::NamespacedName;
 
-use self::workflow_pause::WorkflowPause;
 pub use self::{
     explanation::{Decision, Explanation},
     messages::{Command, Event, LeaderEvent, Ownership, PartitionEvent},
 };
 use self::{jobs::Jobs, leader::Leader};
+use self::{reconnection_pause::ReconnectionPause, workflow_pause::WorkflowPause};
 use crate::{
     backlog::Share,
     engine::{Change, Engine, Summary, Trigger, Write, WriteResult},
@@ -38,6 +39,7 @@ pub struct Scheduler {
     mode: Mode,
     jobs: Jobs,
     streams: Streams,
+    reconnection_pause: ReconnectionPause,
     workflow_pause: WorkflowPause,
     leased_until: Timestamp,
 }
@@ -67,6 +69,7 @@ impl Scheduler {
             mode,
             jobs: Jobs::new(Engine::new(reminder_retry_time)),
             streams,
+            reconnection_pause: ReconnectionPause::default(),
             workflow_pause: WorkflowPause::default(),
             leased_until: Timestamp::default(),
         }
@@ -113,7 +116,7 @@ impl Scheduler {
     /// is zero several times in a row. Additional calls are harmless.
     pub fn fire_due(&mut self, now: Timestamp) -> Vec<Command> {
         self.workflow_pause.sweep(now);
-        if self.is_leased(now) {
+        if self.is_leased(now) && self.reconnection_pause.end(now).is_none() {
             self.fire_queued(now);
         }
         self.settle(now);
@@ -122,7 +125,9 @@ impl Scheduler {
 
     /// Returns how long the caller may wait for an event before it calls [`Scheduler::fire_due`].
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
-        let due = if self.is_leased(now) {
+        let due = if let Some(end) = self.reconnection_pause.end(now) {
+            Some(end)
+        } else if self.is_leased(now) {
             let due = self.jobs.engine.deadline().into_iter();
             due.chain(self.workflow_pause.deadline()).min()
         } else {
@@ -205,6 +210,7 @@ impl Scheduler {
                 self.jobs.engine.load(quorum.partition);
                 self.streams.set_share(now, quorum.share);
                 if quorum.hosts.len() > 1 {
+                    self.reconnection_pause.start(now);
                     self.workflow_pause.pause_all(now);
                 }
             }

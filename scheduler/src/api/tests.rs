@@ -169,6 +169,30 @@ async fn rejects_caller_that_acts_for_another_app(
 }
 
 #[rstest]
+#[case::usual(true, false, false)]
+#[case::idempotent(false, true, false)]
+#[case::about_to_be_canceled(false, false, true)]
+#[tokio::test(start_paused = true)]
+async fn new_job_is_not_stored_while_daprd_cancels_its_call(
+    #[case] has_quorum: bool,
+    #[case] overwrite: bool,
+    #[case] is_delayed: bool,
+) {
+    let hosts = watch::Sender::new(has_quorum.then(Vec::new));
+    let api = api(&hosts);
+    let request = Request::new(ScheduleJobRequest {
+        overwrite,
+        ..Default::default()
+    });
+    let call = tokio::time::timeout(Duration::from_millis(100), api.schedule_job(request));
+    let (result, ()) = tokio::join!(call, async {
+        sleep(Duration::from_millis(1)).await;
+        hosts.send_replace(Some(Vec::new()));
+    });
+    assert_eq!(result.is_err(), is_delayed);
+}
+
+#[rstest]
 #[case::subscribes("dapr.internal.default.shop.workflow", "cart")]
 #[case::limits("cart", "dapr.internal.default.shop.workflow")]
 #[tokio::test]

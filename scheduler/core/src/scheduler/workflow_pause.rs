@@ -3,8 +3,8 @@
 //! daprd cancels the jobs of a stream that it closes, and it closes all streams when it gets a list
 //! of replicas. The app keeps working on a canceled workflow step. If that workflow is triggered
 //! again meanwhile, daprd 1.18.2 can mix up the two results, and the workflow fails or stalls
-//! (`pkg/actors/targets/workflow/orchestrator/run.go`). Other jobs are only repeated, so they do not
-//! wait.
+//! (`pkg/actors/targets/workflow/orchestrator/run.go`). Other jobs are only repeated, so they wait
+//! only for the reconnection.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -29,14 +29,16 @@ fn after_quorum(replicas: usize) -> (Fixture, StreamId) {
 }
 
 #[test]
-fn only_workflows_wait_for_sidecars_to_reconnect() {
+fn all_jobs_wait_for_sidecars_to_reconnect_and_workflows_wait_longer() {
     let (mut replica, stream) = after_quorum(3);
     replica.put("step", reminder(WORKFLOW, None));
     replica.put("job", job("app"));
     replica.put("reminder", reminder("cart", None));
+    assert_eq!(replica.names(), []);
+    replica.wait(1);
     let others = [(stream, "job".into()), (stream, "reminder".into())];
     assert_eq!(replica.names(), others);
-    replica.wait(2);
+    replica.wait(1);
     assert_eq!(replica.names(), []);
     replica.wait(1);
     assert_eq!(replica.names(), [(stream, "step".into())]);
@@ -100,9 +102,19 @@ fn a_step_that_found_no_stream_does_not_wait() {
 fn a_clock_that_is_set_back_does_not_prolong_the_pause() {
     let (mut replica, stream) = after_quorum(3);
     replica.put("step", reminder(WORKFLOW, None));
+    replica.wait(1);
+    assert_eq!(replica.names(), []);
     replica.wait(-60);
     replica.fire();
     assert_eq!(replica.names(), [(stream, "step".into())]);
+}
+
+#[test]
+fn a_clock_that_is_set_back_does_not_prolong_the_wait_for_sidecars() {
+    let (mut replica, stream) = after_quorum(3);
+    replica.wait(-60);
+    replica.put("job", job("app"));
+    assert_eq!(replica.names(), [(stream, "job".into())]);
 }
 
 #[test]

@@ -1,0 +1,29 @@
+//! Holds back all jobs while sidecars replace their streams.
+//!
+//! When daprd gets a list of replicas, it cancels the jobs that it is running. The jobs that became
+//! due during the change of replicas would be sent just before that, and would run twice.
+
+use jiff::{SignedDuration, Timestamp};
+
+/// daprd 1.18.12 also cancels its calls, and repeats them within 375 ms
+/// (`pkg/runtime/scheduler/internal/clients/wrapper`). If a job had already finished by then, the
+/// repeated call would create it again.
+const DURATION: SignedDuration = SignedDuration::from_millis(500);
+
+/// The start of the latest pause.
+#[derive(Debug, Default)]
+pub(super) struct ReconnectionPause(Option<Timestamp>);
+
+impl ReconnectionPause {
+    /// Starts a pause. Call this when sidecars get a new list of replicas.
+    pub(super) fn start(&mut self, now: Timestamp) {
+        self.0 = Some(now);
+    }
+
+    /// Returns the end of the pause, if it is in effect. A clock that is set back does not prolong it.
+    pub(super) fn end(&self, now: Timestamp) -> Option<Timestamp> {
+        let start = self.0?;
+        let end = start + DURATION;
+        (start..end).contains(&now).then_some(end)
+    }
+}
