@@ -65,6 +65,9 @@ impl Kind {
         let prefixes = [
             ("start", Self::Start),
             ("new-event", Self::Event),
+            // Retries a child workflow's report to its parent, which ignores a duplicate
+            // (daprd 1.18.12, `orchestrator/notify.go`).
+            ("parent-notify", Self::Event),
             ("timer-", Self::Timer),
             ("cascade-terminate", Self::Termination),
             ("retention", Self::Retention),
@@ -109,6 +112,7 @@ mod tests {
     #[rstest]
     #[case("workflow||a::1||start-x", Kind::Start)]
     #[case("workflow||a::1||new-event-cwc-0", Kind::Event)]
+    #[case("workflow||a::1||parent-notify", Kind::Event)]
     #[case("workflow||a::1||timer-3", Kind::Timer)]
     #[case("workflow||a::1||cascade-terminate", Kind::Termination)]
     #[case("retentioner||a::1||retention", Kind::Retention)]
