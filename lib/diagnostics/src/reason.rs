@@ -458,9 +458,9 @@ reasons! { findings {
         "move the Component to the namespace of its app, or delete it";
     ActorStoreMissing Critical
         "an app hosts actors or runs workflows but has no actor state store, so its actors and \
-         workflows fail",
+         workflows fail. Since daprd 1.18.3, that includes actors that keep no state",
         "choose one state store that the app can use, and add `actorStateStore: \"true\"` to its \
-         `spec.metadata`. Then restart the workload";
+         `spec.metadata`. If daprd is older than 1.18.3, restart the workload";
     SecretNotFound Critical
         "a resource or annotation refers to a Secret that does not exist. New sidecars either \
          fail to start or start without the resource",

@@ -15,8 +15,8 @@ mod ready;
 mod references;
 mod secrets;
 
+pub(crate) use actor_store::{changed_store, removed_store, second_store};
 pub use actor_store::{is_actor_store, other_actor_stores};
-pub(crate) use actor_store::{kept_store, second_store};
 pub use apps::{AppPod, Apps};
 pub use assessment::{Assessment, is_fault};
 pub use conditions::{

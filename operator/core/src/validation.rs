@@ -9,7 +9,7 @@ use trilby_model::Kind;
 
 use crate::access_policy::{REQUIRES_SINCE, first_requirement};
 use crate::resource::Resource;
-use crate::status::{kept_store, missing_components, second_store};
+use crate::status::{changed_store, missing_components, removed_store, second_store};
 
 /// Maximum length of a warning, in bytes. The API server may truncate longer warnings.
 const MAX_WARNING_BYTES: usize = 256;
@@ -89,7 +89,8 @@ fn contextual_warnings(
     let components = components(resource.namespace());
     let components: Vec<&Resource> = components.iter().map(|component| &**component).collect();
     let stores = second_store(&resource, &components).into_iter();
-    let stores = stores.chain(kept_store(before, object));
+    let stores = stores.chain(removed_store(before, object));
+    let stores = stores.chain(changed_store(before, object));
     let missing = missing_components(&resource, &components).into_iter();
     let missing = missing.map(|(_, text)| text);
     let requirement = first_requirement(&resource).map(|field| {
@@ -194,7 +195,7 @@ mod tests {
         "Component",
         in_default("a", actor_store("new")),
         actor_store("old"),
-        Ok("spec: running sidecars keep the actorStateStore")
+        Ok("spec: running sidecars switch to this version of the actorStateStore")
     )]
     #[case::same_host(
         "Component",

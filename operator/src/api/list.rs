@@ -136,8 +136,9 @@ impl Api {
 
     /// Returns true if it is unsafe for the app's sidecars to start without the resource.
     ///
-    /// daprd silently skips missing middleware, and so admits requests that it should reject. daprd
-    /// 1.18 loads an actor state store only while it starts, so it would never recover.
+    /// daprd silently skips missing middleware, and so admits requests that it should reject. Before
+    /// 1.18.3, daprd loads an actor state store only while it starts, so it would never recover.
+    /// Later versions stop their actors if a list lacks that store.
     async fn is_essential(&self, app: &Workload, resource: &Resource) -> bool {
         if resource.kind() != Kind::Component {
             return false;

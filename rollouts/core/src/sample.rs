@@ -8,7 +8,7 @@ use trilby_crds::sidecar_rollout::{
     Baseline, Cause, Connection, Restart, SidecarRolloutStatus, Step, WorkloadRef,
 };
 use trilby_diagnostics::prometheus::series;
-use trilby_model::pod::PUBLIC_PORT;
+use trilby_model::{Release, pod::PUBLIC_PORT};
 
 use crate::{
     cluster::{Cluster, ObservedPod},
@@ -20,6 +20,8 @@ use crate::{
 const MAX_SAMPLES: usize = 3;
 /// gRPC statuses that indicate a fault of the server instead of the request.
 const GRPC_SERVER_ERRORS: [&str; 4] = ["Unknown", "DeadlineExceeded", "Internal", "Unavailable"];
+/// The first daprd that hosts no actors without an actor state store (Dapr: `pkg/actors/actors.go`).
+const ACTORS_NEED_STORE_SINCE: Release = Release::new([1, 18, 3]);
 
 /// The URLs from which the state of one sidecar is read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,11 +121,23 @@ fn features(metadata: &Value) -> Vec<String> {
             let topic = text(&subscription["topic"]);
             format!("subscription {pubsub}/{topic}")
         });
+    let is_hosting = !lacks_actor_store(metadata);
     let actor_types = items(&metadata["actorRuntime"]["activeActors"])
+        .filter(|_| is_hosting)
         .map(|actor| text(&actor["type"]))
         .filter(|name| !name.starts_with("dapr.internal."))
         .map(|name| format!("actor type {name}"));
     components.chain(subscriptions).chain(actor_types).collect()
+}
+
+/// Returns true if daprd needs an actor state store, and no Component could be one. Such a sidecar
+/// still lists its actor types. The metadata does not say which Component has `actorStateStore`.
+fn lacks_actor_store(metadata: &Value) -> bool {
+    let version = metadata["runtimeVersion"].as_str().unwrap_or_default();
+    let release = Release::of(&format!("daprd:{version}"));
+    let mut capabilities =
+        items(&metadata["components"]).flat_map(|component| items(&component["capabilities"]));
+    release >= Some(ACTORS_NEED_STORE_SINCE) && !capabilities.any(|name| name == "ACTOR")
 }
 
 /// Returns the number of all calls and of failed calls. Health checks and the requests for this
@@ -161,9 +175,29 @@ fn calls(metrics: &str) -> (i64, i64) {
 
 #[cfg(test)]
 mod tests {
+    use rstest::rstest;
     use serde_json::json;
 
     use super::*;
+
+    #[rstest]
+    #[case("1.18.2", "TTL", true)]
+    #[case("1.18.12", "TTL", false)]
+    #[case("1.18.12", "ACTOR", true)]
+    fn newer_daprd_hosts_actors_only_with_a_store(
+        #[case] version: &str,
+        #[case] capability: &str,
+        #[case] is_hosted: bool,
+    ) {
+        let metadata = json!({
+            "runtimeVersion": version, "components": [{"name": "store", "capabilities": [capability]}],
+            "actorRuntime": {"activeActors": [{"type": "Cart"}]},
+        });
+        assert_eq!(
+            features(&metadata).contains(&"actor type Cart".to_owned()),
+            is_hosted
+        );
+    }
 
     #[test]
     fn reads_features_and_failed_calls() {

@@ -55,22 +55,54 @@ pub(crate) fn second_store(store: &Resource, components: &[&Resource]) -> Option
         field: "spec.metadata".to_owned(),
         text: format!(
             "{MARK} is true on both this Component and Component {other:?}, and some apps see \
-             both; set it on only one, or give them different scopes"
+             both; keep it only on the one that has the actors' state, or give them different scopes"
         ),
         effect: Effect::Fails.unless(store.to_value()["spec"]["ignoreErrors"] == true),
     })
 }
 
-/// Returns a problem if the update from `before` to `object` changes an actor state store. Running
-/// sidecars do not reload an actor state store (Dapr: `pkg/runtime/hotreload/reconciler`).
-pub(crate) fn kept_store(before: &Value, object: &Value) -> Option<Problem> {
+/// Returns a problem if the update from `before` to `object` takes the actor state store from an app.
+pub(crate) fn removed_store(before: &Value, object: &Value) -> Option<Problem> {
+    if !is_marked(before) {
+        return None;
+    }
+    let field = if !is_marked(object) {
+        "spec.metadata"
+    } else if has_fewer_apps(before, object) {
+        "scopes"
+    } else {
+        return None;
+    };
+    Some(Problem {
+        field: field.to_owned(),
+        text: format!(
+            "apps that lose this {MARK} stop their actors and workflows; revert the change unless \
+             those apps have none"
+        ),
+        effect: Effect::Ignored,
+    })
+}
+
+/// Returns true if an app is in the scopes of `before`, but not in those of `object`.
+fn has_fewer_apps(before: &Value, object: &Value) -> bool {
+    let [old, new] = [before, object].map(|component| -> BTreeSet<_> {
+        let scopes = component["scopes"].as_array().into_iter().flatten();
+        scopes.filter_map(Value::as_str).collect()
+    });
+    // Empty scopes include all apps.
+    !new.is_empty() && (old.is_empty() || !old.is_subset(&new))
+}
+
+/// Returns a problem if the update from `before` to `object` changes an actor state store. daprd
+/// reloads that store since 1.18.3 (Dapr: `pkg/runtime/hotreload/reconciler`).
+pub(crate) fn changed_store(before: &Value, object: &Value) -> Option<Problem> {
     let is_changed = before.is_object() && before["spec"] != object["spec"];
-    let is_kept = is_changed && [before, object].into_iter().any(is_marked);
-    is_kept.then(|| Problem {
+    (is_changed && is_marked(object)).then(|| Problem {
         field: "spec".to_owned(),
         text: format!(
-            "running sidecars keep the {MARK} that they started with, while new pods use this \
-             version, so actors may see different state; restart the apps"
+            "running sidecars switch to this version of the {MARK}, and no state is copied, so \
+             keep it on the same data; restart the apps whose daprd is older than 1.18.3, because \
+             it keeps the previous version"
         ),
         effect: Effect::Ignored,
     })
@@ -97,6 +129,26 @@ mod tests {
     #[case("lock.redis", json!("true"), false)]
     fn detects_actor_state_store(#[case] kind: &str, #[case] mark: Value, #[case] expected: bool) {
         assert_eq!(is_actor_store(&store("a", kind, &mark, &[])), expected);
+    }
+
+    #[rstest]
+    #[case::unmarked(&[], &[], false, Some("spec.metadata"))]
+    #[case::first_scope(&[], &["x"], true, Some("scopes"))]
+    #[case::replaced_app(&["x"], &["y"], true, Some("scopes"))]
+    #[case::added_app(&["x"], &["y", "x"], true, None)]
+    #[case::all_apps(&["x"], &[], true, None)]
+    fn warns_if_an_app_loses_its_store(
+        #[case] old_scopes: &[&str],
+        #[case] new_scopes: &[&str],
+        #[case] stays_marked: bool,
+        #[case] field: Option<&str>,
+    ) {
+        let before = store("a", "state.redis", &json!(true), old_scopes).to_value();
+        let object = store("a", "state.redis", &json!(stays_marked), new_scopes).to_value();
+        let found = removed_store(&before, &object).map(|problem| problem.field);
+        assert_eq!(found.as_deref(), field);
+        assert_eq!(changed_store(&before, &object), None);
+        assert_eq!(removed_store(&Value::Null, &object), None);
     }
 
     #[rstest]
