@@ -1135,6 +1135,7 @@ spec:
         - name: credentials
           secret:
             secretName: dapr-trust-bundle
+            defaultMode: 288
             optional: true
 ---
 # Source: dapr/charts/dapr_sidecar_injector/templates/dapr_sidecar_injector_deployment.yaml

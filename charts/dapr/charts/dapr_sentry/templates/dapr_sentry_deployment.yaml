@@ -91,6 +91,10 @@ spec:
         - name: credentials
           secret:
             secretName: dapr-trust-bundle
+            {{- /* Only the standalone mode reads these files, which belong to root. 288 is 0440. */}}
+            {{- if ne .Values.mode "standalone" }}
+            defaultMode: 288
+            {{- end }}
             optional: true
         {{- with include "trilby.serviceEntries" (list .Values.global.extraVolumes "sentry") }}
         {{- . | nindent 8 }}
