@@ -158,6 +158,8 @@ fn read_page(workspace: &Path, name: &str) -> Result<String> {
 /// Returns true if `pattern` matches the whole `line`.
 fn matches(pattern: &str, line: &str) -> bool {
     let normalize = |text: &str| {
+        // Go's protojson adds a space after each comma in some builds of daprd, but not in others.
+        let text = text.replace(", \"", ",\"");
         format!(
             "^{}$",
             text.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -189,6 +191,12 @@ mod tests {
             "cart-... 2/2\n...\ndone",
         )
         .unwrap();
+    }
+
+    #[test]
+    fn ignores_spaces_between_json_fields() {
+        assert!(matches(r#"{"a":1,"b":2}"#, r#"{"a":1, "b":2}"#));
+        assert!(!matches(r#"{"a":1,"b":2}"#, r#"{"a":1, "b":3}"#));
     }
 
     #[test]
