@@ -1,5 +1,5 @@
 # Runs the parity tests and Dapr's short suites with Dapr's published sidecars. The other tests use
-# the daprd version in lib/testing/tools/pins.
+# the daprd versions in lib/testing/tools/pins.
 name: sidecars
 
 on:

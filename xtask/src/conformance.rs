@@ -22,7 +22,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use trilby_test_tools::{DaprModule, Group, Progress, Tools};
+use trilby_test_tools::{DaprModule, DaprdVersion, Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 use report::{Report, SUITE};
@@ -172,7 +172,8 @@ impl StagingDir {
     /// look for it relative to their source path. Go's `-trimpath` flag shortens that source path
     /// to `MODULE@VERSION`.
     fn copy_charts(&self, workspace: &Path, originals: bool) -> Result<()> {
-        let module = DaprModule::find(workspace)?;
+        let version = DaprdVersion::selected();
+        let module = DaprModule::pinned_by(workspace, version.pins())?;
         let dapr_chart = module.chart();
         copy_folder(&dapr_chart.join("crds"), &self.folder.join("crds"))?;
         let chart = if originals {
@@ -180,8 +181,12 @@ impl StagingDir {
         } else {
             workspace.join("charts/dapr")
         };
-        let expected_path = format!("{}@{}/charts/dapr", module.path, module.version);
-        copy_folder(&chart, &self.folder.join(expected_path))
+        let source = match version {
+            DaprdVersion::Baseline => format!("{}@{}", module.path, module.version),
+            // This suite is built as the main module, which has no version.
+            DaprdVersion::Patched => module.path,
+        };
+        copy_folder(&chart, &self.folder.join(source).join("charts/dapr"))
     }
 
     fn write_renderer(&self) -> Result<()> {

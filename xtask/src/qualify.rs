@@ -98,6 +98,7 @@ fn execute(workspace: &Path, suite: &Suite, results: &Results, tests: String) ->
     let mut xtask = Command::new("cargo");
     xtask.current_dir(workspace).env(summary::VARIABLE, &folder);
     xtask.arg("xtask").args(suite.command.split(' '));
+    suite.daprd.unwrap_or_default().select_for(&mut xtask);
     xtask.stdout(file.try_clone()?).stderr(file);
 
     let started = SystemTime::now();
@@ -118,6 +119,7 @@ fn execute(workspace: &Path, suite: &Suite, results: &Results, tests: String) ->
             .to_owned(),
         minutes,
         host: describe_host(workspace)?,
+        daprd: suite.daprd.map(|version| version.number().to_owned()),
         has_passed,
         explanation: None,
         earlier_failures: Vec::new(),
@@ -155,13 +157,12 @@ fn copy_images(workspace: &Path, suite: &Suite, started: SystemTime) -> Result<(
 }
 
 fn describe_host(workspace: &Path) -> Result<String> {
-    let tools = Tools::ensure(workspace, &[Group::Kubernetes, Group::Daprd], Progress)?;
-    let version = |program| output(Command::new(tools.path(program)).arg("--version"));
+    let tools = Tools::ensure(workspace, &[Group::Kubernetes], Progress)?;
+    let version = output(Command::new(tools.path("kube-apiserver")).arg("--version"))?;
     Ok(format!(
-        "Linux on {} with {} cores, {} and daprd {}",
+        "Linux on {} with {} cores and {}",
         architecture(),
         thread::available_parallelism()?,
-        version("kube-apiserver")?.trim(),
-        version("daprd")?.trim()
+        version.trim()
     ))
 }

@@ -5,13 +5,12 @@ use anyhow::Result;
 use std::path::Path;
 use trilby_packaging::base::CA_BUNDLE;
 use trilby_packaging::image::{Image, Tree};
-use trilby_test_tools::Tools;
+use trilby_test_tools::{DaprdVersion, Tools};
 
 /// Image of the pause container, which holds a pod's namespaces.
 pub(crate) const PAUSE: &str = "docker.io/local/pause:1";
 const COREDNS: &str = "docker.io/local/coredns:1";
 const REDIS: &str = "docker.io/local/redis:7";
-const DAPRD: &str = "docker.io/local/daprd:1.18.2";
 /// Name of a second sidecar image, to which a rollout can move.
 pub const NEXT_DAPRD: &str = "docker.io/local/daprd:1.18.2-next";
 
@@ -31,12 +30,14 @@ pub fn from_host(name: &str, program: &Path) -> Result<Image> {
     Image::new(name, base.into_layer()?, &[program.to_owned()])
 }
 
-/// Returns the image of the unmodified sidecar, `docker.io/local/daprd:1.18.2`.
+/// Returns the image of the unmodified sidecar, `docker.io/local/daprd:VERSION`.
 ///
 /// # Errors
 /// Fails if daprd has not been built.
 pub fn daprd(tools: &Tools) -> Result<Image> {
-    from_host(DAPRD, &tools.path("daprd"))
+    let version = DaprdVersion::selected().number();
+    let name = format!("docker.io/local/daprd:{version}");
+    from_host(&name, &tools.path("daprd"))
 }
 
 /// Returns the image of [`daprd`] under the name [`NEXT_DAPRD`].

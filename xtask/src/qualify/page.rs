@@ -96,14 +96,19 @@ fn section(name: &str, results: &Results, suites: &[Suite]) -> Result<String> {
         let figures = results
             .current(suite)
             .map(|record| record.summary.outcome.join(" "));
+        let daprd = results
+            .current(suite)
+            .and_then(|record| record.daprd.clone());
         [
             format!("`{}`", suite.name),
             suite.description.clone(),
+            daprd.unwrap_or_default(),
             status,
             figures.unwrap_or_default(),
         ]
     });
-    Ok(table(["Suite", "What it tests", "Result", "Figures"], rows))
+    let header = ["Suite", "What it tests", "daprd", "Result", "Figures"];
+    Ok(table(header, rows))
 }
 
 fn causes(results: &Results, suites: &[Suite]) -> String {
@@ -221,6 +226,7 @@ mod tests {
         let mut results = Results::default();
         results.build.insert("sentry".into(), "first".into());
         let mut record = Record {
+            daprd: Some("1.18.12".to_owned()),
             checksums: results.build.clone(),
             ..Record::default()
         };
@@ -240,7 +246,7 @@ mod tests {
         let region = |name| render(name, &results, &suites).unwrap();
         assert!(region("totals").contains("| The core | 0 | 0 | 1 | 0 |"));
         assert!(region("totals").contains("| Third-party integrations | 0 | 0 | 0 | 0 |"));
-        assert!(region("section core").contains("| Faults | [**Failed**]"));
+        assert!(region("section core").contains("| Faults | 1.18.12 | [**Failed**]"));
         assert!(region("causes").contains(r"| `faults` | lost app\|\|job | Not analyzed yet |"));
         assert_eq!(region("faults/counts"), "| 3 |");
     }
@@ -250,7 +256,7 @@ mod tests {
         let (mut results, suites) = failed_run();
         results.build.insert("sentry".into(), "second".into());
         let region = |name| render(name, &results, &suites).unwrap();
-        assert!(region("section core").ends_with("| Faults | Not run |  |\n"));
+        assert!(region("section core").ends_with("| Faults |  | Not run |  |\n"));
         assert!(region("faults/counts").starts_with("These figures are from an earlier build."));
         assert!(region("faults/counts").contains("The suite failed on that build."));
     }

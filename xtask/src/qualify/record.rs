@@ -26,6 +26,8 @@ pub(super) struct Record {
     /// The duration of the command, which includes any download or build of its tools.
     pub(super) minutes: u64,
     pub(super) host: String,
+    /// The version number of the sidecars, if the suite ran any.
+    pub(super) daprd: Option<String>,
     pub(super) has_passed: bool,
     /// The cause of a failure. A maintainer writes it into the file after the run.
     pub(super) explanation: Option<String>,

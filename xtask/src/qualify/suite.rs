@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use serde::Deserialize;
+use trilby_test_tools::DaprdVersion;
 
 use super::checksums::Checksums;
 
@@ -19,6 +20,8 @@ pub(super) struct Suite {
     pub(super) description: String,
     /// The arguments of `cargo xtask`, separated by spaces.
     pub(super) command: String,
+    /// The version of the sidecars: `baseline` or `patched`. A suite without sidecars has none.
+    pub(super) daprd: Option<DaprdVersion>,
     /// The parts of the build that the suite runs. An empty list selects all parts.
     #[serde(default)]
     pub(super) uses: Vec<String>,

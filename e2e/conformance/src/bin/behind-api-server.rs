@@ -152,7 +152,10 @@ impl Adapter {
                 )
             }
             Some(_) if let Some((namespace, app_id)) = app(request) => {
-                (200, listed(&self.pods(namespace, app_id).await))
+                match self.forward(request).await {
+                    (404, _) => (200, listed(&self.pods(namespace, app_id).await)),
+                    response => response,
+                }
             }
             Some((path, None)) => match self.read(&path).await {
                 Ok(items) => (200, listed(&items)),
@@ -180,7 +183,7 @@ impl Adapter {
 
     /// Returns synthetic pods for an app, one for each Configuration in the app's namespace. An app
     /// may read only the Configurations that its pods reference. Synthetic pods are needed because
-    /// the suite's sidecars do not run in pods.
+    /// the suite's sidecars do not run in pods, and only some test cases supply any.
     async fn pods(&self, namespace: &str, app_id: &str) -> Vec<Value> {
         let configurations = self.read(CONFIGURATIONS).await.unwrap_or_default();
         let metadata = configurations

@@ -2,7 +2,7 @@
 
 use rstest::rstest;
 use trilby_test_process::output;
-use trilby_test_tools::ApiServer;
+use trilby_test_tools::{ApiServer, DaprdVersion};
 
 use crate::chart::{upgrade, upgrade_in, workspace};
 
@@ -20,6 +20,12 @@ fn injected(api: &ApiServer) -> String {
 fn assert_names_remedy(result: anyhow::Result<String>, current: &str) {
     let error = format!("{:#}", result.unwrap_err());
     assert!(error.contains(&format!("set {IMAGE}={current}")), "{error}");
+}
+
+#[test]
+fn qualification_runs_the_default_version() {
+    let (_, tag) = DEFAULT.rsplit_once(':').unwrap();
+    assert_eq!(tag, DaprdVersion::Patched.number());
 }
 
 #[test]

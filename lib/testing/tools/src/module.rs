@@ -1,3 +1,4 @@
+use crate::DaprdVersion;
 use anyhow::{Context, Result};
 use serde::{Deserialize, de::DeserializeOwned};
 use std::fs;
@@ -8,6 +9,10 @@ use trilby_packaging::files::fresh;
 
 /// Directory in which daprd's `main` package registers its components, one file per component.
 const COMPONENTS: &str = "cmd/daprd/components";
+
+/// The Go toolchain for [`DaprdVersion::Patched`], which needs a newer Go than the other modules.
+/// The `go` command downloads the toolchain like a module.
+const PATCHED_TOOLCHAIN: &str = "go1.27.3";
 
 /// Dapr's Go module, from which the unmodified Dapr binaries are built.
 #[derive(Clone, Debug, Deserialize)]
@@ -35,8 +40,17 @@ pub fn module_source(workspace: &Path, pinned_by: &str, module: &str) -> Result<
     download(workspace, pinned_by, module).map(|Module { dir }| dir)
 }
 
-fn download<T: DeserializeOwned>(workspace: &Path, pinned_by: &str, module: &str) -> Result<T> {
+/// Returns the `go` command for the modules of a directory under `lib/testing/tools/pins`.
+pub(crate) fn go_command(pinned_by: &str) -> Command {
     let mut go = Command::new("go");
+    if pinned_by == DaprdVersion::Patched.pins() {
+        go.env("GOTOOLCHAIN", PATCHED_TOOLCHAIN);
+    }
+    go
+}
+
+fn download<T: DeserializeOwned>(workspace: &Path, pinned_by: &str, module: &str) -> Result<T> {
+    let mut go = go_command(pinned_by);
     go.current_dir(workspace.join("lib/testing/tools/pins").join(pinned_by));
     let json = output(go.args(["mod", "download", "-json", module]))?;
     serde_json::from_str(&json).context("failed to parse the output of `go mod download`")
@@ -48,7 +62,15 @@ impl DaprModule {
     /// # Errors
     /// Fails if `go mod download` fails or its output cannot be parsed.
     pub fn find(workspace: &Path) -> Result<Self> {
-        download(workspace, "dapr", "github.com/dapr/dapr")
+        Self::pinned_by(workspace, DaprdVersion::Baseline.pins())
+    }
+
+    /// Locates the version of the module that a directory under `lib/testing/tools/pins` pins.
+    ///
+    /// # Errors
+    /// Fails like [`Self::find`].
+    pub fn pinned_by(workspace: &Path, pins: &str) -> Result<Self> {
+        download(workspace, pins, "github.com/dapr/dapr")
     }
 
     /// Returns the path of Dapr's Helm chart.

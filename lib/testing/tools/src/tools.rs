@@ -7,6 +7,7 @@ mod release;
 
 pub use conda::{from_conda_forge, with_dependencies_from_conda_forge};
 
+use crate::DaprdVersion;
 use crate::checkout::Checkout;
 use anyhow::{Context, Result};
 use build::Build;
@@ -39,7 +40,8 @@ pub enum Group {
     Kubernetes,
     /// Helm only.
     Helm,
-    /// The unmodified sidecar, with the components that the demo and the tests use.
+    /// The unmodified sidecar, with the components that the demo and the tests use. Its version is
+    /// [`DaprdVersion::selected`].
     Daprd,
     /// The same file as [`Group::Daprd`], with fewer components if it has to be compiled. An
     /// installed [`Group::Daprd`] satisfies this group.
@@ -93,7 +95,11 @@ impl Group {
     }
 
     fn builds(self) -> &'static [Build] {
+        let is_patched = DaprdVersion::selected() == DaprdVersion::Patched;
         match self {
+            Self::Daprd | Self::DemoDaprd if is_patched => &build::PATCHED_DAPRD,
+            Self::Suite if is_patched => &build::PATCHED_SUITE,
+            Self::SuiteDaprd if is_patched => &build::PATCHED_SUITE[1..],
             Self::Kubernetes => &build::KUBERNETES,
             Self::Helm => &build::HELM,
             Self::Daprd => &build::DAPRD,

@@ -1,5 +1,6 @@
 //! Defines which binaries are built from which Go module, and tracks whether they are up to date.
 
+use crate::DaprdVersion;
 use crate::checkout::Checkout;
 use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
@@ -187,6 +188,33 @@ pub(super) const SUITE: [Build; 2] = [
     },
 ];
 
+/// Like [`DAPR`], for [`DaprdVersion::Patched`].
+const PATCHED_DAPR: &str = "-ldflags=-s -w \
+    -X github.com/dapr/dapr/pkg/buildinfo.version=1.18.12 \
+    -X github.com/dapr/kit/logger.DaprVersion=1.18.12";
+
+/// Replaces [`DAPRD`] if [`DaprdVersion::Patched`] is selected.
+pub(super) const PATCHED_DAPRD: [Build; 1] = [patched_daprd(&DAPRD[0])];
+
+/// Replaces [`SUITE`] if [`DaprdVersion::Patched`] is selected.
+pub(super) const PATCHED_SUITE: [Build; 2] = [
+    Build {
+        module: DaprdVersion::Patched.pins(),
+        // A build with components runs in a copy of Dapr's source, as these pins require.
+        components: SUITE[1].components,
+        ..SUITE[0]
+    },
+    patched_daprd(&SUITE[1]),
+];
+
+const fn patched_daprd(baseline: &Build) -> Build {
+    Build {
+        module: DaprdVersion::Patched.pins(),
+        flags: &[QUICK, "-tags=allcomponents", PATCHED_DAPR],
+        ..*baseline
+    }
+}
+
 pub(super) const CLI: [Build; 1] = [Build {
     module: "cli",
     flags: &[QUICK, "-ldflags=-s -w -X main.version=1.16.5"],
@@ -240,6 +268,11 @@ impl Build {
 // === impl Program ===
 
 impl Program {
+    /// Returns true if the binary is built from [`DaprdVersion::Patched`].
+    pub(super) fn is_patched(&self) -> bool {
+        self.build.module == DaprdVersion::Patched.pins()
+    }
+
     fn is_current(&self, checkout: &Checkout) -> bool {
         let found = fs::read_to_string(self.stamp_file(checkout));
         let expected = self.stamp(checkout);

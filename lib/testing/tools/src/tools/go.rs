@@ -3,7 +3,7 @@
 
 use super::build::{Build, Program};
 use crate::checkout::Checkout;
-use crate::module::DaprModule;
+use crate::module::{DaprModule, go_command};
 use anyhow::Result;
 use std::fs;
 use std::path::PathBuf;
@@ -60,7 +60,7 @@ impl<'a> PendingBuild<'a> {
     fn download(&self, progress: Progress) -> Result<usize> {
         progress.step(&format!("download the source of {}", self.name), || {
             if !self.build.components.is_empty() {
-                let module = DaprModule::find(self.checkout.root())?;
+                let module = DaprModule::pinned_by(self.checkout.root(), self.build.module)?;
                 module.copy(&self.folder(), self.build.components)?;
             }
             let mut list = self.go("list");
@@ -108,11 +108,12 @@ impl<'a> PendingBuild<'a> {
     }
 
     /// Returns the directory to build in. This is either the module's directory, or a copy of
-    /// Dapr's source without the unused components.
+    /// Dapr's source without the unused components. Each build has its own copy, because builds with
+    /// different components can run concurrently.
     fn folder(&self) -> PathBuf {
         match self.build.components {
             [] => self.build.folder(self.checkout),
-            _ => self.checkout.source(".cache/dapr"),
+            _ => self.checkout.source(".cache/dapr").join(self.name),
         }
     }
 
@@ -131,7 +132,7 @@ impl<'a> PendingBuild<'a> {
     }
 
     fn go(&self, verb: &str) -> Command {
-        let mut go = Command::new("go");
+        let mut go = go_command(self.build.module);
         go.current_dir(self.folder()).arg(verb);
         go.env("CGO_ENABLED", "0").env_remove("GOFLAGS");
         go

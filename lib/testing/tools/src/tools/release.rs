@@ -61,7 +61,8 @@ pub(super) fn install(programs: &[Program], checkout: &Checkout, progress: Progr
 
 impl Release {
     fn has(&self, program: &Program) -> bool {
-        self.programs.iter().any(|name| name == program.name)
+        // The listed release of daprd is the baseline version.
+        !program.is_patched() && self.programs.iter().any(|name| name == program.name)
     }
 }
 
