@@ -93,12 +93,9 @@ fn section(name: &str, results: &Results, suites: &[Suite]) -> Result<String> {
             status @ (Status::Passed | Status::NotRun) => status.to_string(),
             status => format!("[**{status}**](#failed-and-flaky-suites)"),
         };
-        let figures = results
-            .current(suite)
-            .map(|record| record.summary.outcome.join(" "));
-        let daprd = results
-            .current(suite)
-            .and_then(|record| record.daprd.clone());
+        let record = results.current(suite);
+        let figures = record.map(|record| record.summary.outcome.join(" "));
+        let daprd = record.and_then(|record| record.daprd.clone());
         [
             format!("`{}`", suite.name),
             suite.description.clone(),
