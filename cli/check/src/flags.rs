@@ -86,7 +86,7 @@ fn reason() -> impl TypedValueParser<Value = Reason> {
 /// Parses a chart version. The upgrade checks would find nothing for a text that is not a version.
 fn chart_version(text: &str) -> Result<String, &'static str> {
     let version = text.strip_prefix('v').unwrap_or(text);
-    match Release::of(&format!("dapr:{version}")) {
+    match Release::parse(version) {
         Some(_) => Ok(version.to_owned()),
         None => Err("expected a complete chart version, such as 1.19.2 or 1.18.2-trilby.1"),
     }

@@ -34,6 +34,11 @@ impl Release {
     pub fn of(image: &str) -> Option<Self> {
         let name = image.split('@').next()?.rsplit('/').next()?;
         let (_, tag) = name.split_once(':')?;
+        Self::parse(tag)
+    }
+
+    /// Parses an image tag or a version, such as `1.18.2`. Returns `None` for any other text.
+    pub fn parse(tag: &str) -> Option<Self> {
         // The tag may have a platform or variant suffix, as in 1.18.3-mariner.
         let (version, rest) = tag.split_once('-').unwrap_or((tag, ""));
         let numbers = version.split('.').map(|number| number.parse().ok());

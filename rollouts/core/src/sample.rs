@@ -133,8 +133,7 @@ fn features(metadata: &Value) -> Vec<String> {
 /// Returns true if daprd needs an actor state store, and no Component could be one. Such a sidecar
 /// still lists its actor types. The metadata does not say which Component has `actorStateStore`.
 fn lacks_actor_store(metadata: &Value) -> bool {
-    let version = metadata["runtimeVersion"].as_str().unwrap_or_default();
-    let release = Release::of(&format!("daprd:{version}"));
+    let release = metadata["runtimeVersion"].as_str().and_then(Release::parse);
     let mut capabilities =
         items(&metadata["components"]).flat_map(|component| items(&component["capabilities"]));
     release >= Some(ACTORS_NEED_STORE_SINCE) && !capabilities.any(|name| name == "ACTOR")

@@ -204,7 +204,7 @@ impl Feature {
     fn of_component(component: &Value) -> Option<Self> {
         let since = component_type_since(component)?;
         Some(Self {
-            since: Release::of(&format!("daprd:{since}"))?,
+            since: Release::parse(since)?,
             field: "spec.type".to_owned(),
             effect: if component["spec"]["ignoreErrors"] == true {
                 "does not load a Component of this type"

@@ -203,7 +203,7 @@ fn has_ed25519(bundle: &Value) -> bool {
 
 impl Target {
     fn release(&self) -> Option<Release> {
-        Release::of(&format!("dapr:{}", self.version))
+        Release::parse(&self.version)
     }
 
     /// Returns true if the target is a version of Trilby's chart.
