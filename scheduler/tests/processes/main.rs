@@ -25,6 +25,7 @@ mod replica;
 mod rollback;
 mod scaling;
 mod sidecar;
+mod slow_etcd;
 mod small_messages;
 
 use std::collections::BTreeSet;

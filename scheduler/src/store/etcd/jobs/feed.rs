@@ -104,10 +104,14 @@ impl Feed {
             own: quorum.partition,
             usage: &self.usage,
         };
-        self.dispatcher.send(PartitionEvent::Quorum(quorum)).await;
+        // The previous quorum may have been replaced without a gap.
+        self.dispatcher.send(PartitionEvent::QuorumLost).await;
         let (restore, revision) = restore::read(&self.etcd).await?;
         let mut watch = Watch::open(&self.etcd, JOBS, end(RESTORE), revision).await?;
         let restore = restore.and_then(|restore| restore.held_id());
+        // This event pauses jobs while sidecars react to the list, so no request to etcd may come
+        // between the two.
+        self.dispatcher.send(PartitionEvent::Quorum(quorum)).await;
         self.dispatcher.send(PartitionEvent::Restore(restore)).await;
         self.hosts.send_replace(Some(hosts));
 
