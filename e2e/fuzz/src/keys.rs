@@ -128,7 +128,8 @@ fn invocation_target(path: &str, header: &[u8], credentials: &[u8]) -> Option<(V
     if let [user, password] = credentials.split(|byte| *byte == b':').collect::<Vec<_>>()[..]
         && user.eq_ignore_ascii_case(b"dapr-app-id")
     {
-        return Some((password.to_vec(), decoded));
+        // daprd rejects an empty target, and does not fall back to the path.
+        return (!password.is_empty()).then(|| (password.to_vec(), decoded));
     }
     let mut segments = decoded.split('/').peekable();
     for expected in ["v1.0", "invoke"] {
