@@ -183,14 +183,15 @@ fn remove_leftover_namespaces(kube: &Kube) {
     .unwrap();
 }
 
-/// Waits until no pod in the namespace is terminating.
+/// Waits until no pod in the namespace is terminating. A pod may use its whole grace period, after
+/// which the kubelet gets a minute to remove it.
 pub(crate) fn wait_for_terminations(kube: &Kube) {
+    let grace_period = |pod: &Value| pod["metadata"]["deletionGracePeriodSeconds"].as_u64();
+    let longest = kube.pods("").unwrap().iter().filter_map(grace_period).max();
+    let timeout = Duration::from_secs(longest.unwrap_or_default()) + Duration::from_mins(1);
     let stays = |pod: &Value| pod["metadata"]["deletionTimestamp"].is_null();
     let none_terminating = || Ok(kube.pods("")?.iter().all(stays).then_some(()));
-    until(
-        "old pods are gone",
-        Duration::from_mins(1),
-        none_terminating,
-    )
-    .unwrap();
+    if let Err(error) = until("old pods are gone", timeout, none_terminating) {
+        panic!("{error:#}\n{}", kube.run(&["get", "pods,events"]).unwrap());
+    }
 }
