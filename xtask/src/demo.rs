@@ -175,7 +175,7 @@ impl Environment<'_> {
                 "a local process receives a call",
                 hosted::demonstrate(&programs, &apps),
             );
-            let moved = rollout::demonstrate(&self.install(), &apps, images::NEXT_DAPRD);
+            let moved = rollout::demonstrate(&self.install(), &apps, &images::next_daprd_name());
             report("sidecars move to a new image", moved);
         }
         failed

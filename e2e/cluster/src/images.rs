@@ -11,8 +11,6 @@ use trilby_test_tools::{DaprdVersion, Tools};
 pub(crate) const PAUSE: &str = "docker.io/local/pause:1";
 const COREDNS: &str = "docker.io/local/coredns:1";
 const REDIS: &str = "docker.io/local/redis:7";
-/// Name of a second sidecar image, to which a rollout can move.
-pub const NEXT_DAPRD: &str = "docker.io/local/daprd:1.18.2-next";
 
 const DAPR_SERVICES: [&str; 5] = ["operator", "injector", "sentry", "placement", "scheduler"];
 
@@ -35,17 +33,26 @@ pub fn from_host(name: &str, program: &Path) -> Result<Image> {
 /// # Errors
 /// Fails if daprd has not been built.
 pub fn daprd(tools: &Tools) -> Result<Image> {
-    let version = DaprdVersion::selected().number();
-    let name = format!("docker.io/local/daprd:{version}");
-    from_host(&name, &tools.path("daprd"))
+    from_host(&daprd_name(), &tools.path("daprd"))
 }
 
-/// Returns the image of [`daprd`] under the name [`NEXT_DAPRD`].
+fn daprd_name() -> String {
+    let version = DaprdVersion::selected().number();
+    format!("docker.io/local/daprd:{version}")
+}
+
+/// Returns the name of a second sidecar image, to which a rollout can move. The tag starts with the
+/// real version, because `trilby check` reads a sidecar's version from its tag.
+pub fn next_daprd_name() -> String {
+    format!("{}-next", daprd_name())
+}
+
+/// Returns the image of [`daprd`] under the name that [`next_daprd_name`] returns.
 ///
 /// # Errors
 /// Fails if daprd has not been built.
 pub fn next_daprd(tools: &Tools) -> Result<Image> {
-    from_host(NEXT_DAPRD, &tools.path("daprd"))
+    from_host(&next_daprd_name(), &tools.path("daprd"))
 }
 
 /// Returns the image `docker.io/local/redis:7`, made from Debian's package. Tests use it as a
