@@ -84,6 +84,15 @@ impl Conformance {
     pub(crate) fn needs_cluster(&self) -> bool {
         self.e2e
     }
+
+    /// Returns the file name of the suite's log. Each variant has its own log, so that
+    /// `cargo xtask qualify` does not overwrite the output of a failed case with a later suite.
+    fn log_name(&self) -> String {
+        let version = DaprdVersion::selected().number();
+        let control_plane = if self.originals { "dapr" } else { "trilby" };
+        let store = if self.postgres { "postgres" } else { "etcd" };
+        format!("{control_plane}-{store}-{version}.log")
+    }
 }
 
 /// Runs the suite, then prints a table of results by group and a list of the cases that did not pass
@@ -108,7 +117,7 @@ pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     }
     let start_database = || postgres::start(workspace, &staging);
     let _database = args.postgres.then(start_database).transpose()?;
-    let log = workspace.join(".cache/conformance/log.txt");
+    let log = workspace.join(".cache/conformance").join(args.log_name());
     let report = staging.run(args, &log)?;
     report.publish();
     println!("Log: {}", log.display());

@@ -59,7 +59,7 @@ pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
     if args.postgres {
         // The suite has no access to the network.
         postgres::ensure(workspace)?;
-        parity.arg("--postgres");
+        parity.args(["--postgres", "--output=target/parity/postgres"]);
     }
     run_command(parity.args(&args.scenarios), REMEDY)
 }

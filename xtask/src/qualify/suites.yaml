@@ -190,7 +190,7 @@
   description: >-
     **Jobs in PostgreSQL**: [each kind of fault](fault-testing.md#with-postgresql), including
     failovers of the database
-  command: chaos --postgres --once
+  command: chaos --postgres --once --output target/chaos-postgres
   daprd: patched
   uses: *postgres
   tests: *chaos
@@ -229,7 +229,7 @@
     **Tenant limits**: [two namespaces attack the
     scheduler](fault-testing.md#the-hostile-tenant-run) for ten minutes. The jobs of a third namespace
     must not be lost, repeated or more than 2 seconds late.
-  command: chaos --hostile-tenant
+  command: chaos --hostile-tenant --output target/hostile-tenant
   daprd: patched
   uses: *testbed
   tests: *chaos
