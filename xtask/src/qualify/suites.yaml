@@ -40,7 +40,8 @@
   section: core
   description: >-
     **[Dapr's integration suite](conformance.md)** for the control plane, actors, jobs and workflows.
-    One case cannot pass, because it expects a metric of the Go runtime.
+    One case cannot pass, because it expects a metric of the Go runtime. The count excludes a case that
+    passes only when repeated.
   command: conformance
   daprd: baseline
   uses: &core [operator, injector, sentry, placement, scheduler, etcd, charts/dapr]
@@ -50,7 +51,8 @@
   section: core
   description: >-
     **[The integration suite of Dapr 1.18.12](conformance.md#with-the-default-sidecar)**, the release
-    whose sidecar the chart injects by default
+    whose sidecar the chart injects by default. The figures name only the expected failure, and
+    [the causes](#failed-and-flaky-suites) name the others.
   command: conformance
   daprd: patched
   uses: *core
@@ -101,7 +103,7 @@
   section: core
   description: >-
     **[A large cluster](parity.md#large-cluster)** with 20,000 pods and 2,000 simulated sidecars, on
-    both control planes
+    both control planes. The suite runs at that full size and at a smaller one.
   command: parity --large-cluster
   uses: *core
   tests: [e2e/bench, e2e/testbed]
@@ -295,7 +297,8 @@
 - name: gateway
   section: ecosystem
   description: >-
-    **[Traefik](../guides/hosted-api.md)** as the Gateway for API keys, with three SDKs
+    **[Traefik](../guides/hosted-api.md)** as the Gateway for API keys, with three SDKs. During the
+    outages, the broker delivers unacknowledged events again.
   command: ecosystem gateway
   daprd: baseline
   tests: [e2e/cluster, e2e/sdks, e2e/tests]
