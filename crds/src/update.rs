@@ -28,7 +28,7 @@ pub fn plan(existing: Option<&Value>, desired: &Value) -> CrdPlan {
     unknown_field(existing, desired).map_or(CrdPlan::Apply, CrdPlan::KeepUnknownField)
 }
 
-/// Returns true if a CRD belongs to a release older than `than`, such as `1.18.2-trilby.1`. Also
+/// Returns true if a CRD belongs to a release older than `than`, such as `1.18.12-trilby.1`. Also
 /// returns true if the CRD has no valid version annotation.
 pub fn is_older(definition: &Value, than: &str) -> bool {
     let own = release(definition).and_then(numbers);
@@ -122,17 +122,17 @@ mod tests {
     }
 
     #[rstest]
-    #[case::same(Some("1.18.2-trilby.3"), CrdPlan::Keep)]
+    #[case::same(Some("1.18.12-trilby.3"), CrdPlan::Keep)]
     #[case::newer(Some("1.18.10-trilby.1"), CrdPlan::Keep)]
-    #[case::newer_trilby_revision(Some("1.18.2-trilby.10"), CrdPlan::Keep)]
+    #[case::newer_trilby_revision(Some("1.18.12-trilby.10"), CrdPlan::Keep)]
     #[case::older(Some("1.18.1-trilby.9"), CrdPlan::Apply)]
-    #[case::older_trilby_revision(Some("1.18.2-trilby.2"), CrdPlan::Apply)]
+    #[case::older_trilby_revision(Some("1.18.12-trilby.2"), CrdPlan::Apply)]
     #[case::without_trilby_revision(Some("1.18.2"), CrdPlan::Apply)]
     #[case::much_older(Some("1.9.30"), CrdPlan::Apply)]
     #[case::unmarked(None, CrdPlan::Apply)]
     #[case::unparsable(Some("latest"), CrdPlan::Apply)]
     fn compares_releases(#[case] version: Option<&str>, #[case] expected: CrdPlan) {
-        let desired = definition(Some("1.18.2-trilby.3"), &json!({"a": {}}));
+        let desired = definition(Some("1.18.12-trilby.3"), &json!({"a": {}}));
         let installed = definition(version, &json!({"a": {}}));
         assert_eq!(plan(Some(&installed), &desired), expected);
     }

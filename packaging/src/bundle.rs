@@ -19,7 +19,7 @@ const INSTALLED: [&str; 2] = ["placement", "scheduler"];
 /// Contents of `details.json`. The first two keys hold the runtime and CLI versions. Dapr CLI
 /// 1.16.5 also requires a value for every other key.
 const DETAILS: [(&str, &str); 7] = [
-    ("daprd", "1.18.2"),
+    ("daprd", "1.18.12"),
     ("cli", "1.16.5"),
     ("dashboard", "none"),
     ("daprBinarySubDir", ARCHIVES),
@@ -31,7 +31,7 @@ const ARCHIVES: &str = "dist";
 /// Directory in the bundle that contains the container image. `dapr init` loads this image unless
 /// `--slim` is set.
 const IMAGES: &str = "docker";
-const IMAGE: &str = "ghcr.io/trilby-dev/dapr/dapr:1.18.2";
+const IMAGE: &str = "ghcr.io/trilby-dev/dapr/dapr:1.18.12";
 const IMAGE_FILE: &str = "dapr.tar";
 
 /// A stub script that replaces the dashboard. The Dapr CLI rejects a bundle that has no dashboard.

@@ -76,7 +76,6 @@ fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
             Group::Kubernetes,
             Group::Originals,
             Group::Daprd,
-            Group::SuiteDaprd,
             Group::Etcd,
         ],
         Progress,

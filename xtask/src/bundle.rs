@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use trilby_packaging::bundle;
+use trilby_packaging::{Binaries, bundle};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
@@ -12,8 +12,8 @@ use crate::{
     images,
 };
 
-const OLD_DAPRD: &str = "The bundle contains the daprd of Trilby's tests, which lacks security fixes. \
-    Use it only for development.";
+const FEW_COMPONENTS: &str = "The bundle's daprd has only the components of Trilby's tests. \
+    Use --release for a daprd with all components.";
 
 /// Arguments of `cargo xtask bundle`.
 #[derive(Debug, Args)]
@@ -21,8 +21,7 @@ pub(crate) struct Bundle {
     /// Output directory. Its existing contents are deleted
     #[arg(default_value = ".cache/bundle")]
     folder: PathBuf,
-    /// Require Dapr's official daprd. Without this flag, a daprd with only a few components is used
-    /// if the download fails
+    /// Compile daprd with all of its components, instead of those that the tests use
     #[arg(long)]
     release: bool,
 }
@@ -31,18 +30,25 @@ pub(crate) struct Bundle {
 pub(crate) fn run(workspace: &Path, args: &Bundle) -> Result<()> {
     let folder = std::path::absolute(&args.folder)?;
     let base = images::base(workspace)?;
-    if args.release {
-        Tools::install_official_daprd(workspace, Progress)?;
-    }
     let programs = bundle::programs();
     build::programs(workspace, Profile::Release, "trilby", &programs, Progress)?;
-    let tools = Tools::ensure(workspace, &[Group::Daprd, Group::Etcd], Progress)?;
-    let binaries = tools.binaries(&Profile::Release.folder(workspace));
+    let (group, daprd) = if args.release {
+        (Group::CompleteDaprd, "complete/daprd")
+    } else {
+        (Group::Daprd, "daprd")
+    };
+    let tools = Tools::ensure(workspace, &[group, Group::Etcd], Progress)?;
+    let binaries = Binaries {
+        daprd: tools.path(daprd),
+        ..tools.binaries(&Profile::Release.folder(workspace))
+    };
     Progress.step("write the bundle", || {
         bundle::write(&folder, &base, &binaries)
     })?;
     let folder = folder.display();
     println!("\n  dapr init --slim --from-dir {folder}\n  {folder}/trilby dev --components\n");
-    println!("{OLD_DAPRD}");
+    if !args.release {
+        println!("{FEW_COMPONENTS}");
+    }
     Ok(())
 }

@@ -22,7 +22,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
-use trilby_test_tools::{DaprModule, DaprdVersion, Group, Progress, Tools};
+use trilby_test_tools::{DaprRelease, Group, Progress, Tools};
 
 use crate::build::{self, Profile};
 use report::{Report, SUITE};
@@ -88,22 +88,23 @@ impl Conformance {
     /// Returns the file name of the suite's log. Each variant has its own log, so that
     /// `cargo xtask qualify` does not overwrite the output of a failed case with a later suite.
     fn log_name(&self) -> String {
-        let version = DaprdVersion::selected().number();
         let control_plane = if self.originals { "dapr" } else { "trilby" };
         let store = if self.postgres { "postgres" } else { "etcd" };
-        format!("{control_plane}-{store}-{version}.log")
+        format!("{control_plane}-{store}.log")
     }
 }
 
 /// Runs the suite, then prints a table of results by group and a list of the cases that did not pass
-/// at once. Returns an error if a case failed twice or was skipped unexpectedly.
+/// at once. Returns an error unless the cases that failed twice are those in `expected-failures.txt`.
 pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     if args.e2e {
         return e2e::all(workspace, args.focus.as_deref().unwrap_or_default());
     }
-    let groups = [Group::Originals, Group::Suite, Group::Helm, Group::Etcd];
+    let groups = [Group::Daprd, Group::Suite, Group::Helm, Group::Etcd];
     let tools = Tools::ensure(workspace, &groups, Progress)?;
-    if !args.originals {
+    if args.originals {
+        Tools::ensure(workspace, &[Group::Originals], Progress)?;
+    } else {
         build::services(workspace, Profile::Release, Progress)?;
         let label = "the API server adapter";
         build::programs(workspace, Profile::Release, label, &[API_SERVER], Progress)?;
@@ -124,7 +125,7 @@ pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     let unexpected = report.unexpected();
     ensure!(
         unexpected.is_empty(),
-        "these test cases failed or were skipped: {}",
+        "these test cases have an unexpected result: {}",
         unexpected.join(", ")
     );
     Ok(())
@@ -150,7 +151,7 @@ impl StagingDir {
         for name in ["dapr-integration", "helm"] {
             fs::copy(tools.path(name), staging.folder.join(name))?;
         }
-        staging.copy(&tools.path("original/daprd"), "daprd")?;
+        staging.copy(&tools.path("daprd"), "daprd")?;
         staging.copy(&tools.path("scheduler/etcd"), "served/etcd")?;
         for name in SERVICES {
             if originals {
@@ -177,12 +178,11 @@ impl StagingDir {
     }
 
     /// Copies Dapr's CRDs and the chart under test into the staging directory. The suite's mock API
-    /// server serves the CRDs. The chart is placed under `MODULE@VERSION`, because the test cases
+    /// server serves the CRDs. The chart is placed under the module's path, because the test cases
     /// look for it relative to their source path. Go's `-trimpath` flag shortens that source path
-    /// to `MODULE@VERSION`.
+    /// to the module's path.
     fn copy_charts(&self, workspace: &Path, originals: bool) -> Result<()> {
-        let version = DaprdVersion::selected();
-        let module = DaprModule::pinned_by(workspace, version.pins())?;
+        let module = DaprRelease::Baseline.module(workspace)?;
         let dapr_chart = module.chart();
         copy_folder(&dapr_chart.join("crds"), &self.folder.join("crds"))?;
         let chart = if originals {
@@ -190,12 +190,7 @@ impl StagingDir {
         } else {
             workspace.join("charts/dapr")
         };
-        let source = match version {
-            DaprdVersion::Baseline => format!("{}@{}", module.path, module.version),
-            // This suite is built as the main module, which has no version.
-            DaprdVersion::Patched => module.path,
-        };
-        copy_folder(&chart, &self.folder.join(source).join("charts/dapr"))
+        copy_folder(&chart, &self.folder.join(module.path).join("charts/dapr"))
     }
 
     fn write_renderer(&self) -> Result<()> {
@@ -213,7 +208,11 @@ impl StagingDir {
     /// unfinished because a panic in one case aborts the whole suite. Then repeats each failed case
     /// once, because many cases have deadlines that a busy host can miss.
     fn run(&self, args: &Conformance, log: &Path) -> Result<Report> {
-        let mut report = Report::default();
+        let mut report = if args.originals {
+            Report::default()
+        } else {
+            Report::for_trilby()
+        };
         let mut log = File::create(log)?;
         let default = if args.postgres {
             postgres::DEFAULT

@@ -96,9 +96,9 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
 
 fn on_local_cluster(workspace: &Path, all: bool) -> Result<()> {
     let programs: &[&str] = if all { &PROGRAMS } else { &CORE_PROGRAMS };
-    let (cluster, images) = local::prepare(workspace, Profile::Dev, programs, Group::DemoDaprd, 1)?;
+    let (cluster, images) = local::prepare(workspace, Profile::Dev, programs, 1)?;
     if all {
-        let daprd = Tools::ensure(workspace, &[Group::DemoDaprd], Progress)?;
+        let daprd = Tools::ensure(workspace, &[Group::Daprd], Progress)?;
         cluster.load(&[images::next_daprd(&daprd)?], Progress)?;
     }
     let environment = Environment {

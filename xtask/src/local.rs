@@ -16,18 +16,16 @@ use crate::{
 };
 
 /// Starts the local cluster with 1 or 2 nodes. Builds `programs`, and loads their images into it.
-/// `daprd` selects the build of the sidecar.
 pub(crate) fn prepare(
     workspace: &Path,
     profile: Profile,
     programs: &[&str],
-    daprd: Group,
     nodes: u8,
 ) -> Result<(Cluster, Images)> {
     let cluster = Cluster::new(workspace)?;
     cluster.check()?;
     let base = base(workspace)?;
-    let groups = [Group::Kubernetes, daprd, Group::Etcd];
+    let groups = [Group::Kubernetes, Group::Daprd, Group::Etcd];
     let tools = concurrently(
         || {
             let tools = Tools::ensure(workspace, &groups, Progress)?;
@@ -60,7 +58,7 @@ pub(crate) fn nextest(
     profile: Profile,
     nodes: u8,
 ) -> Result<Command> {
-    let (cluster, images) = prepare(workspace, profile, &PROGRAMS, Group::Daprd, nodes)?;
+    let (cluster, images) = prepare(workspace, profile, &PROGRAMS, nodes)?;
     let mut nextest = nextest::command(workspace, tier, profile)?;
     nextest.envs(images.environment());
     nextest.env("KUBECONFIG", cluster.kubeconfig());

@@ -1,15 +1,13 @@
 //! Checks for the programs that `cargo xtask` does not install, before a command starts to build.
 
-use std::{path::Path, process::Command};
+use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use trilby_cluster::Cluster;
 use trilby_test_process::output;
+use trilby_test_tools::go_command;
 
 use crate::helpers::on_path;
-
-/// A Go module that requires the newest Go version among the modules in `lib/testing/tools/pins`.
-const GO_MODULE: &str = "lib/testing/tools/pins/dapr";
 
 /// Something that the user must provide. The README lists these prerequisites.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +55,7 @@ impl Prerequisite {
     fn check(self, workspace: &Path) -> Result<()> {
         match self {
             Self::Program(name, package) => find(name, &format!("run `apt-get install {package}`")),
-            Self::Go => go(workspace),
+            Self::Go => go(),
             Self::Micromamba => find("micromamba", "install it from https://mamba.readthedocs.io"),
             Self::Cluster => Cluster::new(workspace)?.check(),
             Self::OptionalCluster => Self::Cluster.check(workspace).map_err(|error| {
@@ -72,15 +70,12 @@ fn find(program: &str, remedy: &str) -> Result<()> {
     path.with_context(|| format!("{program} is not on the PATH: {remedy}"))
 }
 
-/// Lets Go read the module, which also makes it download a newer toolchain if it can.
-fn go(workspace: &Path) -> Result<()> {
+/// Starts the pinned toolchain, which Go downloads if necessary.
+fn go() -> Result<()> {
     let remedy = "install the latest Go from https://go.dev/dl";
     find("go", remedy)?;
-    let mut list = Command::new("go");
-    list.current_dir(workspace.join(GO_MODULE));
-    output(list.args(["list", "-m"]).env_remove("GOFLAGS"))
-        .map(drop)
-        .with_context(|| format!("this Go cannot build {GO_MODULE}/go.mod: {remedy}"))
+    let started = output(go_command().arg("version")).map(drop);
+    started.with_context(|| format!("this Go cannot start the pinned toolchain: {remedy}"))
 }
 
 #[cfg(test)]

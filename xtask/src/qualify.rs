@@ -28,7 +28,7 @@ use trilby_test_process::{
     output,
     summary::{self, Summary},
 };
-use trilby_test_tools::{Group, Progress, Tools};
+use trilby_test_tools::{DaprRelease, Group, Progress, Tools};
 
 use self::{
     record::{Record, Status},
@@ -98,7 +98,6 @@ fn execute(workspace: &Path, suite: &Suite, results: &Results, tests: String) ->
     let mut xtask = Command::new("cargo");
     xtask.current_dir(workspace).env(summary::VARIABLE, &folder);
     xtask.arg("xtask").args(suite.command.split(' '));
-    suite.daprd.unwrap_or_default().select_for(&mut xtask);
     xtask.stdout(file.try_clone()?).stderr(file);
 
     let started = SystemTime::now();
@@ -119,7 +118,9 @@ fn execute(workspace: &Path, suite: &Suite, results: &Results, tests: String) ->
             .to_owned(),
         minutes,
         host: describe_host(workspace)?,
-        daprd: suite.daprd.map(|version| version.number().to_owned()),
+        daprd: suite
+            .has_sidecars
+            .then(|| DaprRelease::Baseline.version().to_owned()),
         has_passed,
         explanation: None,
         earlier_failures: Vec::new(),

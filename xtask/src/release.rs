@@ -21,7 +21,7 @@ const CHANGELOG: &str = "CHANGELOG.md";
 /// Arguments of `cargo xtask release`.
 #[derive(Debug, Args)]
 pub(crate) struct Release {
-    /// New version: the Dapr version plus Trilby's release number, such as 1.18.2-trilby.2
+    /// New version: the Dapr version plus Trilby's release number, such as 1.18.12-trilby.2
     version: String,
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn run(workspace: &Path, release: &Release) -> Result<()> {
     let new = &*release.version;
     ensure!(
         is_version(new),
-        "invalid version {new}: expected a version such as 1.18.2-trilby.2"
+        "invalid version {new}: expected a version such as 1.18.12-trilby.2"
     );
     let heading = format!("## {new}, ");
     let changelog =
@@ -74,12 +74,12 @@ fn is_version(text: &str) -> bool {
 mod tests {
     #[test]
     fn version_needs_dapr_version_and_release_number() {
-        assert!(super::is_version("1.18.2-trilby.10"));
+        assert!(super::is_version("1.18.12-trilby.10"));
         for wrong in [
             "1.18.2",
             "1.18-trilby.1",
-            "1.18.2-trilby.x",
-            "v1.18.2-trilby.1",
+            "1.18.12-trilby.x",
+            "v1.18.12-trilby.1",
         ] {
             assert!(!super::is_version(wrong), "{wrong}");
         }

@@ -7,7 +7,7 @@ use anyhow::Result;
 use clap::Args;
 use trilby_cluster::Cluster;
 use trilby_packaging::image::PROGRAMS;
-use trilby_test_tools::{Group, Progress};
+use trilby_test_tools::Progress;
 
 use crate::{
     build::{self, Profile},
@@ -38,7 +38,7 @@ pub(crate) fn run(workspace: &Path, args: &Soak) -> Result<()> {
     )?;
     while_running(workspace, args.keep_cluster, || {
         Cluster::new(workspace)?.down(Progress)?;
-        let (_, images) = local::prepare(workspace, Profile::Release, &PROGRAMS, Group::Daprd, 1)?;
+        let (_, images) = local::prepare(workspace, Profile::Release, &PROGRAMS, 1)?;
         let mut soak = Command::new(Profile::Dev.folder(workspace).join("soak"));
         soak.arg("--workspace").arg(workspace);
         soak.arg(format!("--minutes={}", args.minutes));

@@ -65,7 +65,11 @@ async fn compare_cases(stage: &Stage, dry_run: &DryRun, cases: &[Case]) -> Resul
     };
     let mut findings = Vec::new();
     for case in cases {
-        let finding = Finding::of(&injectors, case).await;
+        let mut case = case.clone();
+        if case.requests_components() {
+            case.pod["metadata"]["ownerReferences"] = dry_run.owners(&case.namespace).await?;
+        }
+        let finding = Finding::of(&injectors, &case).await;
         findings
             .push(finding.with_context(|| format!("failed to compare case \"{}\"", case.name))?);
     }

@@ -35,7 +35,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::task::LocalSet;
 use trilby_test_process::{output, summary};
-use trilby_test_tools::DaprModule;
+use trilby_test_tools::DaprRelease;
 use trilby_testbed::sandboxed;
 
 use self::layout::Size;
@@ -74,7 +74,7 @@ pub(crate) async fn run(workspace: &Path, flags: &LargeClusterFlags) -> Result<(
     let workspace = workspace.canonicalize()?;
     let paths = Paths {
         output: workspace.join("target/large-cluster"),
-        dapr_chart: DaprModule::find(&workspace)?.chart(),
+        dapr_chart: DaprRelease::Control.module(&workspace)?.chart(),
         trilby: flags.trilby.clone(),
         workspace,
     };

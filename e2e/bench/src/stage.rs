@@ -58,7 +58,7 @@ impl Stage {
             _sentry: sentry,
             api_server,
             dependencies,
-            daprd: workspace.join(".cache/bin/original/daprd"),
+            daprd: workspace.join(".cache/bin/daprd"),
             folder,
         })
     }

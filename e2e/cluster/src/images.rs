@@ -5,7 +5,7 @@ use anyhow::Result;
 use std::path::Path;
 use trilby_packaging::base::CA_BUNDLE;
 use trilby_packaging::image::{Image, Tree};
-use trilby_test_tools::{DaprdVersion, Tools};
+use trilby_test_tools::{DaprRelease, Tools};
 
 /// Image of the pause container, which holds a pod's namespaces.
 pub(crate) const PAUSE: &str = "docker.io/local/pause:1";
@@ -37,7 +37,7 @@ pub fn daprd(tools: &Tools) -> Result<Image> {
 }
 
 fn daprd_name() -> String {
-    let version = DaprdVersion::selected().number();
+    let version = DaprRelease::Baseline.version();
     format!("docker.io/local/daprd:{version}")
 }
 
@@ -62,6 +62,16 @@ pub fn next_daprd(tools: &Tools) -> Result<Image> {
 /// Fails if `redis-server` is not installed.
 pub fn redis() -> Result<Image> {
     from_host(REDIS, Path::new("/usr/bin/redis-server"))
+}
+
+/// Returns the image of the sidecar that belongs to Dapr's control plane,
+/// `docker.io/local/daprd:1.18.2`. Apps run this sidecar before a migration.
+///
+/// # Errors
+/// Fails if that daprd has not been built.
+pub fn original_daprd(tools: &Tools) -> Result<Image> {
+    let name = format!("docker.io/local/daprd:{}", DaprRelease::Control.version());
+    from_host(&name, &tools.path("original/daprd"))
 }
 
 /// Returns the images of Dapr's control plane, named `docker.io/local/original-NAME:1.18.2`.

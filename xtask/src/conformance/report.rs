@@ -19,14 +19,15 @@ enum Verdict {
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     cases: BTreeMap<String, Verdict>,
+    /// The cases that must fail, each with the reason.
+    expected_failures: BTreeMap<&'static str, &'static str>,
 }
 
 /// Prefix of all test case names. The suite is a single Go test, and each case is a subtest. The
 /// steps of a case are nested subtests under `run`.
 pub(super) const SUITE: &str = "Test_Integration/";
 
-/// The case that expects a metric of the Go runtime. The report still lists it as failed.
-const NEEDS_GO_RUNTIME: &str = "scheduler/metrics/goroutines";
+const EXPECTED_FAILURES: &str = include_str!("expected-failures.txt");
 
 /// Prefix of the cases that skip themselves on a host that restricts unprivileged user namespaces,
 /// such as Ubuntu 24.04. Any other skip is unexpected, because it would hide a case from the suite.
@@ -49,20 +50,21 @@ impl Verdict {
             Self::Started | Self::Failed => "Failed",
         }
     }
-
-    fn is_acceptable(self, case: &str) -> bool {
-        match self {
-            Self::Passed | Self::Flaky => true,
-            Self::Skipped => case.starts_with(NEEDS_USER_NAMESPACES),
-            Self::Failed => case == NEEDS_GO_RUNTIME,
-            Self::Started => false,
-        }
-    }
 }
 
 // === impl Report ===
 
 impl Report {
+    /// Returns an empty report that expects the failures of Trilby's control plane.
+    pub(crate) fn for_trilby() -> Self {
+        let lines = EXPECTED_FAILURES.lines();
+        let entries = lines.filter(|line| !line.starts_with('#'));
+        Self {
+            cases: BTreeMap::new(),
+            expected_failures: entries.filter_map(|line| line.split_once(": ")).collect(),
+        }
+    }
+
     /// Parses one line of output. If the line reports the end of a test case, returns the result
     /// and name of that case.
     pub(crate) fn read(&mut self, line: &str) -> Option<String> {
@@ -95,7 +97,8 @@ impl Report {
     /// Returns the failed test cases that get a second attempt.
     pub(crate) fn retries(&self) -> Vec<String> {
         let failed = self.with_verdict(Verdict::Failed);
-        let failed: Vec<_> = failed.filter(|name| *name != NEEDS_GO_RUNTIME).collect();
+        let is_unexpected = |name: &&String| !self.is_expected(name, Verdict::Failed);
+        let failed: Vec<_> = failed.filter(is_unexpected).collect();
         if failed.len() > MAX_RETRIES {
             return Vec::new();
         }
@@ -106,11 +109,21 @@ impl Report {
         self.cases.is_empty()
     }
 
-    /// Returns the test cases that failed or were skipped, unless that result is expected.
+    /// Returns the test cases whose result is not the expected one.
     pub(crate) fn unexpected(&self) -> Vec<&str> {
         let cases = self.cases.iter();
-        let unexpected = cases.filter(|(name, verdict)| !verdict.is_acceptable(name));
+        let unexpected = cases.filter(|(name, verdict)| !self.is_expected(name, **verdict));
         unexpected.map(|(name, _)| name.as_str()).collect()
+    }
+
+    fn is_expected(&self, case: &str, verdict: Verdict) -> bool {
+        let must_fail = self.expected_failures.contains_key(case);
+        match verdict {
+            Verdict::Passed | Verdict::Flaky => !must_fail,
+            Verdict::Failed => must_fail,
+            Verdict::Skipped => case.starts_with(NEEDS_USER_NAMESPACES),
+            Verdict::Started => false,
+        }
     }
 
     /// Prints the counts, and the cases that did not pass at the first attempt.
@@ -119,20 +132,27 @@ impl Report {
         let passed = self.with_verdict(Verdict::Passed).count();
         summary::outcome(format!("{passed} of {} cases passed.", self.cases.len()));
         for (name, verdict, line) in self.exceptions() {
-            if verdict == Verdict::Flaky {
-                summary::flaky(line);
-            } else if verdict.is_acceptable(name) {
-                summary::outcome(format!("{line}, as expected."));
-            } else {
-                summary::problem(line);
+            match (self.expected_failures.get(name), verdict) {
+                (Some(reason), Verdict::Failed) => {
+                    summary::outcome(format!("{line}, as expected."));
+                    println!("  {reason}");
+                }
+                (Some(_), _) => summary::problem(format!("{line}, but is listed as a failure")),
+                (None, Verdict::Flaky) => summary::flaky(line),
+                _ if self.is_expected(name, verdict) => {
+                    summary::outcome(format!("{line}, as expected."));
+                }
+                _ => summary::problem(line),
             }
         }
     }
 
-    /// Returns the name, the verdict and a description of each case that did not pass at once.
+    /// Returns the name, the verdict and a description of each case that did not pass at once, or
+    /// should not have passed.
     fn exceptions(&self) -> impl Iterator<Item = (&str, Verdict, String)> {
-        let cases = self.cases.iter();
-        let cases = cases.filter(|(_, verdict)| **verdict != Verdict::Passed);
+        let cases = self.cases.iter().filter(|(name, verdict)| {
+            **verdict != Verdict::Passed || !self.is_expected(name, **verdict)
+        });
         cases.map(|(name, &verdict)| (&**name, verdict, format!("{}: `{name}`", verdict.label())))
     }
 
@@ -193,7 +213,7 @@ panic: runtime error";
 
     /// Returns the report for results such as `PASS ports/sentry`.
     fn report_of(results: &[&str]) -> Report {
-        let mut report = Report::default();
+        let mut report = Report::for_trilby();
         for result in results {
             let (word, name) = result.split_once(' ').unwrap();
             report.read(&format!("--- {word}: {SUITE}{name} (0.01s)"));
@@ -239,6 +259,19 @@ panic: runtime error";
         let report = report_of(&["FAIL a/b", "FAIL a/c", "PASS a/b", "FAIL a/c"]);
         assert_eq!(report.unexpected(), ["a/c"]);
         assert_eq!(listed(&report), ["Flaky: `a/b`", "Failed: `a/c`"]);
+    }
+
+    #[test]
+    fn listed_case_must_fail() {
+        let case = "scheduler/metrics/goroutines";
+        assert!(
+            report_of(&[&format!("FAIL {case}")])
+                .unexpected()
+                .is_empty()
+        );
+        let passed = report_of(&[&format!("PASS {case}")]);
+        assert_eq!(passed.unexpected(), [case]);
+        assert_eq!(listed(&passed), [format!("Passed: `{case}`")]);
     }
 
     #[test]

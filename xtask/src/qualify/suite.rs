@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use serde::Deserialize;
-use trilby_test_tools::DaprdVersion;
 
 use super::checksums::Checksums;
 
@@ -20,8 +19,9 @@ pub(super) struct Suite {
     pub(super) description: String,
     /// The arguments of `cargo xtask`, separated by spaces.
     pub(super) command: String,
-    /// The version of the sidecars: `baseline` or `patched`. A suite without sidecars has none.
-    pub(super) daprd: Option<DaprdVersion>,
+    /// Whether the suite runs daprd, whose version then appears in the suite's row.
+    #[serde(default)]
+    pub(super) has_sidecars: bool,
     /// The parts of the build that the suite runs. An empty list selects all parts.
     #[serde(default)]
     pub(super) uses: Vec<String>,

@@ -7,7 +7,7 @@
     **Tests without pods**, for all features. The first count is for unit tests and tests of the
     running programs. The second is for the tests that need Helm, an API server or a browser.
   command: test --release --no-cluster
-  daprd: baseline
+  has_sidecars: true
   tests: [., ":!docs/testing", ":!docs/benchmarks.*"]
 
 - name: cluster
@@ -15,7 +15,7 @@
   description: >-
     **Cluster tests** of all features, with real pods and sidecars
   command: test --release --only cluster
-  daprd: patched
+  has_sidecars: true
   tests: &cluster-tests [e2e/app, e2e/cluster, e2e/manifests, e2e/tests]
 
 - name: migration
@@ -23,7 +23,7 @@
   description: >-
     **[Migration](../guides/migrate.md)** from Dapr and back under load, with Helm and the Dapr CLI
   command: test --release --long --only migration
-  daprd: baseline
+  has_sidecars: true
   tests: *cluster-tests
 
 - name: long
@@ -33,37 +33,25 @@
     scaling of the scheduler, sidecar rollouts and the loss of a node. The second count is for a
     cluster with two nodes.
   command: test --release --long --only long,two-node
-  daprd: baseline
+  has_sidecars: true
   tests: *cluster-tests
 
 - name: conformance
   section: core
   description: >-
     **[Dapr's integration suite](conformance.md)** for the control plane, actors, jobs and workflows.
-    One case cannot pass, because it expects a metric of the Go runtime. The count excludes a case that
-    passes only when repeated.
+    The count excludes the [expected failures](conformance.md#expected-failures).
   command: conformance
-  daprd: baseline
+  has_sidecars: true
   uses: &core [operator, injector, sentry, placement, scheduler, etcd, charts/dapr]
   tests: &conformance [e2e/conformance, xtask/src/conformance, xtask/src/conformance.rs]
-
-- name: conformance-patched
-  section: core
-  description: >-
-    **[The integration suite of Dapr 1.18.12](conformance.md#with-the-default-sidecar)**, the release
-    whose sidecar the chart injects by default. The figures name only the expected failure, and
-    [the causes](#failed-and-flaky-suites) name the others.
-  command: conformance
-  daprd: patched
-  uses: *core
-  tests: *conformance
 
 - name: dapr-e2e
   section: core
   description: >-
     **[Dapr's end-to-end suites](conformance.md#end-to-end-suites)** on a cluster
   command: conformance --e2e
-  daprd: patched
+  has_sidecars: true
   uses: [operator, injector, sentry, placement, scheduler, etcd, charts/dapr, shared-instances]
   tests: [e2e/cluster, xtask/src/conformance/e2e]
 
@@ -85,7 +73,7 @@
     or repeat more than Dapr, or take over 1.25 times as long plus a second. The scenarios with a crash
     [allow more repeats](#known-problems).
   command: parity
-  daprd: patched
+  has_sidecars: true
   uses: &testbed [sentry, placement, scheduler, etcd]
   tests: &parity [e2e/parity, e2e/testbed]
 
@@ -95,7 +83,7 @@
     **[The life cycle of pods](parity.md#pods)** on both control planes: shutdown, failed probes, Jobs
     and changed Components. Trilby must not do worse than Dapr.
   command: parity --pods
-  daprd: patched
+  has_sidecars: true
   uses: *core
   tests: *cluster-tests
 
@@ -115,7 +103,7 @@
     three replicas each of the scheduler and placement. No job may be lost, and no actor may be active
     twice. A job may be repeated only because of a fault, and at most twice.
   command: chaos --once
-  daprd: patched
+  has_sidecars: true
   uses: *testbed
   tests: &chaos [e2e/chaos, e2e/testbed]
 
@@ -132,7 +120,7 @@
     **[Benchmarks](../benchmarks.md)** of speed and memory. Most limits require Trilby to be better than
     Dapr by a fixed factor.
   command: bench --check
-  daprd: baseline
+  has_sidecars: true
   uses: [operator, injector, sentry, placement, scheduler, etcd, charts/dapr, trilby]
   tests: [e2e/app, e2e/bench]
   images: {.cache/bench/benchmarks.svg: docs/benchmarks.svg}
@@ -144,7 +132,7 @@
     runs of a job that is due every second. The linked page also has the results of a backup, a restore
     and a rebuild from one surviving replica, which are alpha.
   command: bench scale --jobs 100000
-  daprd: baseline
+  has_sidecars: true
   uses: [sentry, placement, scheduler, etcd, trilby]
   tests: [e2e/bench, e2e/testbed]
 
@@ -154,7 +142,7 @@
     **Release rehearsal**: publish and sign a release in a local registry, with interruptions. Then
     install it, and check that the containers run the signed images.
   command: rehearse
-  daprd: baseline
+  has_sidecars: true
   tests: [packaging, xtask/src/rehearsal, xtask/src/rehearsal.rs]
 
 - name: soak
@@ -163,7 +151,7 @@
     **[Soak test](#soak-test)**: a sample app under load for two hours, while pods and the API server
     restart, Components change and certificates are renewed
   command: soak
-  daprd: patched
+  has_sidecars: true
   uses: *core
   tests: [e2e/cluster, e2e/shop, e2e/soak, e2e/tests/src]
   images: {target/soak/plots.svg: docs/testing/soak.svg}
@@ -174,7 +162,7 @@
     **Jobs in PostgreSQL**: the cases of [Dapr's integration suite](conformance.md#with-postgresql) that
     use a scheduler
   command: conformance --postgres
-  daprd: baseline
+  has_sidecars: true
   uses: *core
   tests: *conformance
 
@@ -183,7 +171,7 @@
   description: >-
     **Jobs in PostgreSQL**: [the comparison with Dapr](parity.md#with-postgresql)
   command: parity --postgres
-  daprd: patched
+  has_sidecars: true
   uses: &postgres [sentry, placement, scheduler]
   tests: *parity
 
@@ -193,7 +181,7 @@
     **Jobs in PostgreSQL**: [each kind of fault](fault-testing.md#with-postgresql), including
     failovers of the database
   command: chaos --postgres --once --output target/chaos-postgres
-  daprd: patched
+  has_sidecars: true
   uses: *postgres
   tests: *chaos
 
@@ -202,7 +190,7 @@
   description: >-
     **Jobs in PostgreSQL**: [point-in-time recovery](postgresql.md) of running workflows
   command: bench recovery
-  daprd: patched
+  has_sidecars: true
   uses: *postgres
   tests: [e2e/app, e2e/bench]
 
@@ -211,7 +199,7 @@
   description: >-
     **Jobs in PostgreSQL**: a switchover and a failover of [Patroni](ecosystem.md#patroni)
   command: ecosystem patroni
-  daprd: patched
+  has_sidecars: true
   uses: *postgres
   tests: *parity
 
@@ -221,7 +209,7 @@
     **Jobs in PostgreSQL**: [the oldest and the newest supported
     version](ecosystem.md#versions-of-postgresql)
   command: ecosystem postgresql
-  daprd: patched
+  has_sidecars: true
   uses: [sentry, placement, scheduler, etcd, trilby]
   tests: [lib/testing/postgres, scheduler]
 
@@ -232,7 +220,7 @@
     scheduler](fault-testing.md#the-hostile-tenant-run) for ten minutes. The jobs of a third namespace
     must not be lost, repeated or more than 2 seconds late.
   command: chaos --hostile-tenant --output target/hostile-tenant
-  daprd: patched
+  has_sidecars: true
   uses: *testbed
   tests: *chaos
 
@@ -242,7 +230,7 @@
     **[A sample shop](ecosystem.md#the-shop)** with the Python, JavaScript and Java SDKs. The console, the
     alerts and `trilby check` must report its state correctly.
   command: ecosystem shop
-  daprd: patched
+  has_sidecars: true
   tests: [e2e/cluster, e2e/shop, e2e/tests]
 
 - name: helm
@@ -250,7 +238,7 @@
   description: >-
     **[Helm](../guides/subchart.md)** 3 and 4, with Trilby as a subchart
   command: ecosystem helm
-  daprd: patched
+  has_sidecars: true
   tests: *cluster-tests
 
 - name: prometheus
@@ -258,7 +246,7 @@
   description: >-
     **[Prometheus](../guides/monitoring.md)** with the chart's dashboards and alerts
   command: ecosystem prometheus
-  daprd: patched
+  has_sidecars: true
   tests: *cluster-tests
 
 - name: cert-manager
@@ -266,7 +254,7 @@
   description: >-
     **[cert-manager](../guides/cert-manager.md)** issues and renews sentry's CA
   command: ecosystem cert-manager
-  daprd: patched
+  has_sidecars: true
   tests: *cluster-tests
 
 - name: gitops
@@ -275,7 +263,7 @@
     **[The health checks](../guides/gitops.md#health)** for Flux and Argo CD, run with their libraries
     instead of the programs
   command: ecosystem gitops
-  daprd: patched
+  has_sidecars: true
   tests: *cluster-tests
 
 - name: keda
@@ -283,7 +271,7 @@
   description: >-
     **[KEDA](../guides/keda.md)** scales apps and shared instances
   command: ecosystem keda
-  daprd: patched
+  has_sidecars: true
   tests: *cluster-tests
 
 - name: knative
@@ -291,7 +279,7 @@
   description: >-
     **[Knative Serving](../guides/knative.md)** with sidecars and shared instances
   command: ecosystem knative
-  daprd: patched
+  has_sidecars: true
   tests: *cluster-tests
 
 - name: gateway
@@ -300,7 +288,7 @@
     **[Traefik](../guides/hosted-api.md)** as the Gateway for API keys, with three SDKs. During the
     outages, the broker delivers unacknowledged events again.
   command: ecosystem gateway
-  daprd: baseline
+  has_sidecars: true
   tests: [e2e/cluster, e2e/sdks, e2e/tests]
 
 - name: oauth2-proxy
@@ -315,5 +303,5 @@
   description: >-
     **[Consul](../guides/consul.md)** with three self-hosted servers
   command: ecosystem consul
-  daprd: patched
+  has_sidecars: true
   tests: *cluster-tests

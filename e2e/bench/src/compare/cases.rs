@@ -154,6 +154,15 @@ fn base_pod() -> Value {
     })
 }
 
+// === impl Case ===
+
+impl Case {
+    /// Returns true if the pod requests pluggable components, for which it needs a controller.
+    pub(super) fn requests_components(&self) -> bool {
+        self.pod["metadata"]["annotations"]["dapr.io/inject-pluggable-components"] == "true"
+    }
+}
+
 // === impl Intended ===
 
 impl Intended {

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use http::{Request, header::CONTENT_TYPE};
 use kube::Client;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// A client that sends dry-run requests to the API server.
 pub(super) struct DryRun(Client);
@@ -18,6 +18,24 @@ impl DryRun {
         client
             .map(Self)
             .context("failed to connect to the API server")
+    }
+
+    /// Returns the `ownerReferences` of a pod whose controller exists in `namespace`. Creates that
+    /// controller if necessary.
+    pub(super) async fn owners(&self, namespace: &str) -> Result<Value> {
+        let template = json!({"metadata": {"labels": {"app": "a"}},
+            "spec": {"containers": [{"name": "main", "image": "example.com/app:1"}]}});
+        let owner = json!({"apiVersion": "v1", "kind": "ReplicationController",
+            "metadata": {"name": "owner"}, "spec": {"replicas": 0, "template": template}});
+        let path = format!("/api/v1/namespaces/{namespace}/replicationcontrollers/owner");
+        let request = Request::patch(format!("{path}?fieldManager=compare"))
+            .header(CONTENT_TYPE, "application/apply-patch+yaml")
+            .body(owner.to_string().into_bytes())?;
+        let applied = self.0.request::<Value>(request).await;
+        let applied = applied.context("failed to create the pod's controller")?;
+        let owner = json!({"apiVersion": "v1", "kind": "ReplicationController", "name": "owner",
+            "uid": applied["metadata"]["uid"], "controller": true});
+        Ok(json!([owner]))
     }
 
     /// Returns the API server's reason for rejecting the pod, or `None` if the pod is accepted.

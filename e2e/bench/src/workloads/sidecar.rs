@@ -41,14 +41,6 @@ pub(super) struct Sidecar {
 // === impl StateStore ===
 
 impl StateStore<'_> {
-    /// Returns the path of a daprd build that includes the component.
-    fn daprd(self) -> &'static str {
-        match self {
-            Self::InMemory => ".cache/bin/original/daprd",
-            Self::Postgres(_) => ".cache/bin/daprd",
-        }
-    }
-
     fn manifest(self) -> Value {
         let mut metadata = vec![json!({"name": "actorStateStore", "value": "true"})];
         let spec = match self {
@@ -109,7 +101,7 @@ impl Sidecar {
         let endpoint = trilby_net::http2::endpoint(format!("http://127.0.0.1:{grpc}"))?;
         let mut sidecar = Self {
             _app: start("target/release/testapp", app)?,
-            daprd: start(state_store.daprd(), daprd)?,
+            daprd: start(".cache/bin/daprd", daprd)?,
             app_port,
             http_port,
             http: Http::with_timeout(poll::DEADLINE),

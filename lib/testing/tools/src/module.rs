@@ -1,4 +1,3 @@
-use crate::DaprdVersion;
 use anyhow::{Context, Result};
 use serde::{Deserialize, de::DeserializeOwned};
 use std::fs;
@@ -10,9 +9,22 @@ use trilby_packaging::files::fresh;
 /// Directory in which daprd's `main` package registers its components, one file per component.
 const COMPONENTS: &str = "cmd/daprd/components";
 
-/// The Go toolchain for [`DaprdVersion::Patched`], which needs a newer Go than the other modules.
-/// The `go` command downloads the toolchain like a module.
-const PATCHED_TOOLCHAIN: &str = "go1.27.3";
+/// The Go toolchain of all builds, which is the one that Dapr's release uses. The `go` command
+/// downloads the toolchain like a module.
+pub(crate) const TOOLCHAIN: &str = "go1.26.11";
+
+/// A Dapr release that is pinned in `lib/testing/tools/pins`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DaprRelease {
+    /// The release that Trilby follows. The chart injects its daprd, and the tests run its suites.
+    Baseline,
+    /// The release whose control plane is the control in comparisons, and the source of migrations.
+    /// It is older than the baseline, because a module of the baseline's scheduler is unavailable.
+    Control,
+    /// The last release of the previous minor version. The tests upgrade from its chart, and build
+    /// none of its programs.
+    Previous,
+}
 
 /// Dapr's Go module, from which the unmodified Dapr binaries are built.
 #[derive(Clone, Debug, Deserialize)]
@@ -20,8 +32,6 @@ const PATCHED_TOOLCHAIN: &str = "go1.27.3";
 pub struct DaprModule {
     /// Module path, `github.com/dapr/dapr`.
     pub path: String,
-    /// Module version, with a leading `v`.
-    pub version: String,
     /// Directory that contains the module's source.
     pub dir: PathBuf,
 }
@@ -40,52 +50,69 @@ pub fn module_source(workspace: &Path, pinned_by: &str, module: &str) -> Result<
     download(workspace, pinned_by, module).map(|Module { dir }| dir)
 }
 
-/// Returns the `go` command for the modules of a directory under `lib/testing/tools/pins`.
-pub(crate) fn go_command(pinned_by: &str) -> Command {
+/// Returns the `go` command with the pinned toolchain.
+pub fn go_command() -> Command {
     let mut go = Command::new("go");
-    if pinned_by == DaprdVersion::Patched.pins() {
-        go.env("GOTOOLCHAIN", PATCHED_TOOLCHAIN);
-    }
+    go.env("GOTOOLCHAIN", TOOLCHAIN);
     go
 }
 
 fn download<T: DeserializeOwned>(workspace: &Path, pinned_by: &str, module: &str) -> Result<T> {
-    let mut go = go_command(pinned_by);
+    let mut go = go_command();
     go.current_dir(workspace.join("lib/testing/tools/pins").join(pinned_by));
     let json = output(go.args(["mod", "download", "-json", module]))?;
     serde_json::from_str(&json).context("failed to parse the output of `go mod download`")
 }
 
-impl DaprModule {
-    /// Locates the module in Go's module cache, downloading it if necessary.
+// === impl DaprRelease ===
+
+impl DaprRelease {
+    /// Returns the version number, without a leading `v`.
+    pub const fn version(self) -> &'static str {
+        match self {
+            Self::Baseline => "1.18.12",
+            Self::Control => "1.18.2",
+            Self::Previous => "1.17.21",
+        }
+    }
+
+    /// Locates the release's source in Go's module cache, and downloads it if necessary.
     ///
     /// # Errors
     /// Fails if `go mod download` fails or its output cannot be parsed.
-    pub fn find(workspace: &Path) -> Result<Self> {
-        Self::pinned_by(workspace, DaprdVersion::Baseline.pins())
+    pub fn module(self, workspace: &Path) -> Result<DaprModule> {
+        download(workspace, self.pins(), "github.com/dapr/dapr")
     }
 
-    /// Locates the version of the module that a directory under `lib/testing/tools/pins` pins.
-    ///
-    /// # Errors
-    /// Fails like [`Self::find`].
-    pub fn pinned_by(workspace: &Path, pins: &str) -> Result<Self> {
-        download(workspace, pins, "github.com/dapr/dapr")
+    /// Returns the directory under `lib/testing/tools/pins` that pins the release.
+    pub(crate) const fn pins(self) -> &'static str {
+        match self {
+            Self::Baseline => "dapr",
+            Self::Control => "dapr-control",
+            Self::Previous => "dapr-previous",
+        }
     }
+}
 
+// === impl DaprModule ===
+
+impl DaprModule {
     /// Returns the path of Dapr's Helm chart.
     pub fn chart(&self) -> PathBuf {
         self.dir.join("charts/dapr")
     }
 
-    /// Copies the module's source to `to`, keeping only the given daprd components. A copy is the
-    /// only way to select components. Build tags cannot select single components, and Go does not
+    /// Copies the module's source to `to`, and removes all daprd components except `components`. An
+    /// empty list keeps all of them. Build tags cannot select single components, and Go does not
     /// allow overlays for files in its module cache.
     pub(crate) fn copy(&self, to: &Path, components: &[&str]) -> Result<()> {
         fresh(to)?;
         let mut copy = Command::new("cp");
         copy.args(["--recursive", "--no-preserve=mode"]);
         output(copy.arg(self.dir.join(".")).arg(to))?;
+        if components.is_empty() {
+            return Ok(());
+        }
         for file in fs::read_dir(to.join(COMPONENTS))? {
             let file = file?.path();
             let name = file.file_stem().unwrap_or_default();

@@ -7,7 +7,6 @@ mod release;
 
 pub use conda::{from_conda_forge, with_dependencies_from_conda_forge};
 
-use crate::DaprdVersion;
 use crate::checkout::Checkout;
 use anyhow::{Context, Result};
 use build::Build;
@@ -40,24 +39,20 @@ pub enum Group {
     Kubernetes,
     /// Helm only.
     Helm,
-    /// The unmodified sidecar, with the components that the demo and the tests use. Its version is
-    /// [`DaprdVersion::selected`].
+    /// The unmodified sidecar, with the components that the demo and the tests use.
     Daprd,
-    /// The same file as [`Group::Daprd`], with fewer components if it has to be compiled. An
-    /// installed [`Group::Daprd`] satisfies this group.
-    DemoDaprd,
+    /// The unmodified sidecar with all of its components (`complete/daprd`), which a release ships.
+    CompleteDaprd,
+    /// The sidecar of [`Group::Originals`] (`original/daprd`), from which the migration tests start.
+    OriginalDaprd,
     /// Dapr's control plane, as a baseline for benchmarks. Each binary is installed as
     /// `original/NAME`.
     Originals,
     /// Dapr's sentry, placement and scheduler, installed as `unoptimized/NAME`. They compile faster
     /// than [`Group::Originals`], and are not intended for benchmarks.
     DaprServices,
-    /// Two binaries: Dapr's integration suite (`dapr-integration`) and a sidecar
-    /// (`original/daprd`). The sidecar includes the components that the suite loads.
+    /// Dapr's integration suite, `dapr-integration`.
     Suite,
-    /// Only the sidecar of Dapr's integration suite (`original/daprd`). This sidecar has an
-    /// in-memory state store.
-    SuiteDaprd,
     /// The Dapr CLI, `dapr`.
     Cli,
     /// The etcd binary (`scheduler/etcd`). Trilby's scheduler starts this etcd and stores its data
@@ -85,29 +80,16 @@ impl Group {
         programs.map(|program| program.name)
     }
 
-    /// Returns the group to install, so that the demo does not replace the daprd of the tests.
-    fn resolve(self, checkout: &Checkout) -> Self {
-        if self == Self::DemoDaprd && build::DAPRD[0].outdated(checkout).is_empty() {
-            Self::Daprd
-        } else {
-            self
-        }
-    }
-
     fn builds(self) -> &'static [Build] {
-        let is_patched = DaprdVersion::selected() == DaprdVersion::Patched;
         match self {
-            Self::Daprd | Self::DemoDaprd if is_patched => &build::PATCHED_DAPRD,
-            Self::Suite if is_patched => &build::PATCHED_SUITE,
-            Self::SuiteDaprd if is_patched => &build::PATCHED_SUITE[1..],
             Self::Kubernetes => &build::KUBERNETES,
             Self::Helm => &build::HELM,
             Self::Daprd => &build::DAPRD,
-            Self::DemoDaprd => &build::DEMO_DAPRD,
+            Self::CompleteDaprd => &build::COMPLETE_DAPRD,
+            Self::OriginalDaprd => &build::ORIGINAL_DAPRD,
             Self::Originals => &build::ORIGINALS,
             Self::DaprServices => &build::DAPR_SERVICES,
             Self::Suite => &build::SUITE,
-            Self::SuiteDaprd => &build::SUITE[1..],
             Self::Cli => &build::CLI,
             Self::Etcd => &build::ETCD,
             Self::ShortE2eSuites => &dapr_e2e::SHORT,
@@ -138,10 +120,6 @@ impl Tools {
         if groups.contains(&Group::Kubernetes) {
             debian::ensure(&CLUSTER_PACKAGES, progress)?;
         }
-        let groups: Vec<_> = groups
-            .iter()
-            .map(|group| group.resolve(&checkout))
-            .collect();
         let builds = || groups.iter().flat_map(|group| group.builds());
         let outdated = || -> Vec<_> {
             builds()
@@ -152,16 +130,6 @@ impl Tools {
         conda::try_install(outdated(), &checkout, progress)?;
         go::ensure(builds(), &checkout, progress)?;
         Ok(Self { checkout })
-    }
-
-    /// Installs Dapr's official daprd release, replacing any installed daprd. The replaced binary
-    /// may have been built from source with only a few components.
-    ///
-    /// # Errors
-    /// Fails if the release cannot be downloaded or has a wrong digest.
-    pub fn install_official_daprd(workspace: &Path, progress: Progress) -> Result<()> {
-        let programs: Vec<_> = build::DAPRD.iter().flat_map(Build::programs).collect();
-        release::install(&programs, &Checkout::new(workspace)?, progress)
     }
 
     /// Returns the binaries from which the bundle is built. These are the

@@ -12,7 +12,7 @@ use trilby_e2e::{Apps, Install, Kube};
 use trilby_packaging::image::Image;
 use trilby_packaging::image::PROGRAMS;
 use trilby_test_process::output;
-use trilby_test_tools::{DaprModule, Group, Progress, debian};
+use trilby_test_tools::{DaprRelease, Progress, debian};
 
 use super::registry;
 use crate::{build::Profile, local};
@@ -81,7 +81,7 @@ impl Environment {
         apps: impl Iterator<Item = (&'a str, PathBuf)>,
     ) -> Result<Self> {
         debian::ensure(&[("/usr/lib/postgresql", "postgresql")], Progress)?;
-        let (cluster, images) = local::prepare(workspace, profile, &PROGRAMS, Group::Daprd, 1)?;
+        let (cluster, images) = local::prepare(workspace, profile, &PROGRAMS, 1)?;
         let kube = Kube::local(&cluster).in_namespace(NAMESPACES[0]);
         let install = Install {
             kube: &kube,
@@ -92,7 +92,10 @@ impl Environment {
         Progress.step("start the stores and create Dapr's test resources", || {
             create_resources(
                 &kube,
-                &DaprModule::find(workspace)?.dir.join("tests/config"),
+                &DaprRelease::Baseline
+                    .module(workspace)?
+                    .dir
+                    .join("tests/config"),
             )
         })?;
         let address = "--output=jsonpath={.items[0].status.addresses[0].address}";

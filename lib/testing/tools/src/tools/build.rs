@@ -1,7 +1,7 @@
 //! Defines which binaries are built from which Go module, and tracks whether they are up to date.
 
-use crate::DaprdVersion;
 use crate::checkout::Checkout;
+use crate::module::{DaprRelease, TOOLCHAIN};
 use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 use std::fs;
@@ -17,7 +17,10 @@ pub(super) struct Build {
     /// The binaries to build, as pairs of file name (under `.cache/bin`) and Go package. If there
     /// are several binaries, each file must be named after its package.
     pub(super) programs: &'static [(&'static str, &'static str)],
-    /// daprd components to compile. If empty, all components that the flags allow are compiled.
+    /// The Dapr release in a copy of whose source the binaries are built. Without it, they are built
+    /// in the directory of the pins.
+    pub(super) copy_of: Option<DaprRelease>,
+    /// daprd components to keep in the copy. If empty, all components are kept.
     pub(super) components: &'static [&'static str],
 }
 
@@ -25,7 +28,21 @@ pub(super) const MODULE: Build = Build {
     module: "",
     flags: &["-ldflags=-s -w"],
     programs: &[],
+    copy_of: None,
     components: &[],
+};
+
+/// The base of each build from the Dapr release that Trilby follows.
+pub(super) const BASELINE: Build = Build {
+    module: DaprRelease::Baseline.pins(),
+    copy_of: Some(DaprRelease::Baseline),
+    ..MODULE
+};
+
+/// The base of each build from the Dapr release that Trilby is compared with.
+const CONTROL: Build = Build {
+    module: DaprRelease::Control.pins(),
+    ..MODULE
 };
 
 /// Go flags that disable inlining and debug information, which cuts compile time by a third. They
@@ -81,21 +98,32 @@ pub(super) const HELM: [Build; 1] = [Build {
 }];
 
 /// Linker flags that embed Dapr's version, as in released binaries. Sidecars report this version.
-const DAPR: &str = "-ldflags=-s -w \
+const BASELINE_VERSION: &str = "-ldflags=-s -w \
+    -X github.com/dapr/dapr/pkg/buildinfo.version=1.18.12 \
+    -X github.com/dapr/kit/logger.DaprVersion=1.18.12";
+
+/// Like [`BASELINE_VERSION`], for [`DaprRelease::Control`].
+const CONTROL_VERSION: &str = "-ldflags=-s -w \
     -X github.com/dapr/dapr/pkg/buildinfo.version=1.18.2 \
     -X github.com/dapr/kit/logger.DaprVersion=1.18.2";
 
-/// The build of daprd, limited to the components that the demo and the tests use. Each of the
-/// hundred other components needs its own client library. Together, these libraries would add five
-/// minutes of compile time.
+const DAPRD_PACKAGE: &str = "github.com/dapr/dapr/cmd/daprd";
+
+/// The build of daprd, limited to the components that the demo, the tests and Dapr's suites use.
+/// Each of the hundred other components needs its own client library. Together, these libraries
+/// would add five minutes of compile time.
 pub(super) const DAPRD: [Build; 1] = [Build {
-    module: "dapr",
-    flags: &[QUICK, "-tags=allcomponents", DAPR],
-    programs: &[("daprd", "github.com/dapr/dapr/cmd/daprd")],
+    flags: &[QUICK, "-tags=allcomponents", BASELINE_VERSION],
+    programs: &[("daprd", DAPRD_PACKAGE)],
     components: &[
         "bindings_cron",
         "bindings_http",
+        "bindings_localstorage",
         "configuration_redis",
+        "conversation_echo",
+        "crypto_localstorage",
+        "lock_redis",
+        "middleware_http_routeralias",
         "middleware_http_uppercase",
         "nameresolution_hashicorp_consul",
         "nameresolution_kubernetes",
@@ -104,17 +132,28 @@ pub(super) const DAPRD: [Build; 1] = [Build {
         "pubsub_in-memory",
         "pubsub_redis",
         "secretstores_kubernetes",
+        "secretstores_local_env",
         "secretstores_local_file",
         "state_in-memory",
         "state_postgres",
         "state_redis",
         "state_sqlite",
     ],
+    ..BASELINE
 }];
 
-/// The build of daprd with only the components of the demo and the samples. The client libraries of
-/// the SQL databases would add two minutes of CPU time.
-pub(super) const DEMO_DAPRD: [Build; 1] = [Build {
+/// The build of daprd with the components and the optimizations of Dapr's own release.
+pub(super) const COMPLETE_DAPRD: [Build; 1] = [Build {
+    flags: &["-tags=allcomponents", BASELINE_VERSION],
+    programs: &[("complete/daprd", DAPRD_PACKAGE)],
+    ..BASELINE
+}];
+
+/// The build of the sidecar that apps have before a migration, with the components of those apps.
+pub(super) const ORIGINAL_DAPRD: [Build; 1] = [Build {
+    flags: &[QUICK, "-tags=allcomponents", CONTROL_VERSION],
+    programs: &[("original/daprd", DAPRD_PACKAGE)],
+    copy_of: Some(DaprRelease::Control),
     components: &[
         "bindings_http",
         "nameresolution_kubernetes",
@@ -124,96 +163,37 @@ pub(super) const DEMO_DAPRD: [Build; 1] = [Build {
         "state_in-memory",
         "state_redis",
     ],
-    ..DAPRD[0]
+    ..CONTROL
 }];
 
 pub(super) const ORIGINALS: [Build; 1] = [Build {
-    module: "dapr",
-    flags: &[DAPR],
-    programs: &[
-        ("original/operator", "github.com/dapr/dapr/cmd/operator"),
-        ("original/sentry", "github.com/dapr/dapr/cmd/sentry"),
-        ("original/placement", "github.com/dapr/dapr/cmd/placement"),
-        ("original/injector", "github.com/dapr/dapr/cmd/injector"),
-        ("original/scheduler", "github.com/dapr/dapr/cmd/scheduler"),
-    ],
-    ..MODULE
+    flags: &[CONTROL_VERSION],
+    programs: programs!(
+        "original",
+        "github.com/dapr/dapr/cmd",
+        ["operator", "sentry", "placement", "injector", "scheduler"]
+    ),
+    ..CONTROL
 }];
 
-/// Dapr's services for tests. They are built with the same flags as the sidecar, so that shared packages are
-/// compiled only once.
+/// Dapr's services for tests, which do not need the optimizations of [`ORIGINALS`].
 pub(super) const DAPR_SERVICES: [Build; 1] = [Build {
-    module: "dapr",
-    flags: &[QUICK, DAPR],
+    flags: &[QUICK, CONTROL_VERSION],
     programs: programs!(
         "unoptimized",
         "github.com/dapr/dapr/cmd",
         ["placement", "scheduler", "sentry"]
     ),
-    ..MODULE
+    ..CONTROL
 }];
 
-/// Dapr's integration suite, and a sidecar that includes the extra components that only the suite
-/// needs.
-pub(super) const SUITE: [Build; 2] = [
-    Build {
-        module: "dapr",
-        flags: &["-c", QUICK, "-tags=integration"],
-        programs: &[("dapr-integration", "github.com/dapr/dapr/tests/integration")],
-        ..MODULE
-    },
-    Build {
-        module: "dapr",
-        flags: &[QUICK, "-tags=allcomponents", DAPR],
-        programs: &[("original/daprd", "github.com/dapr/dapr/cmd/daprd")],
-        components: &[
-            "bindings_cron",
-            "bindings_http",
-            "bindings_localstorage",
-            "conversation_echo",
-            "crypto_localstorage",
-            "middleware_http_routeralias",
-            "middleware_http_uppercase",
-            "nameresolution_kubernetes",
-            "nameresolution_mdns",
-            "nameresolution_sqlite",
-            "pubsub_in-memory",
-            "secretstores_kubernetes",
-            "secretstores_local_env",
-            "secretstores_local_file",
-            "state_in-memory",
-            "state_redis",
-            "state_sqlite",
-        ],
-    },
-];
-
-/// Like [`DAPR`], for [`DaprdVersion::Patched`].
-const PATCHED_DAPR: &str = "-ldflags=-s -w \
-    -X github.com/dapr/dapr/pkg/buildinfo.version=1.18.12 \
-    -X github.com/dapr/kit/logger.DaprVersion=1.18.12";
-
-/// Replaces [`DAPRD`] if [`DaprdVersion::Patched`] is selected.
-pub(super) const PATCHED_DAPRD: [Build; 1] = [patched_daprd(&DAPRD[0])];
-
-/// Replaces [`SUITE`] if [`DaprdVersion::Patched`] is selected.
-pub(super) const PATCHED_SUITE: [Build; 2] = [
-    Build {
-        module: DaprdVersion::Patched.pins(),
-        // A build with components runs in a copy of Dapr's source, as these pins require.
-        components: SUITE[1].components,
-        ..SUITE[0]
-    },
-    patched_daprd(&SUITE[1]),
-];
-
-const fn patched_daprd(baseline: &Build) -> Build {
-    Build {
-        module: DaprdVersion::Patched.pins(),
-        flags: &[QUICK, "-tags=allcomponents", PATCHED_DAPR],
-        ..*baseline
-    }
-}
+/// Dapr's integration suite.
+pub(super) const SUITE: [Build; 1] = [Build {
+    flags: &["-c", QUICK, "-tags=integration"],
+    programs: &[("dapr-integration", "github.com/dapr/dapr/tests/integration")],
+    components: DAPRD[0].components,
+    ..BASELINE
+}];
 
 pub(super) const CLI: [Build; 1] = [Build {
     module: "cli",
@@ -268,11 +248,6 @@ impl Build {
 // === impl Program ===
 
 impl Program {
-    /// Returns true if the binary is built from [`DaprdVersion::Patched`].
-    pub(super) fn is_patched(&self) -> bool {
-        self.build.module == DaprdVersion::Patched.pins()
-    }
-
     fn is_current(&self, checkout: &Checkout) -> bool {
         let found = fs::read_to_string(self.stamp_file(checkout));
         let expected = self.stamp(checkout);
@@ -286,7 +261,7 @@ impl Program {
     }
 
     /// Returns a hash of the build inputs: the module graph with its checksums, the package, the
-    /// flags and the components.
+    /// toolchain, the flags and the components.
     pub(super) fn stamp(&self, checkout: &Checkout) -> Result<String> {
         let folder = self.build.folder(checkout);
         let mut hash = Sha256::new();
@@ -302,6 +277,7 @@ impl Program {
             );
         }
         hash.update(self.package);
+        hash.update(TOOLCHAIN);
         hash.update(self.build.flags.join(" "));
         hash.update(self.build.components.join(" "));
         Ok(format!("{:x}", hash.finalize()))
@@ -319,6 +295,20 @@ impl Program {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn binaries_report_the_version_that_is_pinned() {
+        for (release, flags) in [
+            (DaprRelease::Baseline, BASELINE_VERSION),
+            (DaprRelease::Control, CONTROL_VERSION),
+        ] {
+            let version = release.version();
+            assert_eq!(flags.matches(&format!("={version}")).count(), 2);
+            let pins = Path::new(env!("CARGO_MANIFEST_DIR")).join("pins");
+            let module = fs::read_to_string(pins.join(release.pins()).join("go.mod")).unwrap();
+            assert!(module.contains(&format!("github.com/dapr/dapr v{version}\n")));
+        }
+    }
 
     /// Checks that each binary is named after its Go package if several binaries are built
     /// together. In that case, `go build` chooses the file names from the package names.

@@ -1,14 +1,13 @@
 //! The builds of Dapr's end-to-end suites and of the apps that they deploy.
 
-use super::build::{Build, MODULE, QUICK, programs};
+use super::build::{BASELINE, Build, QUICK, programs};
 
 macro_rules! suites {
     ($($name:literal),* $(,)?) => {
         Build {
-            module: "dapr",
             flags: &["-c", QUICK, "-tags=e2e", "-ldflags=-s -w"],
             programs: programs!("dapr-e2e/suites", "github.com/dapr/dapr/tests/e2e", [$($name),*]),
-            ..MODULE
+            ..BASELINE
         }
     };
 }
@@ -16,10 +15,9 @@ macro_rules! suites {
 macro_rules! apps {
     ($($name:literal),* $(,)?) => {
         Build {
-            module: "dapr",
             flags: &[QUICK, "-ldflags=-s -w"],
             programs: programs!("dapr-e2e/apps", "github.com/dapr/dapr/tests/apps", [$($name),*]),
-            ..MODULE
+            ..BASELINE
         }
     };
 }

@@ -3,7 +3,7 @@
 
 use super::build::{Build, Program};
 use crate::checkout::Checkout;
-use crate::module::{DaprModule, go_command};
+use crate::module::go_command;
 use anyhow::Result;
 use std::fs;
 use std::path::PathBuf;
@@ -59,8 +59,8 @@ impl<'a> PendingBuild<'a> {
     /// Downloads the sources and returns the number of Go packages to compile.
     fn download(&self, progress: Progress) -> Result<usize> {
         progress.step(&format!("download the source of {}", self.name), || {
-            if !self.build.components.is_empty() {
-                let module = DaprModule::pinned_by(self.checkout.root(), self.build.module)?;
+            if let Some(release) = self.build.copy_of {
+                let module = release.module(self.checkout.root())?;
                 module.copy(&self.folder(), self.build.components)?;
             }
             let mut list = self.go("list");
@@ -111,9 +111,12 @@ impl<'a> PendingBuild<'a> {
     /// Dapr's source without the unused components. Each build has its own copy, because builds with
     /// different components can run concurrently.
     fn folder(&self) -> PathBuf {
-        match self.build.components {
-            [] => self.build.folder(self.checkout),
-            _ => self.checkout.source(".cache/dapr").join(self.name),
+        match (self.build.copy_of, self.programs.first()) {
+            (Some(_), Some(first)) => {
+                let copies = self.checkout.source(".cache/dapr");
+                copies.join(first.name.replace('/', "-"))
+            }
+            _ => self.build.folder(self.checkout),
         }
     }
 
@@ -132,7 +135,7 @@ impl<'a> PendingBuild<'a> {
     }
 
     fn go(&self, verb: &str) -> Command {
-        let mut go = go_command(self.build.module);
+        let mut go = go_command();
         go.current_dir(self.folder()).arg(verb);
         go.env("CGO_ENABLED", "0").env_remove("GOFLAGS");
         go

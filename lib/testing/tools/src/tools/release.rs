@@ -32,52 +32,36 @@ struct Release {
 struct Installer<'a> {
     /// URL prefix that is prepended to each release's `address`.
     site: String,
-    /// If true, an unavailable release is skipped. A wrong digest is an error in either case.
-    has_fallback: bool,
     checkout: &'a Checkout,
     progress: Progress,
 }
 
 /// Installs the official releases of these binaries. Skips any binary that cannot be downloaded,
-/// and leaves that binary to the next installation method.
+/// and leaves that binary to the next installation method. A wrong digest is an error.
 pub(super) fn try_install(
     programs: &[Program],
     checkout: &Checkout,
     progress: Progress,
 ) -> Result<()> {
     let installer = Installer {
-        has_fallback: true,
-        ..Installer::new(checkout, progress)
+        site: download::site(),
+        checkout,
+        progress,
     };
     installer.install_all(programs)
-}
-
-/// Installs the releases of these binaries, and fails if one of them cannot be downloaded.
-pub(super) fn install(programs: &[Program], checkout: &Checkout, progress: Progress) -> Result<()> {
-    Installer::new(checkout, progress).install_all(programs)
 }
 
 // === impl Release ===
 
 impl Release {
     fn has(&self, program: &Program) -> bool {
-        // The listed release of daprd is the baseline version.
-        !program.is_patched() && self.programs.iter().any(|name| name == program.name)
+        self.programs.iter().any(|name| name == program.name)
     }
 }
 
 // === impl Installer ===
 
-impl<'a> Installer<'a> {
-    fn new(checkout: &'a Checkout, progress: Progress) -> Self {
-        Self {
-            site: download::site(),
-            has_fallback: false,
-            checkout,
-            progress,
-        }
-    }
-
+impl Installer<'_> {
     fn install_all(&self, programs: &[Program]) -> Result<()> {
         let list: Vec<Release> = serde_json::from_slice(&files::read(&self.checkout.source(LIST))?)
             .with_context(|| format!("failed to parse {LIST}"))?;
@@ -103,14 +87,12 @@ impl<'a> Installer<'a> {
 
     fn install(&self, release: &Release, needed: &[&Program], archive: &Path) -> Result<()> {
         let digest = match self.fetch(release, archive) {
-            Err(error) if self.has_fallback => {
+            Ok(digest) => digest,
+            Err(error) => {
                 let reason = format!("{error:#}");
                 let reason = reason.lines().last().unwrap_or_default();
                 self.progress.note(&format!("release not used: {reason}"));
                 return Ok(());
-            }
-            fetched => {
-                fetched.with_context(|| format!("failed to download {}", release.address))?
             }
         };
         download::verify(archive, digest)?;
@@ -126,12 +108,8 @@ impl<'a> Installer<'a> {
         let digest =
             digest.with_context(|| format!("no release for architecture {}", architecture()))?;
         let address = release.address.replace("ARCH", architecture());
-        let stall_timeout = if self.has_fallback {
-            FALLBACK_TIMEOUT
-        } else {
-            download::STALL_TIMEOUT
-        };
-        download::fetch(&format!("{}/{address}", self.site), archive, stall_timeout)?;
+        let url = format!("{}/{address}", self.site);
+        download::fetch(&url, archive, FALLBACK_TIMEOUT)?;
         Ok(digest)
     }
 }

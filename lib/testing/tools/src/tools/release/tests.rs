@@ -1,5 +1,5 @@
 use super::*;
-use crate::tools::build::{Build, CLUSTER, DAPRD, HELM};
+use crate::tools::build::{CLUSTER, HELM};
 use sha2::{Digest, Sha256};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -10,7 +10,6 @@ use std::thread;
 struct Fixture {
     folder: tempfile::TempDir,
     archive: PathBuf,
-    has_fallback: bool,
 }
 
 impl Fixture {
@@ -37,11 +36,7 @@ impl Fixture {
                 .arg("./linux/helm"),
         )
         .unwrap();
-        Self {
-            folder,
-            archive,
-            has_fallback: true,
-        }
+        Self { folder, archive }
     }
 
     /// Tries to install Helm from `site`. Returns the contents of the installed file, if any.
@@ -54,8 +49,8 @@ impl Fixture {
         let programs = HELM[0].outdated(&checkout);
         let installer = Installer {
             site: site.to_owned(),
-            has_fallback: self.has_fallback,
-            ..Installer::new(&checkout, Progress)
+            checkout: &checkout,
+            progress: Progress,
         };
         installer.install_all(&programs)?;
         let is_current = HELM[0].outdated(&checkout).is_empty();
@@ -104,24 +99,13 @@ fn installs_release_with_matching_digest() {
 }
 
 #[test]
-fn wrong_digest_is_fatal_even_with_fallback() {
+fn wrong_digest_is_fatal() {
     let fixture = Fixture::new();
     let other = format!("sha512:{}", "0".repeat(128));
     let installed = fixture.install(&site(serve(&fixture.archive)), &other);
     let error = installed.unwrap_err().to_string();
     assert!(error.starts_with("digest mismatch"), "{error}");
     assert!(!fixture.folder.path().join(".cache/bin/helm").exists());
-}
-
-#[test]
-fn unreachable_site_is_fatal_without_fallback() {
-    let fixture = Fixture {
-        has_fallback: false,
-        ..Fixture::new()
-    };
-    let installed = fixture.install("http://127.0.0.1:1", &fixture.digest());
-    let error = installed.unwrap_err().to_string();
-    assert!(error.starts_with("failed to download"), "{error}");
 }
 
 #[test]
@@ -145,13 +129,9 @@ fn release_versions_match_go_modules() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let list = fs::read(workspace.join(LIST)).unwrap();
     let list: Vec<Release> = serde_json::from_slice(&list).unwrap();
-    let builds = || [&CLUSTER, &DAPRD[0]].into_iter();
+    let module = workspace.join("lib/testing/tools/pins/kubernetes/go.mod");
+    let pinned = fs::read_to_string(module).unwrap();
     for release in &list {
-        let program = builds().find(|build| build.programs().any(|program| release.has(&program)));
-        let module = workspace
-            .join("lib/testing/tools/pins")
-            .join(program.unwrap().module);
-        let pinned = fs::read_to_string(module.join("go.mod")).unwrap();
         let mut parts = release.address.split(['/', '-']);
         let version = parts.find(|part| part.starts_with('v')).unwrap();
         assert!(
@@ -161,5 +141,5 @@ fn release_versions_match_go_modules() {
         );
     }
     let named: usize = list.iter().map(|release| release.programs.len()).sum();
-    assert_eq!(named, builds().flat_map(Build::programs).count());
+    assert_eq!(named, CLUSTER.programs().count());
 }
