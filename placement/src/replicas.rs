@@ -53,7 +53,7 @@ use self::{
     peer_client::PeerClients,
     peer_server::{LeaderContact, PeerServer},
     state_machine::{RaftNode, StateMachine},
-    timing::{HEARTBEAT_INTERVAL, MIN_ELECTION_TIMEOUT, VOTE_HOLDOFF},
+    timing::{HANDSHAKE_TIMEOUT, HEARTBEAT_INTERVAL, MIN_ELECTION_TIMEOUT, VOTE_HOLDOFF},
 };
 use crate::{
     election::ElectionHandle,
@@ -168,6 +168,7 @@ impl Replicas {
         let address = resolve(self.peers.own_address()).await?;
         let tls = self.tls.as_ref().map(|tls| tls.server.clone());
         let listener = Listener::bind(&[address], tls).await;
+        let listener = listener.map(|bound| bound.with_first_call_timeout(HANDSHAKE_TIMEOUT));
         listener.map_err(|source| OwnAddressError::Listen { address, source })
     }
 

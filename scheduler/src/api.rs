@@ -36,7 +36,7 @@ use trilby_scheduler_core::{
 use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},
     caller::{Caller, IfExists},
-    messages::{convert, job, named_job, spec, target, unknown},
+    messages::{convert, job, named_job, spec, target, unknown, validate_actor_types},
     watch_hosts::next_hosts,
     watch_jobs::Watcher,
 };
@@ -211,6 +211,7 @@ impl Api {
         metadata: &record::JobMetadata,
         if_exists: IfExists,
     ) -> Result<(), Failure> {
+        validate_actor_types(name::actor_type_of(metadata))?;
         let composed = name::compose(metadata, &request.name).map_err(unknown)?;
         let requested = request
             .job
@@ -327,15 +328,6 @@ impl Api {
     }
 }
 
-/// Returns true if the ID in the request is to be matched as a prefix.
-///
-/// With mTLS, an app ID is never matched as a prefix. Otherwise the app `shop` could delete the
-/// jobs of `shop-admin`. Dapr's scheduler allows such a delete.
-fn is_prefix(request: &DeleteByMetadataRequest, has_tls: bool) -> bool {
-    let is_app = request.metadata.as_ref().and_then(target) == Some(TargetType::Job);
-    request.id_prefix_match() && !(is_app && has_tls)
-}
-
 /// Rewords the authorization error of a bulk delete to match Dapr's scheduler.
 fn bulk_delete_error(status: &Status) -> Status {
     let code = status.code();
@@ -404,7 +396,7 @@ impl Scheduler for Api {
     ) -> RpcResult<DeleteByMetadataResponse> {
         let metadata = self.authorize(&request, request.get_ref().metadata.as_ref());
         let metadata = metadata.map_err(|status| bulk_delete_error(&status))?;
-        let by_prefix = is_prefix(request.get_ref(), self.has_tls);
+        let by_prefix = request.get_ref().id_prefix_match();
         let prefix = name::selection(&metadata, by_prefix).map_err(unknown)?;
         self.delete_all(&metadata.namespace, &prefix).await?;
         Ok(Response::new(DeleteByMetadataResponse {}))

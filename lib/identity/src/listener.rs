@@ -4,6 +4,7 @@ use std::{
     io,
     net::SocketAddr,
     sync::{Arc, Once},
+    time::Duration,
 };
 
 use futures::Stream;
@@ -83,6 +84,14 @@ impl Listener {
     #[must_use]
     pub fn with_reconnect_burst(self) -> Self {
         let port = self.port.with_burst(MAX_BURST);
+        Self { port, ..self }
+    }
+
+    /// Closes each connection that has not completed its handshake and started a call within
+    /// `timeout`. The default is 30 s.
+    #[must_use]
+    pub fn with_first_call_timeout(self, timeout: Duration) -> Self {
+        let port = self.port.with_first_call_timeout(timeout);
         Self { port, ..self }
     }
 

@@ -111,6 +111,13 @@ impl Listener {
         Self { timeouts, ..self }
     }
 
+    /// Sets only the time within which a new connection must start its first call.
+    #[must_use]
+    pub const fn with_first_call_timeout(mut self, first_call: Duration) -> Self {
+        self.timeouts.first_call = first_call;
+        self
+    }
+
     /// Allows up to `burst` waiting connections when many clients connect at once. This raised
     /// limit is capped at a third of the file descriptor limit.
     ///

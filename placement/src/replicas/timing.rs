@@ -15,3 +15,5 @@ pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 pub(super) const MIN_ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
 /// The time after which an idle connection from another replica is closed.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time in which another replica must complete its TLS handshake, as with Dapr's placement.
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -52,7 +52,7 @@ impl Ticks {
         let schedule = spec.and_then(|spec| spec.schedule.as_deref());
         let policy = spec.and_then(|spec| spec.failure_policy?.policy);
         Ok(Self {
-            schedule: schedule.map(str::parse).transpose()?,
+            schedule: schedule.map(Schedule::of_stored_job).transpose()?,
             begin: job.begin,
             expiration: job.expiration.map(from_proto),
             repeats: spec.and_then(|spec| spec.repeats),
@@ -238,6 +238,16 @@ mod tests {
             seconds(&ticks(spec(schedule, due_time, ttl, repeats))),
             expected
         );
+    }
+
+    #[test]
+    fn time_zone_of_an_interval_is_rejected_in_a_new_job_and_ignored_in_a_stored_one() {
+        let zoned = spec("CRON_TZ=Europe/Berlin @every 3s", "", "", 0);
+        assert!(Job::new(zoned.clone(), at(0), 1).is_err());
+        let mut stored = Job::new(spec("@every 3s", "", "", 0), at(0), 1).unwrap();
+        stored.spec = Some(zoned);
+        let ticks = Ticks::new(&stored).unwrap();
+        assert_eq!(ticks.next(&Counter::default()), Some(at(3)));
     }
 
     #[rstest]

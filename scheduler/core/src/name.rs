@@ -4,7 +4,7 @@
 //! client chooses the plain name, which may itself contain the `||` separator. The plain name is
 //! therefore recovered by using the job's metadata, never by splitting at `||`.
 
-use trilby_model::NamespacedName;
+use trilby_model::{NamespacedName, quoted};
 
 use crate::record::{JobMetadata, Target, TargetActorReminder};
 
@@ -38,6 +38,23 @@ pub enum NameError {
     /// The key of a stored job does not match its metadata.
     #[error("the key of job \"{0}\" does not match its metadata")]
     Mismatch(String),
+}
+
+/// An actor type that runs into the `||` separator of a composed name. The reminders of such a type
+/// would have the names of another type's reminders. The API returns gRPC code `InvalidArgument`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("actor type {} is invalid: it must not contain || or end with |", quoted(.0))]
+pub struct ActorTypeError(String);
+
+/// Checks that an actor type can be part of a composed name.
+///
+/// # Errors
+/// Fails if the type contains `||` or ends with `|`.
+pub fn validate_actor_type(actor_type: &str) -> Result<(), ActorTypeError> {
+    if actor_type.contains("||") || actor_type.ends_with('|') {
+        return Err(ActorTypeError(actor_type.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the composed name of a job: `app||<namespace>||<app id>||<name>`, or
@@ -77,6 +94,14 @@ pub fn consumer(metadata: &JobMetadata) -> Result<String, NameError> {
     })
 }
 
+/// Returns the actor type of a reminder, or `None` for any other job.
+pub fn actor_type_of(metadata: &JobMetadata) -> Option<&str> {
+    match target(metadata).ok()? {
+        Target::Actor(actor) => Some(&actor.r#type),
+        Target::Job(_) => None,
+    }
+}
+
 /// Returns the app that has to execute a job.
 ///
 /// That app is usually the one that scheduled the job, because daprd creates reminders only for the
@@ -99,20 +124,18 @@ pub(crate) fn executor(metadata: &JobMetadata) -> NamespacedName {
 /// Returns the name prefix that selects the jobs for a list or bulk delete request. An actor target
 /// without an ID selects all actors of the type.
 ///
-/// If `by_prefix` (`id_prefix_match`) is set, the app ID or actor ID is matched as a prefix. The
-/// actor type is always matched exactly, as in Dapr 1.19 and later.
+/// If `by_prefix` (`id_prefix_match`) is set, the actor ID is matched as a prefix. An app ID and an
+/// actor type are always matched exactly. Otherwise, `shop` would select the jobs of `shop-admin`.
 ///
 /// # Errors
 /// Fails if the metadata has no target.
 pub fn selection(metadata: &JobMetadata, by_prefix: bool) -> Result<String, NameError> {
-    let mut prefix = match target(metadata)? {
-        Target::Actor(actor) if actor.id.is_empty() => return consumer(metadata),
-        _ => target_prefix(metadata)?,
-    };
-    if by_prefix {
-        prefix.truncate(prefix.len() - "||".len());
+    match target(metadata)? {
+        Target::Actor(actor) if by_prefix || actor.id.is_empty() => {
+            Ok(consumer(metadata)? + &actor.id)
+        }
+        _ => target_prefix(metadata),
     }
-    Ok(prefix)
 }
 
 /// Returns the name prefixes of all jobs in a namespace. These jobs are deleted with the namespace.
@@ -266,6 +289,15 @@ mod tests {
         assert!(validate_prefix(text).is_err());
     }
 
+    #[rstest]
+    #[case("cart", true)]
+    #[case("|ca|rt", true)]
+    #[case("cart||x", false)]
+    #[case("cart|", false)]
+    fn actor_type_must_not_run_into_the_separator(#[case] name: &str, #[case] is_valid: bool) {
+        assert_eq!(validate_actor_type(name).is_ok(), is_valid);
+    }
+
     #[test]
     fn needs_a_target_and_a_matching_key() {
         assert_eq!(
@@ -280,7 +312,7 @@ mod tests {
     /// jobs than those of the exact target. This behavior is part of the API contract.
     #[rstest]
     #[case::app(job(), false, "app||ns||app||")]
-    #[case::apps_by_prefix(job(), true, "app||ns||app")]
+    #[case::app_id_is_matched_exactly(job(), true, "app||ns||app||")]
     #[case::actor(reminder("id"), false, "actorreminder||ns||type||id||")]
     #[case::actors_by_prefix(reminder("id"), true, "actorreminder||ns||type||id")]
     #[case::all_of_a_type(reminder(""), false, "actorreminder||ns||type||")]

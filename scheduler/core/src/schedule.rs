@@ -29,6 +29,18 @@ pub enum Schedule {
 // === impl Schedule ===
 
 impl Schedule {
+    /// Parses the schedule of a stored job. Dapr up to 1.18.2 stored `@every` schedules with a time
+    /// zone, and ignored the zone.
+    ///
+    /// # Errors
+    /// Fails if no release of Dapr accepts the schedule.
+    pub fn of_stored_job(text: &str) -> Result<Self, ScheduleError> {
+        match text.parse() {
+            Err(ScheduleError::ZoneOfEvery(_)) => split_zone(text)?.1.parse(),
+            parsed => parsed,
+        }
+    }
+
     /// Returns the next scheduled time after `last`, or `None` if there is none. For a cron
     /// expression, the search covers at most five years.
     pub fn next(&self, last: Timestamp) -> Option<Timestamp> {
@@ -50,23 +62,26 @@ impl FromStr for Schedule {
         if text.len() > MAX_LENGTH {
             return Err(ScheduleError::Length);
         }
-        let zoned = ["TZ=", "CRON_TZ="]
-            .iter()
-            .find_map(|prefix| text.strip_prefix(prefix));
-        let (zone, schedule) = match zoned {
-            Some(zoned) => zoned
-                .split_once(char::is_whitespace)
-                .ok_or_else(|| ScheduleError::Form(text.to_owned()))?,
-            None => ("UTC", text),
-        };
-        match schedule.trim_start().strip_prefix("@every ") {
-            Some(_) if zoned.is_some() => Err(ScheduleError::ZoneOfEvery(text.to_owned())),
-            Some(duration) => Ok(Self::Every(duration.parse()?)),
+        let (zone, schedule) = split_zone(text)?;
+        match (schedule.trim_start().strip_prefix("@every "), zone) {
+            (Some(_), Some(_)) => Err(ScheduleError::ZoneOfEvery(text.to_owned())),
+            (Some(duration), None) => Ok(Self::Every(duration.parse()?)),
             // Go's names for UTC and for the zone of the scheduler's container, which is UTC too.
-            None if matches!(zone, "" | "Local") => Cron::parse("UTC", schedule).map(Self::Cron),
-            None => Cron::parse(zone, schedule).map(Self::Cron),
+            (None, None | Some("" | "Local")) => Cron::parse("UTC", schedule).map(Self::Cron),
+            (None, Some(zone)) => Cron::parse(zone, schedule).map(Self::Cron),
         }
     }
+}
+
+/// Splits a schedule into its time zone, if it has one, and the rest.
+fn split_zone(text: &str) -> Result<(Option<&str>, &str), ScheduleError> {
+    let mut prefixes = ["TZ=", "CRON_TZ="].into_iter();
+    let Some(zoned) = prefixes.find_map(|prefix| text.strip_prefix(prefix)) else {
+        return Ok((None, text));
+    };
+    let parts = zoned.split_once(char::is_whitespace);
+    let (zone, schedule) = parts.ok_or_else(|| ScheduleError::Form(text.to_owned()))?;
+    Ok((Some(zone), schedule))
 }
 
 #[cfg(test)]

@@ -18,6 +18,16 @@ use trilby_scheduler_core::{
     streams::{Limit, TargetType},
 };
 
+/// Rejects actor types whose reminders could never be delivered.
+pub(super) fn validate_actor_types<'a>(
+    actor_types: impl IntoIterator<Item = &'a str>,
+) -> Result<(), Status> {
+    let validated = actor_types
+        .into_iter()
+        .try_for_each(name::validate_actor_type);
+    validated.map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
 /// Converts a message to another protobuf type that has the same field numbers.
 pub(super) fn convert<M: Message + Default>(message: &impl Message) -> Result<M, DecodeError> {
     M::decode(&*message.encode_to_vec())

@@ -234,27 +234,6 @@ async fn rejects_subscription_that_repeats_a_long_namespace_for_many_types() {
     assert_eq!(status.code(), Code::ResourceExhausted);
 }
 
-#[rstest]
-#[case(Type::Job(TargetJob {}), true, false)]
-#[case(Type::Job(TargetJob {}), false, true)]
-#[case(Type::Actor(TargetActorReminder::default()), true, true)]
-fn authenticated_app_id_is_not_matched_as_a_prefix(
-    #[case] target: Type,
-    #[case] has_tls: bool,
-    #[case] expected: bool,
-) {
-    let request = DeleteByMetadataRequest {
-        metadata: Some(JobMetadata {
-            target: Some(JobTargetMetadata {
-                r#type: Some(target),
-            }),
-            ..Default::default()
-        }),
-        id_prefix_match: Some(true),
-    };
-    assert_eq!(is_prefix(&request, has_tls), expected);
-}
-
 #[tokio::test(start_paused = true)]
 async fn replica_without_quorum_sends_sidecars_to_other_replicas() {
     let hosts = watch::Sender::new(Some(vec!["a:50006".to_owned()]));

@@ -18,7 +18,7 @@ use trilby_scheduler_core::Outcome;
 use super::{
     budgets::{Permit, Rejection, queue, tenant},
     caller::Caller,
-    messages::{delivery, subscription, unknown},
+    messages::{delivery, subscription, unknown, validate_actor_types},
 };
 use crate::{
     dispatcher::{DispatcherHandle, JobStream},
@@ -148,6 +148,7 @@ impl Watcher {
         let subscription = subscription(initial, address);
         let authorized = caller.authorize_stream(&subscription);
         authorized.inspect_err(|_| self.metrics.error(SidecarError::Authorization))?;
+        validate_actor_types(subscription.actor_types.iter().map(String::as_str))?;
         let has_mtls = !matches!(caller, Caller::Plain);
         let tenant = tenant(&subscription.namespace, has_mtls).to_owned();
         let permit = self

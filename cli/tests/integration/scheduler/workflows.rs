@@ -1,4 +1,5 @@
-//! Restores each kind of reminder that a real daprd creates for workflows.
+//! Restores each kind of reminder that a real daprd creates for workflows, and starts a workflow
+//! while the scheduler is full.
 
 mod apps;
 mod worker;
@@ -18,7 +19,7 @@ use trilby_test_process::{output, until};
 use trilby_test_tools::{Progress, debian};
 
 use self::apps::Apps;
-use super::fixture::DEADLINE;
+use super::fixture::{DEADLINE, IN_PROCESS};
 
 const GUIDE: &str = include_str!("../../../../docs/guides/disaster-recovery.md");
 const RESTORE_ALL: &str = "restore later --workflow-steps=restore --reused-workflow-ids=none";
@@ -242,4 +243,26 @@ fn no_reminder_reaches_a_run_with_a_purged_and_reused_id_unless_the_user_rules_t
     for case in &CASES {
         apps.wait_for(case.id, case.new_run.2);
     }
+}
+
+/// Checks the advice of docs/reference/scheduler-limits.md: daprd has stored a workflow whose start
+/// the scheduler rejects, so only a retry with the same instance ID is safe.
+#[test]
+fn rejected_start_runs_later_and_its_instance_id_prevents_a_second_run() {
+    let mut apps = Apps::start();
+    apps.create("earlier", "scheduled");
+    let full = [IN_PROCESS, "--tenant-limits", "--namespace-space-quota=1"];
+    apps.scheduler.restart(&full);
+    // A rejection for another reason, such as the restart, must not pass for the quota's.
+    let mut attempts = 0..;
+    let id = until("the quota rejects a start", DEADLINE, || {
+        let id = format!("order-{}", attempts.next().unwrap());
+        let error = apps.creation_error(&id, "approval");
+        Ok(error.message().contains("quota").then_some(id))
+    })
+    .unwrap();
+    apps.scheduler.restart(&[IN_PROCESS]);
+    apps.wait_for(&id, Some(Running));
+    let error = apps.creation_error(&id, "approval");
+    assert!(error.message().contains("already exists"), "{error}");
 }

@@ -54,7 +54,7 @@ pub enum SubscriptionError {
     #[error("accept_job_types lists a type twice")]
     Duplicate,
     /// The stream accepts only reminders but lists no actor types.
-    #[error("a stream that accepts only actor reminders must list at least one actor type")]
+    #[error("actor reminders require at least one actor type")]
     NoActorTypes,
     /// There are too many concurrency limits. Either this stream declares too many, or other
     /// streams have already declared too many for the same actor types.

@@ -37,6 +37,15 @@ pub(super) struct Sidecar {
     client: Client,
 }
 
+fn creation(id: &str, name: &str) -> CreateInstanceRequest {
+    CreateInstanceRequest {
+        instance_id: id.into(),
+        name: name.into(),
+        scheduled_start_timestamp: (name == "scheduled").then(worker::in_an_hour),
+        ..CreateInstanceRequest::default()
+    }
+}
+
 impl Apps {
     pub(super) fn start() -> Self {
         let [placement_port, peer] = free_ports().unwrap();
@@ -81,13 +90,13 @@ impl Apps {
 
     /// Creates an instance. The name `scheduled` creates a `failure` that starts in an hour.
     pub(super) fn create(&self, id: &str, name: &str) {
-        let request = CreateInstanceRequest {
-            instance_id: id.into(),
-            name: name.into(),
-            scheduled_start_timestamp: (name == "scheduled").then(worker::in_an_hour),
-            ..CreateInstanceRequest::default()
-        };
-        self.call(async |client| client.start_instance(request.clone()).await);
+        self.call(async |client| client.start_instance(creation(id, name)).await);
+    }
+
+    /// Like [`Self::create`], but sends one request and returns its error.
+    pub(super) fn creation_error(&self, id: &str, name: &str) -> Status {
+        let result = self.call(async |client| Ok(client.start_instance(creation(id, name)).await));
+        result.unwrap_err()
     }
 
     pub(super) fn approve(&self, id: &str) {
