@@ -1,11 +1,13 @@
-//! Lists the Components of a namespace, and remembers the result in case the next list fails.
+//! Lists the Components of a namespace for a pod that belongs to it, and remembers the result in case
+//! the next list fails.
 
 use std::{collections::HashMap, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use trilby_injector_core::claimed_controller;
 use trilby_runtime::chain;
-use trilby_sidecar::Component;
+use trilby_sidecar::{Candidate, Component, Denial, OwnerError};
 
 use crate::{Kubernetes, kubernetes::CallError};
 
@@ -15,8 +17,7 @@ const RETENTION: Duration = Duration::from_hours(1);
 /// The source of Components for pods that request pluggable components.
 pub struct Components {
     kubernetes: Kubernetes,
-    /// The last list of each namespace, and its time. Empty lists are not stored, because a forged
-    /// review can name any namespace.
+    /// The last list of each namespace, and its time. Empty lists are not stored.
     known: Mutex<HashMap<String, (Instant, Vec<Component>)>>,
 }
 
@@ -31,8 +32,32 @@ impl Components {
         }
     }
 
+    /// Returns the Components from which the pod gets containers. Their annotations can contain
+    /// credentials, so the pod must prove that it belongs to their namespace.
+    pub(crate) async fn for_pod(&self, pod: &Candidate) -> Result<Vec<Component>, Denial> {
+        if !pod.wants_components() {
+            return Ok(Vec::new());
+        }
+        self.verify_controller(pod).await?;
+        self.list(pod.namespace()).await.map_err(|error| {
+            tracing::error!(error = chain(&error), "failed to list Components");
+            Denial::Components(error.to_string())
+        })
+    }
+
+    async fn verify_controller(&self, pod: &Candidate) -> Result<(), OwnerError> {
+        let (path, claimed) = claimed_controller(pod.namespace(), pod.controller())?;
+        let error = match self.kubernetes.uid(&path).await {
+            Ok(uid) if uid == claimed => return Ok(()),
+            Ok(_) => "the object has another UID".to_owned(),
+            Err(error) => chain(&error),
+        };
+        tracing::warn!(path, error, "failed to verify the pod's controller");
+        Err(OwnerError::Unverified)
+    }
+
     /// Returns the Components in `namespace`, or the last known Components if the list fails.
-    pub(crate) async fn list(&self, namespace: &str) -> Result<Vec<Component>, CallError> {
+    async fn list(&self, namespace: &str) -> Result<Vec<Component>, CallError> {
         let listed = self.kubernetes.components(namespace).await;
         let mut known = self.known.lock();
         known.retain(|_, (listed_at, _)| listed_at.elapsed() < RETENTION);

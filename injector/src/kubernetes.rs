@@ -13,7 +13,6 @@ use kube::{
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
 use tokio::time::Instant;
-use trilby_config::name::is_label;
 use trilby_injector_core::{Account, RETRIED_AT};
 use trilby_k8s::{Event, is_inaccessible, scoped_api, watch_optional};
 use trilby_runtime::{Backoff, chain};
@@ -58,8 +57,6 @@ enum CallCause {
     Api(Box<kube::Error>),
     #[error("the request is malformed")]
     Request(#[source] http::Error),
-    #[error("the admission request has an invalid namespace name")]
-    Namespace,
     #[error("no response within {} seconds", TIMEOUT.as_secs())]
     Timeout,
 }
@@ -94,11 +91,10 @@ struct AccountMetadata {
     uid: String,
 }
 
-/// The version that the API server reports. Some distributions append `+` to the minor version.
+/// An object of which only the UID is needed.
 #[derive(Deserialize)]
-struct Version {
-    major: String,
-    minor: String,
+struct Identified {
+    metadata: AccountMetadata,
 }
 
 /// The fields of a Configuration that determine whether sidecars use mTLS.
@@ -188,24 +184,16 @@ impl Kubernetes {
         )
     }
 
-    /// Returns the major and minor Kubernetes version of the cluster.
-    ///
-    /// # Errors
-    /// Returns an error if the API call fails or times out.
-    pub async fn version(&self) -> Result<(u32, u32), CallError> {
-        let version: Version = self.get("get the Kubernetes version", "/version").await?;
-        Ok(version.number())
+    /// Returns the UID of the workload at `path`.
+    pub(crate) async fn uid(&self, path: &str) -> Result<String, CallError> {
+        let workload: Identified = self.get("get the workload", path).await?;
+        Ok(workload.metadata.uid)
     }
 
-    /// Lists the Components in `namespace`.
-    ///
-    /// # Errors
-    /// Returns an error if `namespace` is not a valid name, or if the API call fails or times out.
-    pub async fn components(&self, namespace: &str) -> Result<Vec<Component>, CallError> {
-        let action = "list Components";
-        validate_namespace(action, namespace)?;
+    /// Lists the Components in `namespace`, which must be a valid name.
+    pub(crate) async fn components(&self, namespace: &str) -> Result<Vec<Component>, CallError> {
         let path = format!("/apis/dapr.io/v1alpha1/namespaces/{namespace}/components");
-        let list: List<Component> = self.get(action, &path).await?;
+        let list: List<Component> = self.get("list Components", &path).await?;
         Ok(list.items.unwrap_or_default())
     }
 
@@ -295,31 +283,6 @@ where
     }
 }
 
-/// Validates a namespace name before it is used in a URL path. The name comes from an untrusted
-/// admission request. Without validation, a crafted name could redirect the call to another API
-/// path.
-fn validate_namespace(action: &'static str, namespace: &str) -> Result<(), CallError> {
-    let invalid = || CallError {
-        action,
-        source: CallCause::Namespace,
-    };
-    is_label(namespace).then_some(()).ok_or_else(invalid)
-}
-
-// === impl Version ===
-
-impl Version {
-    fn number(&self) -> (u32, u32) {
-        let digits = |text: &str| {
-            let end = text.find(|c: char| !c.is_ascii_digit());
-            text[..end.unwrap_or(text.len())]
-                .parse()
-                .unwrap_or_default()
-        };
-        (digits(&self.major), digits(&self.minor))
-    }
-}
-
 // === impl CallError ===
 
 impl CallError {
@@ -364,26 +327,5 @@ impl From<ServiceAccount> for Account {
             name,
             uid,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use rstest::rstest;
-
-    use super::*;
-
-    #[rstest]
-    #[case("1", "30", (1, 30))]
-    #[case("1", "34+", (1, 34))]
-    #[case("", "x", (0, 0))]
-    fn parses_version_numbers(
-        #[case] major: &str,
-        #[case] minor: &str,
-        #[case] expected: (u32, u32),
-    ) {
-        let major = major.to_owned();
-        let minor = minor.to_owned();
-        assert_eq!(Version { major, minor }.number(), expected);
     }
 }

@@ -96,12 +96,12 @@ impl Default for Namespaces {
 fn read(namespace: Metadata) -> Option<(String, Arc<Defaults>)> {
     let name = namespace.name_any();
     let annotations = namespace.metadata.annotations.unwrap_or_default();
-    let (defaults, ignored) = Defaults::new(annotations);
+    let (defaults, ignored) = Defaults::of_namespace(annotations);
     for annotation in ignored {
         tracing::warn!(
             namespace = name,
             annotation,
-            "ignoring namespace annotation that is only valid on pods"
+            "ignoring annotation that a namespace cannot set; set it on the pods"
         );
     }
     (!defaults.is_empty()).then(|| (name, Arc::new(defaults)))

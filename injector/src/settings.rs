@@ -6,8 +6,6 @@ use trilby_identity_core::TrustDomain;
 use trilby_injector_core::{Callers, PatternError};
 use trilby_sidecar::{EnvironmentError, SidecarConfig};
 
-use crate::kubernetes::CallError;
-
 const TRUST_ANCHORS: &str = "/var/run/dapr.io/tls/ca.crt";
 
 /// The injector's settings from environment variables.
@@ -75,19 +73,6 @@ impl Settings {
             sentry_address: env("DAPR_SENTRY_ADDRESS").unwrap_or_default(),
             config,
         })
-    }
-
-    /// Disables the features that the cluster's Kubernetes version does not support. The API server
-    /// would reject pods that use those features.
-    pub(crate) fn fit_to(self, version: Result<(u32, u32), CallError>) -> Self {
-        let version = version.unwrap_or_else(|error| {
-            tracing::warn!(%error, "failed to get Kubernetes version; assuming an old version");
-            (0, 0)
-        });
-        Self {
-            config: self.config.fit_to(version),
-            ..self
-        }
     }
 }
 

@@ -157,9 +157,9 @@ fn request_identity(
     Ok(Provider::new(request, anchors)?.spawn(process))
 }
 
-/// Adds the UIDs of the allowed service accounts and the cluster's version to the settings.
+/// Adds the UIDs of the allowed service accounts to the settings.
 ///
-/// This function must finish before the optional watches start. Every chart allows its calls, so a
+/// This function must finish before the optional watches start. Every chart allows its call, so a
 /// later 403 means that a permission is missing, not that the API server is still starting.
 async fn complete(mut settings: Settings, kubernetes: &Kubernetes) -> Result<Settings, CallError> {
     let accounts = until_answered(|| kubernetes.service_accounts()).await?;
@@ -169,7 +169,7 @@ async fn complete(mut settings: Settings, kubernetes: &Kubernetes) -> Result<Set
             "allowed service account does not exist yet; matching it by name only"
         );
     }
-    Ok(settings.fit_to(until_answered(|| kubernetes.version()).await))
+    Ok(settings)
 }
 
 async fn webhook(

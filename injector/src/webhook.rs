@@ -22,25 +22,20 @@ use trilby_injector_core::{Callers, PodSummary, Request, Review, admit};
 use trilby_k8s::ConfigMapData;
 use trilby_model::shared::MODE;
 use trilby_sidecar::{
-    Candidate, Component, Defaults, Denial, Destination, Injection, InjectionInputs, InjectionPlan,
+    Candidate, Defaults, Denial, Destination, Injection, InjectionInputs, InjectionPlan,
     SidecarConfig, Skip, Warning,
     shared::{Binding, take_over},
 };
 
-use crate::{
-    Components, Metrics,
-    kubernetes::{CallError, PROBE_PATH},
-    metrics::Reason,
-    namespaces::Namespaces,
-};
+use crate::{Components, Metrics, kubernetes::PROBE_PATH, metrics::Reason, namespaces::Namespaces};
 
 /// Kind of the `OpenFunction` resource. The webhook mutates only Pods and objects of this kind.
 const FUNCTION: &str = "Function";
 /// Maximum size of a request body, in bytes. The API server accepts objects of up to 3 MiB, and a
-/// review is only slightly larger than its object.
-pub(crate) const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
+/// review is only slightly larger than its object. Dapr's injector has the same limit.
+pub(crate) const MAX_BODY_BYTES: usize = 7 * 1024 * 1024;
 /// Maximum memory usage of a parsed review, in bytes. The review of a pod with 100 containers uses
-/// a quarter of this limit.
+/// less than a third of this limit.
 const MAX_PARSED_BYTES: usize = 3 * MAX_BODY_BYTES;
 /// Maximum length of an untrusted value in the log, in bytes. Kubernetes names are never longer.
 const MAX_LOGGED_LEN: usize = 253;
@@ -175,7 +170,7 @@ impl Webhook {
     }
 
     async fn inject(&self, candidate: Candidate) -> Result<Injection, Denial> {
-        let components = self.components(&candidate).await?;
+        let components = self.components.for_pod(&candidate).await?;
         let inputs = InjectionInputs {
             trust_anchors: self.anchors.ready().await.pem().to_owned(),
             mtls: *self.mtls.borrow(),
@@ -184,23 +179,6 @@ impl Webhook {
         candidate
             .inject(&self.config, &inputs, &components)
             .map_err(Denial::Patch)
-    }
-
-    async fn components(&self, candidate: &Candidate) -> Result<Vec<Component>, Denial> {
-        if !candidate.wants_components() {
-            return Ok(Vec::new());
-        }
-        let denied = |error: CallError| {
-            tracing::error!(
-                error = trilby_runtime::chain(&error),
-                "failed to list Components"
-            );
-            Denial::Components(error.to_string())
-        };
-        self.components
-            .list(candidate.namespace())
-            .await
-            .map_err(denied)
     }
 
     /// Patches an `OpenFunction` Function to use a shared instance. If the Function cannot be

@@ -125,18 +125,10 @@ fn json_variable<T: DeserializeOwned>(
 // === impl Context ===
 
 impl Context {
-    pub(crate) fn new(
-        client: Client,
-        environment: Environment,
-        anchors: TrustAnchors,
-        version: (u32, u32),
-    ) -> Self {
+    pub(crate) fn new(client: Client, environment: Environment, anchors: TrustAnchors) -> Self {
         Self {
             events: Events::new(client.clone(), "trilby.dev/shared-instances"),
-            environment: Environment {
-                sidecars: environment.sidecars.fit_to(version),
-                ..environment
-            },
+            environment,
             client,
             anchors,
             rollout_images: None,

@@ -70,5 +70,5 @@ fn context(script: &Script, anchors: TrustAnchors) -> Arc<Context> {
         _ => None,
     };
     let environment = Environment::read(&env, true).unwrap();
-    Arc::new(Context::new(script.client(), environment, anchors, (1, 36)))
+    Arc::new(Context::new(script.client(), environment, anchors))
 }

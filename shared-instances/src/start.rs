@@ -97,7 +97,7 @@ async fn run(
     });
     let context = Context {
         rollout_images,
-        ..Context::new(client, environment, anchors, kubernetes)
+        ..Context::new(client, environment, anchors)
     };
     controller::run(Arc::new(context), registry, watched).await;
 }

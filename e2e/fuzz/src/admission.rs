@@ -27,7 +27,7 @@ static CONFIG: LazyLock<SidecarConfig> = LazyLock::new(|| SidecarConfig {
     scheduler: true,
     host_ip: true,
     native: Native::WhereNeeded,
-    shutdown_delay: Some(5),
+    shutdown_delay: 5,
     entrypoint_tolerations: Vec::new(),
     sockets_folder: "/sockets".into(),
     defaults: Defaults::default(),
@@ -123,7 +123,7 @@ fn container_names(pod: &Value) -> Vec<Value> {
 /// changes nothing.
 fn check_validation(mut review: Value) {
     let respond = |review: &Value| {
-        let reply = validation::respond(review.clone(), |_| Vec::new());
+        let reply = validation::respond(review.clone(), 3, |_| Vec::new());
         reply.map(|mut reply| reply["response"].take())
     };
     let Some(response) = respond(&review) else {

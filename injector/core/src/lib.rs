@@ -10,6 +10,7 @@ mod glob;
 mod retries;
 mod review;
 mod summary;
+mod workload;
 
 pub use admission::admit;
 pub use callers::{Account, Callers, PatternError};
@@ -17,3 +18,4 @@ pub use glob::{Glob, GlobError};
 pub use retries::{Evidence, RETRIED_AT, RetrySchedule, Suspect, Suspects};
 pub use review::{GroupVersionKind, Request, Response, Review, ReviewError, UserInfo};
 pub use summary::PodSummary;
+pub use workload::claimed_controller;

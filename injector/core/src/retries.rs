@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Event;
 use serde::Deserialize;
 use serde_json::Value;
-use trilby_config::name::{is_label, is_subdomain};
-use trilby_model::ObjectKey;
 use trilby_sidecar::PartialPod;
+
+use crate::workload::{Kind, Workload};
 
 /// The annotation that the injector updates on a workload. Its value is the time of the update.
 pub const RETRIED_AT: &str = "trilby.dev/pod-creation-retried-at";
@@ -53,17 +53,7 @@ pub enum Evidence {
 
 /// A workload whose pods may have been refused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Suspect(ObjectKey<Kind>);
-
-/// Deployments and `CronJob`s create pods through a `ReplicaSet` or a Job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
-    ReplicaSet,
-    ReplicationController,
-    StatefulSet,
-    DaemonSet,
-    Job,
-}
+pub struct Suspect(Workload);
 
 // === impl RetrySchedule ===
 
@@ -131,38 +121,21 @@ impl Evidence {
 
 impl Suspect {
     /// Uses the Event's own namespace, so that a forged Event cannot select another tenant's
-    /// workload. Validates both names, because they become part of a URL.
+    /// workload.
     fn of(event: &Event) -> Option<Self> {
         let object = &event.involved_object;
-        let kind = match (object.api_version.as_deref()?, object.kind.as_deref()?) {
-            ("apps/v1", "ReplicaSet") => Kind::ReplicaSet,
-            ("v1", "ReplicationController") => Kind::ReplicationController,
-            ("apps/v1", "StatefulSet") => Kind::StatefulSet,
-            ("apps/v1", "DaemonSet") => Kind::DaemonSet,
-            ("batch/v1", "Job") => Kind::Job,
-            _ => return None,
-        };
-        let namespace = event.metadata.namespace.as_deref()?;
-        let name = object.name.as_deref()?;
-        let is_valid = is_label(namespace) && is_subdomain(name);
-        is_valid.then(|| Self(ObjectKey::typed(kind, namespace, name)))
+        let workload = Workload::new(
+            object.api_version.as_deref()?,
+            object.kind.as_deref()?,
+            event.metadata.namespace.as_deref()?,
+            object.name.as_deref()?,
+        );
+        workload.map(Self)
     }
 
     /// Returns the API path of the workload's `status` subresource.
     pub fn status_path(&self) -> String {
-        let ObjectKey {
-            kind,
-            namespace,
-            name,
-        } = &self.0;
-        let (group, resource) = match kind {
-            Kind::ReplicaSet => ("apis/apps", "replicasets"),
-            Kind::ReplicationController => ("api", "replicationcontrollers"),
-            Kind::StatefulSet => ("apis/apps", "statefulsets"),
-            Kind::DaemonSet => ("apis/apps", "daemonsets"),
-            Kind::Job => ("apis/batch", "jobs"),
-        };
-        format!("/{group}/v1/namespaces/{namespace}/{resource}/{name}/status")
+        format!("{}/status", self.0.path())
     }
 
     /// Returns true if the controller may be backing off because of the injector. `object` is the
@@ -172,7 +145,7 @@ impl Suspect {
         let uses_dapr = template.is_ok_and(|pod| pod.metadata.opt_in().is_some());
         (evidence == Evidence::Refused || uses_dapr)
             && object["metadata"]["deletionTimestamp"].is_null()
-            && self.0.kind.lacks_pods(&object["spec"], &object["status"])
+            && self.0.kind().lacks_pods(&object["spec"], &object["status"])
     }
 }
 

@@ -29,7 +29,7 @@ fn config() -> SidecarConfig {
         scheduler: true,
         host_ip: true,
         native: Native::WhereNeeded,
-        shutdown_delay: Some(7),
+        shutdown_delay: 7,
         entrypoint_tolerations: Vec::new(),
         sockets_folder: "/sockets".into(),
         defaults: Defaults::default(),
@@ -333,12 +333,12 @@ proptest! {
             {"dapr.io/enabled": "true", "dapr.io/app-id": "app"}}, "spec": {"containers": [{}]}});
         pod.pointer_mut(key.0).unwrap()[key.1] = value;
         let mut all: BTreeMap<String, String> = serde_json::from_value(defaults).unwrap();
-        let (defaults, _) = Defaults::new(all.clone());
+        let (defaults, _) = Defaults::of_cluster(all.clone());
         if let InjectionPlan::Inject(candidate) = plan_with(&pod, &defaults) {
             candidate.inject(&config(), &inputs(), &[]).unwrap();
         }
         all.insert("trilby.dev/mode".into(), "shared-deployment".into());
-        let (defaults, _) = Defaults::new(all);
+        let (defaults, _) = Defaults::of_namespace(all);
         if let InjectionPlan::Bind(binding) = plan_with(&pod, &defaults) {
             binding.bind(&config()).unwrap();
         }

@@ -31,13 +31,12 @@ async fn waits_for_the_namespaces_unless_it_may_not_list_them(
     assert_eq!(delay >= OUTAGE, waits);
 }
 
-/// The injector must neither exit, nor assume an old cluster or enabled mTLS. The code `None` means
+/// The injector must neither exit, nor assume that mTLS is enabled. The code `None` means
 /// that the API server does not respond.
 #[rstest]
 #[tokio::test(start_paused = true)]
 async fn waits_until_each_setting_is_known(
-    #[values("/api/v1/serviceaccounts", "/version", "/configurations/daprsystem")]
-    path: &'static str,
+    #[values("/api/v1/serviceaccounts", "/configurations/daprsystem")] path: &'static str,
     #[values(Some(403), Some(429), Some(500), None)] code: Option<u16>,
 ) {
     let outage = Duration::from_mins(1);

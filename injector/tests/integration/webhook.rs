@@ -174,22 +174,34 @@ async fn denies_malformed_review(#[case] body: &str) {
     assert_eq!(reply.get("kind"), None);
 }
 
+/// Returns a router for a namespace with the `ReplicaSet` `shop` and a pluggable component. The
+/// Components can be listed only while `is_listable` returns true.
+fn router_with_component(is_listable: impl Fn() -> bool + Send + Sync + 'static) -> Router {
+    let kubernetes = kubernetes(move |call: Call| match &*call.line {
+        "GET /apis/apps/v1/namespaces/default/replicasets/shop" => {
+            Some(json!({"metadata": {"uid": "uid-1"}}))
+        }
+        "GET /apis/dapr.io/v1alpha1/namespaces/default/components" if is_listable() => {
+            Some(json!({"items": [{"metadata": {"name": "c",
+                "annotations": {"dapr.io/component-container": "{\"image\": \"private\"}"}}}]}))
+        }
+        _ => None,
+    });
+    router(webhook(kubernetes, true, Metrics::default()))
+}
+
+/// Returns the review of a pod that requests pluggable components and belongs to `shop`.
+fn review_with_owner() -> Value {
+    let mut review = review(&[("inject-pluggable-components", "true")]);
+    review["request"]["object"]["metadata"]["ownerReferences"] = json!([{"apiVersion": "apps/v1",
+        "kind": "ReplicaSet", "name": "shop", "uid": "uid-1", "controller": true}]);
+    review
+}
+
 #[tokio::test]
 async fn injects_pluggable_components_of_pod_namespace() {
-    let kubernetes = kubernetes(|call: Call| {
-        assert_eq!(
-            call.line,
-            "GET /apis/dapr.io/v1alpha1/namespaces/default/components"
-        );
-        Some(json!({"items": [{"metadata": {"name": "c",
-            "annotations": {"dapr.io/component-container": "{\"image\": \"i\"}"}}}]}))
-    });
-    let review = review(&[("inject-pluggable-components", "true")]);
-    let reply = mutate(
-        router(webhook(kubernetes, true, Metrics::default())),
-        &review,
-    )
-    .await;
+    let review = review_with_owner();
+    let reply = mutate(router_with_component(|| true), &review).await;
     assert_eq!(
         patched(&review, &reply)["spec"]["containers"][2]["name"],
         "c"
@@ -197,18 +209,35 @@ async fn injects_pluggable_components_of_pod_namespace() {
 }
 
 #[rstest]
-#[case::no_list("default")]
-#[case::no_namespace("x/../y")]
+#[case::no_owner("/object/metadata/ownerReferences", json!([]), "owned by a controller")]
+#[case::no_controller("/object/metadata/ownerReferences/0/controller", json!(false), "owned by a controller")]
+#[case::other_kind("/object/metadata/ownerReferences/0/kind", json!("Secret"), "owned by a controller")]
+#[case::path_as_name("/object/metadata/ownerReferences/0/name", json!("x/../shop"), "owned by a controller")]
+#[case::guessed_uid("/object/metadata/ownerReferences/0/uid", json!("uid-2"), "could not be verified")]
+#[case::empty_uid("/object/metadata/ownerReferences/0/uid", json!(""), "could not be verified")]
+#[case::guessed_name("/object/metadata/ownerReferences/0/name", json!("bank"), "could not be verified")]
+#[case::path_as_namespace("/namespace", json!("x/../default"), "namespace is required")]
 #[tokio::test]
-async fn rejects_pod_if_components_cannot_be_listed(#[case] namespace: &str) {
-    let mut review = review(&[("inject-pluggable-components", "true")]);
-    review["request"]["namespace"] = json!(namespace);
-    let kubernetes = kubernetes(|_| None);
-    let reply = mutate(
-        router(webhook(kubernetes, true, Metrics::default())),
-        &review,
-    )
-    .await;
+async fn forged_review_reveals_no_pluggable_component(
+    #[case] field: &str,
+    #[case] value: Value,
+    #[case] expected: &str,
+) {
+    let router = router_with_component(|| true);
+    let mut review = review_with_owner();
+    // This review leaves a list in the cache.
+    mutate(router.clone(), &review).await;
+    *review["request"].pointer_mut(field).unwrap() = value;
+    let response = mutate(router, &review).await["response"].take();
+    assert_eq!(response["allowed"], false);
+    assert_eq!(response.get("patch"), None);
+    let message = response["status"]["message"].as_str().unwrap();
+    assert!(message.contains(expected), "{message}");
+}
+
+#[tokio::test]
+async fn rejects_pod_if_components_cannot_be_listed() {
+    let reply = mutate(router_with_component(|| false), &review_with_owner()).await;
     let message = reply["response"]["status"]["message"].as_str().unwrap();
     assert!(
         message.contains("failed to list the components to inject: failed to list Components"),
@@ -350,18 +379,11 @@ async fn updates_the_sidecar_of_a_restored_pod() {
 #[tokio::test]
 async fn uses_the_last_known_components_while_the_list_fails() {
     let has_answered = AtomicBool::new(false);
-    let api = kubernetes(move |_| {
-        let container = json!({"name": "store", "image": "store"}).to_string();
-        let annotations = json!({"dapr.io/component-container": container});
-        let list = json!({"items": [{"metadata": {"name": "store", "annotations": annotations}}]});
-        (!has_answered.swap(true, Ordering::Relaxed)).then_some(list)
-    });
-    let router = router(webhook(api, true, Metrics::default()));
-    let mut review = review(&[("inject-pluggable-components", "true")]);
+    let router = router_with_component(move || !has_answered.swap(true, Ordering::Relaxed));
+    let review = review_with_owner();
     let first = mutate(router.clone(), &review).await;
-    assert_eq!(mutate(router.clone(), &review).await, first);
-    review["request"]["namespace"] = "unknown".into();
-    assert_eq!(mutate(router, &review).await["response"]["allowed"], false);
+    assert_eq!(first["response"]["allowed"], true);
+    assert_eq!(mutate(router, &review).await, first);
 }
 
 #[tokio::test]

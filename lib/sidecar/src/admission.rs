@@ -21,7 +21,7 @@ use crate::{
     shared::Binding,
 };
 
-pub use self::denial::Denial;
+pub use self::denial::{Denial, OwnerError};
 
 /// Maximum length of an app ID. The Service name `<app-id>-dapr` must fit into the 63 characters of
 /// a DNS label.

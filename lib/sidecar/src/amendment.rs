@@ -53,7 +53,7 @@ mod tests {
 
     fn with_delay() -> SidecarConfig {
         SidecarConfig {
-            shutdown_delay: Some(7),
+            shutdown_delay: 7,
             ..config()
         }
     }

@@ -1,6 +1,6 @@
 //! A pod that gets a sidecar.
 
-use crate::{Warning, options::Options, pod::AdmissionPod};
+use crate::{Owner, Warning, options::Options, pod::AdmissionPod};
 
 /// A pod that is accepted for sidecar injection, with its parsed options.
 #[derive(Debug)]
@@ -20,6 +20,11 @@ impl Candidate {
     /// Returns true if injection needs the Components in the pod's namespace.
     pub fn wants_components(&self) -> bool {
         self.options.components.inject
+    }
+
+    /// Returns the owner reference of the pod's controller, if it has one.
+    pub fn controller(&self) -> Option<&Owner> {
+        self.pod.metadata.controller()
     }
 
     /// Returns the namespace of the pod.

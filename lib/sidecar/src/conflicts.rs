@@ -106,7 +106,8 @@ fn port_conflict(spec: &Spec, listener: Listener) -> Option<Warning> {
     let mut containers = spec.containers.iter().chain(sidecars);
     let container = containers.find(|container| container.declares_tcp_port(listener.port))?;
     let text = format!(
-        "container {}: daprd also listens on port {}, so one of the two fails to start; {}",
+        "container {}: daprd listens on the declared port {}; if the container also listens there, \
+         one of the two fails to start; {}",
         quoted(&container.name),
         listener.port,
         listener.remedy()
@@ -150,6 +151,7 @@ mod tests {
     #[case(&[], port(50001), "`dapr.io/grpc-port`")]
     #[case(&[], port(50002), "`dapr.io/internal-grpc-port`")]
     #[case(&[], port(3500), "no annotation")]
+    #[case(&[], port(3500), "port 3500; if the container also listens there, one of the two fails")]
     #[case(&[], port(3501), "no annotation")]
     #[case(&[("metrics-port", "8080")], port(8080), "`dapr.io/metrics-port`")]
     #[case(&[("enable-metrics", "false")], port(9090), "`dapr.io/enable-metrics`")]

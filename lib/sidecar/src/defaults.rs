@@ -3,9 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use trilby_model::{APP_ID, ENABLED};
+use trilby_model::{APP_ID, ENABLED, pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 
-use crate::pod::Metadata;
+use crate::{
+    options::{CONFIGURATION, START_BEFORE},
+    pod::Metadata,
+};
 
 /// Prefixes of Dapr's and Trilby's annotations.
 const PREFIXES: [&str; 2] = ["dapr.io/", "trilby.dev/"];
@@ -20,6 +23,31 @@ const POD_ONLY: [&str; 7] = [
     "dapr.io/grpc-port",
     "dapr.io/internal-grpc-port",
     "dapr.io/sidecar-svc-annotations",
+];
+/// Annotations whose value is arbitrary text, which a namespace cannot set. The webhook cannot
+/// authenticate its caller, so any client could read a namespace's defaults from a patch.
+const FREE_FORM: [&str; 21] = [
+    API_TLS_SECRET,
+    CONFIGURATION,
+    SIDECAR_IMAGE,
+    START_BEFORE,
+    "dapr.io/api-token-secret",
+    "dapr.io/app-channel-address",
+    "dapr.io/app-health-check-path",
+    "dapr.io/app-token-secret",
+    "dapr.io/disable-init-endpoints",
+    "dapr.io/env",
+    "dapr.io/env-from-secret",
+    "dapr.io/placement-host-address",
+    "dapr.io/pluggable-components",
+    "dapr.io/pluggable-components-sockets-folder",
+    "dapr.io/scheduler-host-address",
+    "dapr.io/sentry-request-jwt-audiences",
+    "dapr.io/sidecar-listen-addresses",
+    "dapr.io/sidecar-seccomp-profile-type",
+    "dapr.io/unix-domain-socket-path",
+    "dapr.io/volume-mounts",
+    "dapr.io/volume-mounts-rw",
 ];
 
 /// Default values for annotations that a pod does not set.
@@ -56,13 +84,34 @@ pub fn is_setting(annotation: &str) -> bool {
 // === impl Defaults ===
 
 impl Defaults {
-    /// Builds defaults from the Dapr and Trilby annotations in `annotations`. Annotations that can
-    /// only be set on a pod are rejected, and their keys are returned too.
-    pub fn new(annotations: impl IntoIterator<Item = (String, String)>) -> (Self, Vec<String>) {
+    /// Builds the cluster's defaults from the Dapr and Trilby annotations in `annotations`.
+    /// Annotations that can only be set on a pod are rejected, and their keys are returned too.
+    pub fn of_cluster(
+        annotations: impl IntoIterator<Item = (String, String)>,
+    ) -> (Self, Vec<String>) {
+        Self::without(&POD_ONLY, annotations)
+    }
+
+    /// Like [`Self::of_cluster`], but also rejects the annotations whose value is arbitrary text.
+    pub fn of_namespace(
+        annotations: impl IntoIterator<Item = (String, String)>,
+    ) -> (Self, Vec<String>) {
+        Self::without(&[&POD_ONLY[..], &FREE_FORM].concat(), annotations)
+    }
+
+    fn without(
+        keys: &[&str],
+        annotations: impl IntoIterator<Item = (String, String)>,
+    ) -> (Self, Vec<String>) {
         let settings = annotations.into_iter().filter(|(key, _)| is_setting(key));
         let (rejected, accepted): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            settings.partition(|(key, _)| POD_ONLY.contains(&key.as_str()));
+            settings.partition(|(key, _)| keys.contains(&key.as_str()));
         (Self(accepted), rejected.into_keys().collect())
+    }
+
+    /// Returns the keys and values of all defaults.
+    pub fn into_annotations(self) -> BTreeMap<String, String> {
+        self.0
     }
 
     /// Returns true if there are no defaults.
@@ -111,6 +160,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::{options::Options, testing::config};
 
     fn pairs(pairs: &[(&str, &str)]) -> impl Iterator<Item = (String, String)> {
         let pairs = pairs
@@ -121,7 +171,7 @@ mod tests {
 
     #[test]
     fn ignores_foreign_annotations_and_rejects_pod_only_ones() {
-        let (defaults, rejected) = Defaults::new(pairs(&[
+        let (defaults, rejected) = Defaults::of_cluster(pairs(&[
             ("dapr.io/log-level", "debug"),
             ("dapr.io/enabled", "true"),
             ("dapr.io/metrics-port", "1"),
@@ -129,9 +179,26 @@ mod tests {
         ]));
         assert_eq!(
             defaults,
-            Defaults::new(pairs(&[("dapr.io/log-level", "debug")])).0
+            Defaults::of_cluster(pairs(&[("dapr.io/log-level", "debug")])).0
         );
         assert_eq!(rejected, ["dapr.io/enabled", "dapr.io/metrics-port"]);
+    }
+
+    /// Checks every annotation that the injector reads, so that a new one cannot be forgotten.
+    #[test]
+    fn options_and_warnings_reveal_no_text_from_a_namespace() {
+        let config = config();
+        for key in Options::keys(&config) {
+            let health = ("dapr.io/enable-app-health-check", "true");
+            let (namespace, _) = Defaults::of_namespace(pairs(&[health, (&key, "a=private:b")]));
+            let sources = SettingSources {
+                pod: &Metadata::default(),
+                namespace: &namespace,
+                cluster: &Defaults::default(),
+            };
+            let read = format!("{:?}", Options::read(sources, &config));
+            assert!(!read.contains("private"), "{key}: {read}");
+        }
     }
 
     #[test]

@@ -18,10 +18,6 @@ const PLACEMENT: &str = "placement";
 const PLACEMENT_ADDRESS: &str = "dapr-placement-server:50005";
 const DOMAIN: &str = "cluster.local";
 const TRUST_DOMAIN: &str = "cluster.local";
-/// First Kubernetes version that enables native sidecars by default.
-const NATIVE_SIDECARS: (u32, u32) = (1, 29);
-/// First Kubernetes version that enables the `sleep` lifecycle hook by default.
-const SLEEP_HOOKS: (u32, u32) = (1, 30);
 /// Maximum shutdown delay, in seconds. A longer delay is treated as a configuration mistake.
 const MAX_DELAY_SECONDS: u32 = 3600;
 const MODES: &str = "a valid trilby.dev/mode (sidecar, shared-deployment or shared-daemonset)";
@@ -87,25 +83,6 @@ impl SidecarConfig {
         let env = |name: &str| needed.contains(&name).then(|| "-".to_owned());
         Some(Self::read(&env, "", false).ok()?.0)
     }
-
-    /// Disables the features that this Kubernetes version (major, minor) does not support. The API
-    /// server would reject pods that use them.
-    #[must_use]
-    pub fn fit_to(self, version: (u32, u32)) -> Self {
-        Self {
-            native: if version < NATIVE_SIDECARS {
-                Native::None
-            } else {
-                self.native
-            },
-            shutdown_delay: if version < SLEEP_HOOKS {
-                None
-            } else {
-                self.shutdown_delay
-            },
-            ..self
-        }
-    }
 }
 
 fn config(
@@ -131,7 +108,7 @@ fn config(
         shared_instances: is_on_or_unset(env, "SHARED_INSTANCES_ENABLED"),
         host_ip: truthy(&text(env, "ENABLE_K8S_DOWNWARD_APIS")),
         native: native(env),
-        shutdown_delay: Some(shutdown_delay(env)?),
+        shutdown_delay: shutdown_delay(env)?,
         defaults: defaults(env)?,
         entrypoint_tolerations: Vec::new(),
         sockets_folder: env("DAPR_COMPONENT_SOCKETS_FOLDER")
@@ -234,7 +211,7 @@ fn defaults(env: Lookup<'_>) -> Result<Defaults, EnvironmentError> {
     {
         return Err(invalid(NAME, mode.clone(), MODES));
     }
-    match Defaults::new(annotations) {
+    match Defaults::of_cluster(annotations) {
         (defaults, rejected) if rejected.is_empty() => Ok(defaults),
         (_, rejected) => Err(invalid(
             NAME,

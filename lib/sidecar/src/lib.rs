@@ -49,7 +49,7 @@ pub mod workload;
 #[cfg(test)]
 mod testing;
 
-pub use admission::{Admission, Denial, InjectionPlan, Skip, plan, preview};
+pub use admission::{Admission, Denial, InjectionPlan, OwnerError, Skip, plan, preview};
 pub use candidate::Candidate;
 pub use components::Component;
 pub use conflicts::NodeDns;
@@ -57,7 +57,7 @@ pub use defaults::{Defaults, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
 pub use injection::Injection;
 pub use listeners::Listener;
-pub use pod::{Metadata, PartialPod, Toleration, nullable};
+pub use pod::{Metadata, Owner, PartialPod, Toleration, nullable};
 pub use restored::Destination;
 pub use sidecar_config::{
     Actors, InjectionInputs, Native, PullPolicy, SecurityDefaults, SidecarConfig,

@@ -54,9 +54,20 @@ pub struct Metadata {
 
 /// An entry in a pod's `ownerReferences`.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Owner {
+#[serde(rename_all = "camelCase")]
+pub struct Owner {
+    /// API group and version of the owner, such as `apps/v1`.
     #[serde(default, deserialize_with = "nullable")]
-    kind: String,
+    pub api_version: String,
+    /// Kind of the owner, such as `ReplicaSet`.
+    #[serde(default, deserialize_with = "nullable")]
+    pub kind: String,
+    /// Name of the owner, which is in the pod's namespace.
+    #[serde(default, deserialize_with = "nullable")]
+    pub name: String,
+    /// UID of the owner.
+    #[serde(default, deserialize_with = "nullable")]
+    pub uid: String,
     /// True if this owner is the pod's controller. A pod has at most one controller.
     #[serde(default, deserialize_with = "nullable")]
     controller: bool,
@@ -258,7 +269,7 @@ impl Metadata {
     }
 
     /// Returns the owner reference of the pod's controller, if it has one.
-    fn controller(&self) -> Option<&Owner> {
+    pub(crate) fn controller(&self) -> Option<&Owner> {
         self.owner_references.iter().find(|owner| owner.controller)
     }
 

@@ -66,8 +66,6 @@ pub(crate) enum Daprd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Exempt {
     Off,
-    /// The cluster's Kubernetes version does not support `sleep` hooks.
-    Unsupported,
     Native,
     Block,
     Hook,
@@ -124,7 +122,7 @@ pub(crate) fn missing_proxy_hook(
         containers.any(|container| container.pre_stop_seconds() == Some(*delay))
     };
     let is_proxy = |container: &Container| Mesh::of_proxy(&container.name).is_some();
-    let delay = options.shutdown.delay.filter(is_applied);
+    let delay = Some(options.shutdown.delay).filter(is_applied);
     delay
         .into_iter()
         .flat_map(move |delay| hooks(pod, delay, is_proxy))
@@ -168,10 +166,6 @@ impl Exempt {
     const fn reason(self) -> Option<(&'static str, &'static str)> {
         match self {
             Self::Off => None,
-            Self::Unsupported => Some((
-                "requires Kubernetes 1.30 or later and was ignored",
-                "remove the annotation",
-            )),
             Self::Native => Some((
                 "has no effect with a native sidecar, which stops after the app",
                 "remove the annotation",
@@ -227,7 +221,7 @@ pub(crate) fn delay(
 
 fn compute_delay(pod: &AdmissionPod, options: &Options, daprd: Daprd) -> Result<Delay, Exempt> {
     let spec = &pod.spec;
-    let seconds = options.shutdown.delay.ok_or(Exempt::Unsupported)?;
+    let seconds = options.shutdown.delay;
     let grace = spec.termination_grace_period_seconds;
     let grace = grace
         .map_or(Ok(DEFAULT_GRACE_SECONDS), u32::try_from)
@@ -265,7 +259,7 @@ mod tests {
 
     fn inject(pod: &Value) -> Injected {
         let config = SidecarConfig {
-            shutdown_delay: Some(7),
+            shutdown_delay: 7,
             ..config()
         };
         injected(pod, &config, &inputs(), &[])
@@ -335,19 +329,6 @@ mod tests {
         assert_eq!(injected.container("main")["lifecycle"], app);
         assert_eq!(injected.container("daprd")["lifecycle"], daprd);
         assert_eq!(injected.warnings, []);
-    }
-
-    #[test]
-    fn an_old_cluster_gets_no_hook() {
-        let old = SidecarConfig {
-            shutdown_delay: None,
-            ..config()
-        };
-        let mut pod = pod(&[]);
-        pod["metadata"]["annotations"][super::SHUTDOWN_DELAY] = json!("9");
-        let injected = injected(&pod, &old, &inputs(), &[]);
-        assert!(!injected.patch.to_string().contains("preStop"));
-        assert!(injected.warnings[0].as_str().contains("1.30"));
     }
 
     #[rstest]

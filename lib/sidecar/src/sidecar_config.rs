@@ -50,9 +50,8 @@ pub struct SidecarConfig {
     /// default.
     pub native: Native,
     /// Default time that a pod's containers keep running after the pod is deleted, in seconds. A
-    /// value of 0 disables the delay. `None` if the cluster does not support the `sleep` action in
-    /// `preStop` hooks (Kubernetes before 1.30).
-    pub shutdown_delay: Option<u32>,
+    /// value of 0 disables the delay.
+    pub shutdown_delay: u32,
     /// Tolerations that make the daprd container bypass its image's entrypoint. A pod is affected
     /// if it has any of these tolerations.
     pub entrypoint_tolerations: Vec<Toleration>,

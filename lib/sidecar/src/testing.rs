@@ -23,7 +23,7 @@ pub(crate) fn config() -> SidecarConfig {
         shared_instances: true,
         host_ip: false,
         native: Native::WhereNeeded,
-        shutdown_delay: Some(0),
+        shutdown_delay: 0,
         entrypoint_tolerations: Vec::new(),
         sockets_folder: "/sockets".into(),
         defaults: Defaults::default(),

@@ -27,7 +27,10 @@ pub(super) fn mode(
     let Some((mode, origin)) = first_set else {
         return Ok((Mode::Sidecar, SettingOrigin::BuiltIn));
     };
-    let unknown = |error| Denial::Mode { error, origin };
+    let unknown = |error| match origin {
+        SettingOrigin::Namespace => Denial::NamespaceMode,
+        _ => Denial::Mode(error),
+    };
     Ok((mode.parse().map_err(unknown)?, origin))
 }
 

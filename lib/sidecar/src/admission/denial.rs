@@ -22,13 +22,15 @@ pub enum Denial {
     AppId(#[from] AppIdError),
     /// The pod's deployment mode is not recognized. The injector does not fall back to a sidecar,
     /// because the app could then run with both sidecars and a shared instance.
-    #[error("{error}{}", origin_suffix(*.origin))]
-    Mode {
-        /// The parse error, which contains the invalid value.
-        error: ModeError,
-        /// The place where the mode is set.
-        origin: SettingOrigin,
-    },
+    #[error(transparent)]
+    Mode(ModeError),
+    /// The mode of the pod's namespace is not recognized. The message omits the value, because the
+    /// webhook's caller is not authenticated.
+    #[error(
+        "trilby.dev/mode on the namespace is not a valid mode; use \"sidecar\", \
+         \"shared-deployment\" or \"shared-daemonset\""
+    )]
+    NamespaceMode,
     /// The pod requests a shared instance, but shared instances are disabled in the cluster.
     #[error(
         "trilby.dev/mode: shared instances are disabled in this cluster{}; use \"sidecar\", or \
@@ -36,12 +38,38 @@ pub enum Denial {
         origin_suffix(*.0)
     )]
     SharedInstancesOff(SettingOrigin),
+    /// The pod requests pluggable components, but does not prove that it belongs to the namespace.
+    #[error("dapr.io/inject-pluggable-components: {0}")]
+    Owner(#[from] OwnerError),
     /// Listing the Components in the pod's namespace failed.
     #[error("failed to list the components to inject: {0}")]
     Components(String),
     /// The patch is too large or cannot be serialized.
     #[error("failed to patch the pod for Dapr: {0}")]
     Patch(serde_json::Error),
+}
+
+/// The reason why a pod cannot get the containers of its namespace's pluggable components. Dapr's
+/// integration suite expects parts of these messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OwnerError {
+    /// The request names no valid namespace.
+    #[error("a namespace is required to inject pluggable components")]
+    Namespace,
+    /// The pod has no controller, or one that the injector cannot read.
+    #[error(
+        "pluggable components can only be injected into pods owned by a controller of the kind \
+         ReplicaSet, StatefulSet, DaemonSet, Job or ReplicationController; create the pod through \
+         one of them, or declare the containers in the pod and list them in \
+         dapr.io/pluggable-components"
+    )]
+    Missing,
+    /// The controller does not exist, has another UID, or could not be read. The message is the same
+    /// in each case, so that it does not reveal the names of workloads.
+    #[error(
+        "the pod's controller owner could not be verified; see the log of the sidecar injector"
+    )]
+    Unverified,
 }
 
 /// Returns a message suffix that says where a mode was set. The suffix is empty if the mode is set

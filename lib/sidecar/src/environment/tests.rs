@@ -59,19 +59,10 @@ fn reads_native_sidecar_setting(#[case] variables: &[(&str, &str)], #[case] expe
     assert_eq!(read(variables).unwrap().native, expected);
 }
 
-#[rstest]
-#[case((1, 28), Native::None, None)]
-#[case((1, 29), Native::WhereNeeded, None)]
-#[case((1, 30), Native::WhereNeeded, Some(7))]
-fn disables_features_that_the_kubernetes_version_lacks(
-    #[case] version: (u32, u32),
-    #[case] native: Native,
-    #[case] delay: Option<u32>,
-) {
+#[test]
+fn reads_shutdown_delay() {
     let config = read(&[("SHUTDOWN_DELAY_SECONDS", "7")]).unwrap();
-    let config = config.fit_to(version);
-    assert_eq!(config.native, native);
-    assert_eq!(config.shutdown_delay, delay);
+    assert_eq!(config.shutdown_delay, 7);
 }
 
 #[rstest]

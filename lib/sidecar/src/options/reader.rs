@@ -18,6 +18,9 @@ pub(super) struct Reader<'a> {
 /// Range of valid port numbers. 0 means "none" or "any".
 const PORTS: RangeInclusive<i32> = 0..=65535;
 
+/// The release that the chart injects by default.
+const ASSUMED_DAPRD: Release = Release::new([1, 18, 12]);
+
 // === impl Reader ===
 
 impl<'a> Reader<'a> {
@@ -51,13 +54,17 @@ impl<'a> Reader<'a> {
     }
 
     fn warning(&self, key: &str, value: &str, problem: &str, remedy: &str) -> Warning {
-        let place = match self.sources.find(key) {
-            Some((_, SettingOrigin::Namespace)) => " on the namespace",
-            Some((_, SettingOrigin::Cluster)) => " in the injector's defaults",
-            _ => "",
-        };
-        let key = format!("{key}{place}");
-        Warning::annotation(&key, value, problem, remedy)
+        match self.sources.find(key).map(|(_, origin)| origin) {
+            // The warning omits the value, because the webhook's caller is not authenticated.
+            Some(SettingOrigin::Namespace) => Warning::new(format!(
+                "{key} on the namespace: the value {problem}; {remedy}"
+            )),
+            Some(SettingOrigin::Cluster) => {
+                let key = format!("{key} in the injector's defaults");
+                Warning::annotation(&key, value, problem, remedy)
+            }
+            _ => Warning::annotation(key, value, problem, remedy),
+        }
     }
 
     pub(super) fn raw(&mut self, key: &str) -> Option<&'a str> {
@@ -155,8 +162,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a duration for a daprd flag that older releases lack. `since` is the first release
-    /// that has the flag. If the release `daprd` is older or unknown, the value is dropped with a
-    /// warning.
+    /// that has the flag. If the release `daprd` is older, the value is dropped with a warning. An
+    /// image without a version, such as one that is pinned by digest, counts as [`ASSUMED_DAPRD`].
     pub(super) fn duration_since(
         &mut self,
         key: &str,
@@ -164,12 +171,12 @@ impl<'a> Reader<'a> {
         daprd: Option<Release>,
     ) -> Option<String> {
         let value = self.optional_duration(key)?;
-        if daprd >= Some(since) {
+        if daprd.unwrap_or(ASSUMED_DAPRD) >= since {
             return Some(value);
         }
         let problem = format!(
-            "was ignored: it requires daprd {since} or later, but the sidecar's image tag is \
-             older or is not a version"
+            "was ignored: it requires daprd {since} or later, but the sidecar's image tag does not \
+             name such a version"
         );
         self.warn(
             key,

@@ -64,9 +64,8 @@ pub(crate) struct Shutdown {
     /// daprd's graceful shutdown timeout, in seconds. A negative value selects daprd's default.
     pub(crate) grace: i64,
     pub(crate) block: Option<String>,
-    /// Shutdown delay, in seconds. 0 disables it. `None` if the cluster does not support `sleep`
-    /// hooks.
-    pub(crate) delay: Option<u32>,
+    /// Shutdown delay, in seconds. 0 disables it.
+    pub(crate) delay: u32,
     pub(crate) no_init_endpoints: Option<String>,
 }
 
@@ -149,33 +148,26 @@ impl Limits {
 // === impl Shutdown ===
 
 impl Shutdown {
-    pub(super) fn read(reader: &mut Reader<'_>, default: Option<u32>) -> Self {
+    pub(super) fn read(reader: &mut Reader<'_>, default_delay: u32) -> Self {
         Self {
             grace: reader.integer("dapr.io/graceful-shutdown-seconds", -1),
             block: reader.optional_duration("dapr.io/block-shutdown-duration"),
-            delay: delay(reader, default),
+            delay: reader.integer(SHUTDOWN_DELAY, default_delay),
             no_init_endpoints: reader.optional_text("dapr.io/disable-init-endpoints"),
         }
     }
 }
 
 /// Returns the default shutdown delay, in seconds. The default applies if the pod has no delay
-/// annotation. Returns `None` if the cluster does not support `sleep` hooks.
+/// annotation.
 ///
 /// Some pods must terminate before their replacement is created, so their workload has one pod
 /// fewer during the delay. For these pods, the delay is capped at [`SHORT_DELAY`].
-pub(super) fn default_delay(config: &SidecarConfig, pod: &Metadata) -> Option<u32> {
+pub(super) fn default_delay(config: &SidecarConfig, pod: &Metadata) -> u32 {
     let max_delay = if pod.terminates_before_replacement() {
         SHORT_DELAY
     } else {
         u32::MAX
     };
-    config.shutdown_delay.map(|seconds| seconds.min(max_delay))
-}
-
-/// Returns the shutdown delay from the annotation, or the cluster's `default` if there is no
-/// annotation. Returns `None` if the cluster does not support a delay.
-fn delay(reader: &mut Reader<'_>, default: Option<u32>) -> Option<u32> {
-    let annotated = reader.optional_integer(SHUTDOWN_DELAY);
-    Some(annotated.unwrap_or(default?))
+    config.shutdown_delay.min(max_delay)
 }

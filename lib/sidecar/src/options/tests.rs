@@ -26,8 +26,8 @@ fn read_all(
     };
     let sources = SettingSources {
         pod: &pod,
-        namespace: &Defaults::new(map(namespace)).0,
-        cluster: &Defaults::new(map(defaults)).0,
+        namespace: &Defaults::of_namespace(map(namespace)).0,
+        cluster: &Defaults::of_cluster(map(defaults)).0,
     };
     let (options, warnings) = Options::read(sources, &config());
     (options, warnings.iter().map(ToString::to_string).collect())
@@ -71,7 +71,7 @@ fn ignores_a_default_that_would_keep_daprd_from_starting() {
 }
 
 #[rstest]
-#[case::namespace(&[("app-max-concurrency", "x")], &[], "dapr.io/app-max-concurrency on the namespace: \"x\"")]
+#[case::namespace(&[("app-max-concurrency", "x")], &[], "dapr.io/app-max-concurrency on the namespace: the value is not")]
 #[case::cluster(&[], &[("app-max-concurrency", "x")], "dapr.io/app-max-concurrency in the injector's defaults: \"x\"")]
 fn warning_names_the_origin_of_an_invalid_value(
     #[case] namespace: &[(&str, &str)],

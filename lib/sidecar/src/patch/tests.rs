@@ -409,7 +409,7 @@ fn a_default_configuration_is_written_to_the_pod(
     #[case] default: &str,
     #[case] expected: Value,
 ) {
-    let (defaults, _) = Defaults::new([("dapr.io/config".to_owned(), default.to_owned())]);
+    let (defaults, _) = Defaults::of_cluster([("dapr.io/config".to_owned(), default.to_owned())]);
     let config = SidecarConfig {
         defaults,
         ..config()

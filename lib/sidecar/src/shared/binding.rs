@@ -161,7 +161,7 @@ impl Binding {
 /// enough, because the proxy and all other callers watch endpoints.
 fn with_short_delay(config: &SidecarConfig) -> SidecarConfig {
     SidecarConfig {
-        shutdown_delay: config.shutdown_delay.map(|_| SHORT_DELAY),
+        shutdown_delay: SHORT_DELAY,
         ..config.clone()
     }
 }

@@ -75,6 +75,7 @@ fn builds_the_documented_container() {
 #[case(&[("actors-disseminate-timeout", "3s")], "--actors-disseminate-timeout 3s")]
 #[case(&[("sidecar-image", "daprd:1.19.0"), ("app-binding-options-timeout", "3s")], "--app-binding-options-timeout 3s")]
 #[case(&[("sidecar-image", "daprd:1.19.0"), ("actors-placement-startup-timeout", "9s")], "--actors-placement-startup-timeout 9s")]
+#[case::pinned_by_digest(&[("sidecar-image", "daprd@sha256:12"), ("app-binding-options-timeout", "3s")], "--app-binding-options-timeout 3s")]
 #[case(&[("scheduler-host-address", "own:2")], "--scheduler-host-address own:2")]
 #[case(&[("disable-init-endpoints", "scheduler")], "--disable-init-endpoints scheduler")]
 #[case(&[("sentry-request-jwt-audiences", "a,b")], "--sentry-request-jwt-audiences a,b")]

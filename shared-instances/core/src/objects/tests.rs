@@ -418,7 +418,7 @@ proptest! {
     /// nothing to do.
     #[test]
     fn applying_objects_is_idempotent(
-        daemon_set: bool, scaled: bool, selector: bool, secrets: bool, minor in 28..40_u32
+        daemon_set: bool, scaled: bool, selector: bool, secrets: bool, minor in 30..40_u32
     ) {
         let mut spec = json!({"strategy": if daemon_set { "DaemonSet" } else { "Deployment" }});
         if scaled && !daemon_set {

@@ -193,7 +193,7 @@ fn namespace(metadata: &Value) -> Option<Item> {
     let annotations = metadata.annotations.unwrap_or_default();
     Some(Item::Namespace {
         mode: annotations.get(MODE).cloned(),
-        defaults: Defaults::new(annotations).0,
+        defaults: Defaults::of_namespace(annotations).0,
     })
 }
 

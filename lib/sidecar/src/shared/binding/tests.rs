@@ -53,7 +53,7 @@ fn denied(object: &Value, namespace: &Defaults) -> String {
 }
 
 fn mode(mode: &str) -> Defaults {
-    Defaults::new([("trilby.dev/mode".to_owned(), mode.to_owned())]).0
+    Defaults::of_namespace([("trilby.dev/mode".to_owned(), mode.to_owned())]).0
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn adds_shutdown_delay_to_bound_pod(
     #[values(0, 25)] delay_of_sidecars: u32,
 ) {
     let config = SidecarConfig {
-        shutdown_delay: Some(delay_of_sidecars),
+        shutdown_delay: delay_of_sidecars,
         ..config()
     };
     let pod = shared(annotations);
@@ -208,12 +208,10 @@ fn rejects_pod_with_unknown_mode(#[case] value: &str, #[case] expected: &str) {
 }
 
 #[test]
-fn rejection_names_the_origin_of_the_mode() {
-    let text = denied(&pod(&[]), &mode("shared"));
-    assert!(
-        text.ends_with("\"shared-daemonset\" (the mode is set on the namespace)"),
-        "{text}"
-    );
+fn rejection_names_the_namespace_and_omits_its_value() {
+    let text = denied(&pod(&[]), &mode("private"));
+    assert!(text.starts_with("trilby.dev/mode on the namespace is not"));
+    assert!(!text.contains("private"), "{text}");
 }
 
 #[rstest]
@@ -325,7 +323,7 @@ fn warns_about_incomplete_or_conflicting_opt_in(
 #[test]
 fn mesh_proxy_from_a_later_webhook_runs_as_long_as_the_app() {
     let config = SidecarConfig {
-        shutdown_delay: Some(25),
+        shutdown_delay: 25,
         ..config()
     };
     let (mut pod, _) = bound_in(&config, &shared(&[]));

@@ -25,12 +25,12 @@ const DRAIN: u64 = 15;
 const MARGIN: u64 = 5;
 
 /// Returns how long an instance's daprd keeps running after its pod is deleted, in seconds. Returns
-/// `None` if `dapr.io/block-shutdown-duration` is set, or if Kubernetes is older than 1.30.
+/// `None` if `dapr.io/block-shutdown-duration` is set.
 pub(super) fn delay(shutdown: &Shutdown) -> Option<u32> {
     if shutdown.block.is_some() {
         return None;
     }
-    let delay = shutdown.delay?;
+    let delay = shutdown.delay;
     Some(if delay == 0 { DELAY } else { delay })
 }
 

@@ -280,8 +280,13 @@ fn sets_pod_labels_and_annotations() {
     desired.pod_annotations = [("example.com/team", "x"), ("dapr.io/app-id", "other")]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into();
-    let (defaults, _) = Defaults::new([("dapr.io/config".to_owned(), "tracing".to_owned())]);
-    let built = desired.template(&config(), &inputs(), &defaults).unwrap();
+    let (defaults, _) = Defaults::of_cluster([("dapr.io/config".to_owned(), "tracing".to_owned())]);
+    let config = SidecarConfig {
+        defaults,
+        ..config()
+    };
+    let built = desired.template(&config, &inputs(), &Defaults::default());
+    let built = built.unwrap();
     let pods = serde_json::to_value(built.template).unwrap();
     let labels = json!({"trilby.dev/instance": "app1", "dapr.io/app-id": "app1",
         "dapr.io/metrics-enabled": "true"});
@@ -336,14 +341,13 @@ fn applies_scheduling_and_resource_settings() {
 }
 
 #[rstest]
-#[case::built_in(&[], Some(0), Some(25), 51)]
-#[case::old_cluster(&[], None, None, 26)]
-#[case::cluster_default(&[], Some(10), Some(10), 36)]
-#[case::annotated(&[("block-shutdown-duration", "1m500ms"), ("graceful-shutdown-seconds", "20")], Some(10), None, 101)]
-#[case::invalid_duration(&[("block-shutdown-duration", "soon")], Some(10), None, 26)]
+#[case::built_in(&[], 0, Some(25), 51)]
+#[case::cluster_default(&[], 10, Some(10), 36)]
+#[case::annotated(&[("block-shutdown-duration", "1m500ms"), ("graceful-shutdown-seconds", "20")], 10, None, 101)]
+#[case::invalid_duration(&[("block-shutdown-duration", "soon")], 10, None, 26)]
 fn grace_period_covers_all_shutdown_steps(
     #[case] annotations: &[(&str, &str)],
-    #[case] delay: Option<u32>,
+    #[case] delay: u32,
     #[case] sleep: Option<u64>,
     #[case] seconds: i64,
 ) {
