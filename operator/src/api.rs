@@ -66,7 +66,7 @@ impl Api {
         Self {
             stores: caches.stores,
             secrets: caches.secrets,
-            pods: AppPods::new(client.clone(), caches.pods),
+            pods: AppPods::new(caches.pods),
             operators: OperatorReplicas::new(client.clone(), namespace),
             canaries: None,
             restarts: Arc::default(),

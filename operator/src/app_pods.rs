@@ -1,33 +1,29 @@
 //! Answers questions about the pods of an app: how many exist, and which Configurations they use.
 //!
-//! The pod watch answers almost all of them. A watch can lag behind a new pod, so a namespace's pods
-//! are listed before a sidecar is denied its Configuration.
+//! The pod watch answers almost all of them. A watch can lag behind a new pod, so the app's pods are
+//! listed before a sidecar is denied its Configuration.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt, TryStreamExt};
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
-use kube::{Client, Resource};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use trilby_identity_core::Workload;
-use trilby_k8s::{Metadata, is_missing, list, scoped_api};
-use trilby_model::{APP_ID, NamespacedName};
-use trilby_operator_core::pods::{PodIndex, PodSummary};
+use trilby_model::NamespacedName;
+use trilby_operator_core::pods::PodIndex;
 use trilby_runtime::BoxError;
 
 use crate::pods::Pods;
 
-/// How long a pod list supplements the watch. The time exceeds the longest backoff of a watch.
-const CACHE_TIME: Duration = Duration::from_mins(1);
+/// How long a list of an app's pods answers further requests. This limits the load that denied
+/// requests put on the API server. A new pod takes longer than this to start its sidecar.
+const LIST_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Timeout for listing pods. Listing all pods of a large namespace takes several seconds.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for listing pods. Listing all pods of a large cluster takes several seconds.
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Error for a failed pod list.
 #[derive(Debug, thiserror::Error)]
@@ -38,43 +34,31 @@ pub(crate) struct PodsError(String, #[source] BoxError);
 /// pods can change while the stream is open.
 #[derive(Clone)]
 pub(crate) struct AppPods {
-    client: Client,
     watch: Pods,
-    reads: Arc<Mutex<HashMap<Scope, Read>>>,
+    lists: Arc<Mutex<HashMap<NamespacedName, List>>>,
 }
 
-/// The pods to list: a namespace, and optionally the value of the app ID label.
-type Scope = (String, Option<String>);
-
-/// A stream of pod metadata.
-type PodList = BoxStream<'static, Result<Metadata<Pod>, kube::Error>>;
-
-/// A pod list request whose result is shared by all waiting callers. The request continues even if
-/// the first caller is canceled.
+/// A request for the pods of one app, whose result is shared by all waiting callers.
 #[derive(Clone)]
-struct Read {
+struct List {
     begun: Instant,
-    /// The result of the previous request, which applies until this request has succeeded.
-    previous: Option<Arc<PodIndex>>,
     pods: Shared<BoxFuture<'static, Result<Arc<PodIndex>, Arc<PodsError>>>>,
 }
 
 // === impl AppPods ===
 
 impl AppPods {
-    pub(crate) fn new(client: Client, watch: Pods) -> Self {
+    pub(crate) fn new(watch: Pods) -> Self {
         Self {
-            client,
             watch,
-            reads: Arc::default(),
+            lists: Arc::default(),
         }
     }
 
     /// Returns true if a pod of the app references the Configuration.
     ///
-    /// Before returning false, this method always waits for a pod list request that started after
-    /// this call. Concurrent callers share the list requests, and only one request is in flight at
-    /// a time.
+    /// Before returning false, this method waits for a list of the app's pods that started at most
+    /// [`LIST_INTERVAL`] before this call. Each app has at most one list in flight.
     ///
     /// # Errors
     ///
@@ -84,18 +68,13 @@ impl AppPods {
         app: &Workload,
         name: &str,
     ) -> Result<bool, Arc<PodsError>> {
-        let requested_at = Instant::now();
         let app = key(app);
-        if self.is_known_reference(&app, name) {
+        if self.watch.refer_to(&app, name) || self.recent_list(&app).await?.refers_to(&app, name) {
             return Ok(true);
         }
-        for scope in scopes(&app) {
-            let pods = self.read_since(requested_at, &scope).await?;
-            if pods.count(&app) > 0 {
-                return Ok(pods.refers_to(&app, name));
-            }
-        }
-        Ok(false)
+        // A pod with a hand-written sidecar lacks the label by which the list selects.
+        within_timeout(&app, self.watch.all_listed().map(Ok)).await?;
+        Ok(self.watch.refer_to(&app, name))
     }
 
     /// Returns true if a known pod of the app references the Configuration. A sidecar that has
@@ -109,9 +88,12 @@ impl AppPods {
         app: &Workload,
         name: &str,
     ) -> Result<bool, Arc<PodsError>> {
-        match self.watch.count(&key(app)) {
+        let key = key(app);
+        // Otherwise, each app that reconnects to a new operator would cause a list.
+        within_timeout(&key, self.watch.labeled_listed().map(Ok)).await?;
+        match self.watch.count(&key) {
             0 => self.confirm_reference(app, name).await,
-            _ => Ok(self.is_known_reference(&key(app), name)),
+            _ => Ok(self.watch.refer_to(&key, name)),
         }
     }
 
@@ -121,77 +103,42 @@ impl AppPods {
         (count > 0).then_some(count)
     }
 
-    /// Returns true if the watch or a recent list has a pod of the app with this Configuration.
-    fn is_known_reference(&self, app: &NamespacedName, name: &str) -> bool {
-        if self.watch.refer_to(app, name) {
-            return true;
-        }
-        let mut reads = self.reads.lock();
-        reads.retain(|_, read| read.pods.peek().is_none() || read.begun.elapsed() < CACHE_TIME);
-        let scopes = scopes(app).into_iter();
-        let mut lists = scopes.filter_map(|scope| reads.get(&scope)?.latest());
-        lists.any(|pods| pods.refers_to(app, name))
-    }
-
-    /// Returns the result of a pod list that started at or after `requested_at`.
-    async fn read_since(
-        &self,
-        requested_at: Instant,
-        scope: &Scope,
-    ) -> Result<Arc<PodIndex>, Arc<PodsError>> {
+    async fn recent_list(&self, app: &NamespacedName) -> Result<Arc<PodIndex>, Arc<PodsError>> {
+        let requested_at = Instant::now();
         loop {
-            let read = self.current(requested_at, scope);
-            let pods = read.pods.await?;
-            if read.begun >= requested_at {
+            let list = self.current_list(app);
+            let pods = list.pods.await?;
+            if list.begun + LIST_INTERVAL >= requested_at {
                 return Ok(pods);
             }
         }
     }
 
-    /// Returns the pod list request that is in flight or recent enough. If there is none, starts a
-    /// new request.
-    fn current(&self, requested_at: Instant, scope: &Scope) -> Read {
-        let mut reads = self.reads.lock();
-        if let Some(read) = reads.get(scope)
-            && (read.begun >= requested_at || read.pods.peek().is_none())
-        {
-            return read.clone();
-        }
-        let reading = read(self.pods(scope), scope.0.clone());
-        let read = Read {
-            begun: Instant::now(),
-            previous: reads.get(scope).and_then(Read::latest).cloned(),
-            pods: reading
-                .map(|result| result.map_err(Arc::new))
-                .boxed()
-                .shared(),
-        };
-        reads.insert(scope.clone(), read.clone());
-        read
-    }
-
-    fn pods(&self, (namespace, app_id): &Scope) -> PodList {
-        let params = ListParams::default();
-        let (within, params) = if let Some(id) = app_id {
-            (
-                Some(namespace.as_str()),
-                params.labels(&format!("{APP_ID}={id}")),
-            )
-        } else {
-            let selector = format!("metadata.namespace={namespace}");
-            (self.watch.namespace(), params.fields(&selector))
-        };
-        let api = scoped_api(self.client.clone(), within);
-        list(api, params).boxed()
+    /// Returns the app's list if it is recent or in flight, and starts a new one otherwise.
+    fn current_list(&self, app: &NamespacedName) -> List {
+        let mut lists = self.lists.lock();
+        lists.retain(|_, list| list.is_current());
+        let list = lists.entry(app.clone());
+        list.or_insert_with(|| List::start(self.watch.clone(), app.clone()))
+            .clone()
     }
 }
 
-// === impl Read ===
+// === impl List ===
 
-impl Read {
-    fn latest(&self) -> Option<&Arc<PodIndex>> {
-        let finished = self.pods.peek().and_then(|result| result.as_ref().ok());
-        finished.or(self.previous.as_ref())
+impl List {
+    fn start(watch: Pods, app: NamespacedName) -> Self {
+        let pods = async move { within_timeout(&app, watch.list(&app)).await.map(Arc::new) };
+        Self {
+            begun: Instant::now(),
+            pods: pods.boxed().shared(),
+        }
+    }
+
+    /// Returns true if the list is recent, or a caller still waits for it.
+    fn is_current(&self) -> bool {
+        let is_awaited = self.pods.peek().is_none() && self.pods.strong_count() > Some(1);
+        is_awaited || self.begun.elapsed() < LIST_INTERVAL
     }
 }
 
@@ -199,27 +146,12 @@ fn key(app: &Workload) -> NamespacedName {
     NamespacedName::new(&app.namespace, &app.app_id)
 }
 
-/// Returns the lists in which to look for the pods of an app, in order. The list of the namespace
-/// comes first, because all denied callers of a namespace can share it.
-fn scopes(app: &NamespacedName) -> [Scope; 2] {
-    [None, Some(app.name.to_string())].map(|app_id| (app.namespace.to_string(), app_id))
-}
-
-async fn read(pods: PodList, namespace: String) -> Result<Arc<PodIndex>, PodsError> {
-    match timeout(READ_TIMEOUT, index(pods)).await {
-        Ok(Ok(index)) => Ok(Arc::new(index)),
-        Ok(Err(error)) if is_missing(&error) => Ok(Arc::default()),
-        Ok(Err(error)) => Err(PodsError(namespace, error.into())),
-        Err(error) => Err(PodsError(namespace, error.into())),
-    }
-}
-
-async fn index(mut pods: PodList) -> Result<PodIndex, kube::Error> {
-    let mut index = PodIndex::default();
-    while let Some(pod) = pods.try_next().await? {
-        if let Some(pod) = PodSummary::read(pod.meta()) {
-            index.apply(pod);
-        }
-    }
-    Ok(index)
+async fn within_timeout<T>(
+    app: &NamespacedName,
+    listing: impl Future<Output = Result<T, kube::Error>>,
+) -> Result<T, Arc<PodsError>> {
+    let failed = |error: BoxError| Arc::new(PodsError(app.namespace.to_string(), error));
+    let listed = timeout(LIST_TIMEOUT, listing).await;
+    let listed = listed.map_err(|error| failed(error.into()))?;
+    listed.map_err(|error| failed(error.into()))
 }

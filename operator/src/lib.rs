@@ -24,6 +24,7 @@ mod object;
 mod operator_replicas;
 mod pods;
 mod resource_log;
+mod scheduler_replicas;
 mod secrets;
 mod services;
 mod sidecars;

@@ -16,6 +16,7 @@ use trilby_runtime::Process;
 use crate::api::Api;
 use crate::caches::Caches;
 use crate::metrics::Metrics;
+use crate::scheduler_replicas::SchedulerReplicas;
 use crate::store::Stores;
 use crate::system::{self, System};
 use crate::watch::follow;
@@ -197,9 +198,12 @@ impl Operator {
         let address = &self.flags.webhook_server_listen_address;
         let addresses = addresses(address, self.flags.webhook_server_port)?;
         let validate = !self.flags.disable_resource_validation;
-        let components = validate.then(|| Arc::clone(stores.of(Kind::Component)));
+        let cluster = validate.then(|| webhook::Cluster {
+            components: Arc::clone(stores.of(Kind::Component)),
+            schedulers: SchedulerReplicas::new(self.client.clone(), &self.namespace),
+        });
         let stopping = self.process.stopping();
-        let serving = webhook::serve(addresses, identity.clone(), components, stopping);
+        let serving = webhook::serve(addresses, identity.clone(), cluster, stopping);
         self.process.spawn("webhook", serving);
         let client = &self.client;
         if validate {

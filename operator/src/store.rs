@@ -1,6 +1,8 @@
 //! In-memory stores of Dapr resources, one per kind. Callers can subscribe to the changes in a
 //! store.
 
+mod secret_changes;
+
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -112,17 +114,6 @@ impl Stores {
     pub(crate) fn users_of(&self, secret: &NamespacedName) -> impl Iterator<Item = Arc<Resource>> {
         let resources = self.list(&secret.namespace);
         resources.filter(|resource| resource.references_secret(&secret.name))
-    }
-
-    /// Queues the resources that reference a Secret for all subscriptions of their namespace. Skips
-    /// the kinds whose changes restart sidecars.
-    pub(crate) fn resend_users_of(&self, secret: &NamespacedName) {
-        for resource in self.users_of(secret) {
-            if !resource.kind().restarts_sidecars() {
-                self.of(resource.kind())
-                    .resend_to_all(resource.namespace(), resource.name());
-            }
-        }
     }
 
     /// Returns the store of a kind.
@@ -382,6 +373,11 @@ impl Subscription {
                 None => self.queue.filled.notified().await,
             }
         }
+    }
+
+    /// Queues a resource that the sidecar may already have, unless a change of it is pending.
+    pub(crate) fn replay(&self, resource: &Arc<Resource>) {
+        self.queue.resend(resource);
     }
 
     /// Puts the last returned change back into the queue. The change is merged with later changes

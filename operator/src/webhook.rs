@@ -19,6 +19,7 @@ use trilby_identity::{Identity, Listener, tls::Clients};
 use trilby_k8s::Sanitizer;
 use trilby_operator_core::validation;
 
+use crate::scheduler_replicas::SchedulerReplicas;
 use crate::store::Store;
 
 pub(crate) use ca_bundles::{update_conversion, update_validation};
@@ -33,13 +34,19 @@ const MAX_VALIDATION_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum memory for the parsed JSON of a webhook request, in bytes.
 const MAX_TREE_BYTES: usize = 8 * MAX_CONVERSION_BYTES;
 
+/// The cluster state that resources are validated against.
+#[derive(Clone)]
+pub(crate) struct Cluster {
+    pub(crate) components: Arc<Store>,
+    pub(crate) schedulers: SchedulerReplicas,
+}
+
 /// Waits for the operator's certificate, then serves the webhooks until `stopping` is canceled.
-/// `components` is the store that resources are validated against. If `components` is `None`,
-/// validation is disabled.
+/// If `cluster` is `None`, validation is disabled.
 pub(crate) async fn serve(
     addresses: Vec<SocketAddr>,
     identity: Identity,
-    components: Option<Arc<Store>>,
+    cluster: Option<Cluster>,
     stopping: CancellationToken,
 ) -> Result<()> {
     let listening = Listener::bind_tls(&addresses, &identity, Clients::Any, &[]);
@@ -48,22 +55,25 @@ pub(crate) async fn serve(
     };
     let listener =
         listener.with_context(|| format!("failed to listen for webhooks on {addresses:?}"))?;
-    let router = router(components);
+    let router = router(cluster);
     let stopped = stopping.cancelled();
     trilby_net::http::serve(listener, router, MAX_CONVERSION_BYTES, stopped).await;
     Ok(())
 }
 
-fn router(components: Option<Arc<Store>>) -> Router {
+fn router(cluster: Option<Cluster>) -> Router {
     let convert = any(async |body: Bytes| handle_review(&body, conversion::handle_review));
     let limit = DefaultBodyLimit::max(MAX_CONVERSION_BYTES);
     let router = Router::new().route("/convert", convert.layer(limit));
-    let Some(components) = components else {
+    let Some(cluster) = cluster else {
         return router;
     };
     let validate = any(async move |body: Bytes| {
-        let components = |namespace: &str| components.list(namespace);
-        handle_review(&body, |review| validation::respond(review, components))
+        let schedulers = cluster.schedulers.count().await;
+        let components = |namespace: &str| cluster.components.list(namespace);
+        handle_review(&body, |review| {
+            validation::respond(review, schedulers, components)
+        })
     });
     let limit = DefaultBodyLimit::max(MAX_VALIDATION_BYTES);
     router.route("/validate", validate.layer(limit))
@@ -98,17 +108,54 @@ mod tests {
     use rstest::rstest;
     use serde_json::json;
     use tower::ServiceExt;
+    use trilby_fake_kube::ApiServer;
     use trilby_model::Kind;
 
     use super::*;
 
     async fn post(path: &str, body: String) -> (StatusCode, Value) {
+        post_with(&ApiServer::new(), path, body).await
+    }
+
+    async fn post_with(server: &ApiServer, path: &str, body: String) -> (StatusCode, Value) {
         let request = Request::post(path).body(Body::from(body)).unwrap();
-        let router = router(Some(Store::new(Kind::Component)));
+        let router = router(Some(Cluster {
+            components: Store::new(Kind::Component),
+            schedulers: SchedulerReplicas::new(server.client(), "dapr-system"),
+        }));
         let response = router.oneshot(request).await.unwrap();
         let status = response.status();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         (status, serde_json::from_slice(&body).unwrap_or_default())
+    }
+
+    #[rstest]
+    #[case::etcd(3, json!({}), 1)]
+    #[case::one_replica(1, json!({}), 0)]
+    #[case::postgresql(3, json!({"trilby.dev/job-store": "postgresql"}), 0)]
+    #[tokio::test(start_paused = true)]
+    async fn warns_about_a_limit_that_the_installed_scheduler_exceeds(
+        #[case] replicas: u32,
+        #[case] labels: Value,
+        #[case] expected: usize,
+    ) {
+        let server = ApiServer::new();
+        let spec = json!({"replicas": replicas, "selector": {}, "template": {"metadata": {"labels": labels}}});
+        let scheduler = json!({"metadata": {"name": "dapr-scheduler-server"}, "spec": spec});
+        server.put(
+            "/apis/apps/v1/namespaces/dapr-system/statefulsets",
+            scheduler,
+        );
+        let object = json!({
+            "metadata": {"name": "c", "namespace": "shop"},
+            "spec": {"workflow": {"globalMaxConcurrentActivityInvocations": 1}},
+        });
+        let kind = json!({"group": "dapr.io", "kind": "Configuration"});
+        let review = json!({"request": {"kind": kind, "object": object}});
+        let (_, review) = post_with(&server, "/validate", review.to_string()).await;
+        assert_eq!(review["response"]["allowed"], true);
+        let warnings = review["response"]["warnings"].as_array().unwrap();
+        assert_eq!(warnings.len(), expected, "{warnings:?}");
     }
 
     #[tokio::test]

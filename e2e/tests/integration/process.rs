@@ -1,6 +1,7 @@
 //! Black-box tests of the built binaries: flags, exit codes, health, metrics and signals.
 
 mod api_table;
+mod rotation;
 pub(crate) mod service;
 
 use std::{net::TcpStream, time::Duration};

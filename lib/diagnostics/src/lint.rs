@@ -3,8 +3,10 @@
 //!
 //! The linter checks only what a CRD schema cannot express. Some checks find errors that prevent
 //! daprd from starting. These checks are based on Dapr's source code: `pkg/runtime`, `pkg/config`,
-//! `pkg/acl`, `pkg/resiliency` and `pkg/expr`.
+//! `pkg/acl`, `pkg/api`, `pkg/resiliency` and `pkg/expr`.
 
+mod access_policy;
+mod api_rules;
 mod component;
 mod component_types;
 mod configuration;
@@ -15,6 +17,7 @@ mod problem;
 mod resiliency;
 mod subscription;
 mod values;
+mod workflow;
 
 use serde_json::Value;
 
@@ -23,6 +26,7 @@ pub use self::{
     component::component_type_since,
     problem::{Effect, Problem},
     values::nearest,
+    workflow::scheduler_limits,
 };
 
 /// Returns the problems in the resource `object`. `kind` is the resource's kind, such as
@@ -37,6 +41,7 @@ pub fn problems(kind: &str, object: &Value) -> Vec<Problem> {
         "MCPServer" => mcp_server::check(spec, &mut found),
         "Resiliency" => resiliency::check(spec, &mut found),
         "Subscription" => subscription::check(spec, &mut found),
+        "WorkflowAccessPolicy" => access_policy::check(spec, &mut found),
         // The CRD schema fully validates the other kinds.
         _ => {}
     }

@@ -150,9 +150,9 @@ reasons! { findings {
          version",
         "set the Helm value `global.tag` to a specific version";
     KubernetesTooOld Warning
-        "the cluster runs a Kubernetes version before 1.28. On these versions, pods start without \
-         a sidecar whenever the injector is unavailable",
-        "upgrade to Kubernetes 1.28 or later";
+        "the cluster runs a Kubernetes version before 1.30, on which Helm refuses to install or \
+         upgrade Trilby",
+        "upgrade to Kubernetes 1.30 or later";
     SchedulerMissing Warning
         "the cluster has an actor state store, but the scheduler is not installed. Apps that use \
          actor reminders, workflows or jobs need the scheduler",
@@ -355,8 +355,8 @@ reasons! { findings {
     JobNeverCompletes Warning
         "the app containers of a Job have exited, but the sidecar keeps the pod running, so the \
          Job never completes",
-        "on Kubernetes 1.29 or later, set `dapr.io/enable-native-sidecar: \"true\"` in the pod \
-         template. Alternatively, make the app call the sidecar's /v1.0/shutdown endpoint";
+        "set `dapr.io/enable-native-sidecar: \"true\"` in the pod template. Alternatively, make \
+         the app call the sidecar's /v1.0/shutdown endpoint";
     NoSidecarResources Advice
         "sidecars have no memory limit, so they can use all of their node's memory",
         "set the `dapr.io/sidecar-memory-limit` annotation on the workload. To set a limit for \
@@ -717,11 +717,12 @@ reasons! { findings {
          support resources of that kind",
         "stop using the resource before the upgrade, or choose a release that supports it";
     VolumeClaimsDiffer Critical
-        "the upgrade would fail partway through, because Kubernetes does not allow changing the \
-         volume claim templates of a StatefulSet",
-        "for the scheduler, keep the current storage settings in the Helm values. For placement, \
-         delete the StatefulSet with `--cascade=orphan` right before the upgrade. See \
-         docs/guides/migrate.md";
+        "the new Helm values do not match the volume claim templates of a StatefulSet, which \
+         Kubernetes does not allow to change. The finding is a warning if the chart keeps the \
+         existing template. Otherwise, the upgrade fails",
+        "for the scheduler, set the Helm values to the existing template, and enlarge the volumes \
+         separately. For placement, delete the StatefulSet with `--cascade=orphan` right before \
+         the upgrade. See docs/guides/migrate.md";
     ValueIgnored Warning
         "the new Helm values contain a key that has no effect in Trilby's chart. With \
          `global.strictValues=true`, Helm rejects the upgrade",

@@ -108,6 +108,11 @@ impl Change {
         }
     }
 
+    /// Returns true if a Secret value changed after the last write of the resource.
+    pub fn is_rotation(&self) -> bool {
+        self.new.as_ref().is_some_and(|new| new.rotated().is_some())
+    }
+
     /// Returns true if the change must be sent as a deletion followed by a creation.
     ///
     /// A kind that restarts sidecars never needs both events, because a restarted sidecar reads the

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use trilby_model::NamespacedName;
 
 use crate::change::Change;
@@ -38,6 +39,16 @@ impl Index {
         let new = Arc::new(resource);
         let key = NamespacedName::new(new.namespace(), new.name());
         Change::between(self.resources.insert(key, Arc::clone(&new)), new)
+    }
+
+    /// Records that a Secret value of a resource changed at `time`. Returns `None` if the resource
+    /// no longer exists.
+    pub fn rotate(&mut self, resource: &Resource, time: Timestamp) -> Option<Change> {
+        let key = NamespacedName::new(resource.namespace(), resource.name());
+        let stored = self.resources.get_mut(&key)?;
+        let new = Arc::new(stored.rotated_at(time));
+        let old = std::mem::replace(stored, Arc::clone(&new));
+        Some(Change::new(Some(old), Some(new)))
     }
 
     /// Removes a resource. The returned change contains the stored version, which sidecars received

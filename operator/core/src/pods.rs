@@ -32,7 +32,7 @@ struct DaprAnnotations {
 }
 
 /// The pods that use Dapr, indexed by name and by app. Other pods are not stored.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct PodIndex {
     pods: HashMap<NamespacedName, PodSummary>,
     /// The number of pods of each app, by the Configuration that they reference.

@@ -13,7 +13,7 @@ use trilby_model::{Kind, ObjectKey, is_in_scope};
 use crate::secrets;
 
 /// A Dapr resource. Its JSON is forwarded to sidecars as received, so unknown fields are preserved.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Resource {
     kind: Kind,
     namespace: Box<str>,
@@ -23,6 +23,9 @@ pub struct Resource {
     /// When this operator first received this version of the resource. `None` until the resource is
     /// stored.
     received: Option<Timestamp>,
+    /// When a Secret value of the resource last changed. Set only for the kinds whose changes
+    /// restart sidecars.
+    rotated: Option<Timestamp>,
     scopes: Box<[Box<str>]>,
     secrets: Box<[Box<str>]>,
     generation: Option<i64>,
@@ -55,6 +58,7 @@ impl Resource {
             uid: text("uid").unwrap_or_default(),
             written,
             received: None,
+            rotated: None,
             scopes: scopes(kind, &object),
             generation: object["metadata"]["generation"].as_i64(),
             status: status.unwrap_or_default(),
@@ -70,10 +74,29 @@ impl Resource {
     /// relist or a status update.
     #[must_use]
     pub fn received_at(self, now: Timestamp, known: Option<&Self>) -> Self {
+        let rotated = known.and_then(|known| known.rotated);
         let version = (&self.uid, self.generation, self.written);
         let known = known.filter(|known| (&known.uid, known.generation, known.written) == version);
         let received = known.and_then(|known| known.received).or(Some(now));
-        Self { received, ..self }
+        Self {
+            received,
+            rotated,
+            ..self
+        }
+    }
+
+    /// Returns the version that the resource has after one of its Secret values changed at `time`.
+    #[must_use]
+    pub fn rotated_at(&self, time: Timestamp) -> Self {
+        Self {
+            rotated: self.rotated.max(Some(time)),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the time at which a Secret value changed, unless the resource was written since.
+    pub fn rotated(&self) -> Option<Timestamp> {
+        self.rotated.filter(|_| self.rotated > self.written)
     }
 
     /// Returns the kind of the resource.
@@ -122,17 +145,22 @@ impl Resource {
     }
 
     /// Returns the time of the last write, excluding status updates, with a precision of one
-    /// second. Returns `None` if the object has no timestamps.
+    /// second. A [rotation](crate::rotation) counts as a write. Returns `None` if no time is known.
     pub fn written(&self) -> Option<Timestamp> {
-        self.written
+        self.written.max(self.rotated)
     }
 
     /// Returns the earliest time at which this operator could send this version to a sidecar. The
     /// result is the later of the write time and the time when the operator received the version.
-    /// Returns `None` if the write time is unknown.
+    /// Returns `None` if the write time is unknown. A rotation does not change the result.
     pub fn available_since(&self) -> Option<Timestamp> {
         self.written?;
         self.written.max(self.received)
+    }
+
+    /// Returns the time at which this operator first received this version, by its own clock.
+    pub fn received(&self) -> Option<Timestamp> {
+        self.received
     }
 
     /// Returns a hash of the fields that configure a sidecar. A resource that is deleted and created

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use base64::Engine;
@@ -38,6 +39,11 @@ impl Secret {
         self.0.keys().map(String::as_str)
     }
 
+    /// Returns the value of a key.
+    pub(crate) fn get(&self, key: &str) -> Option<&[u8]> {
+        self.0.get(key).map(Vec::as_slice)
+    }
+
     /// Returns a secret with the same keys and empty values.
     pub(crate) fn without_values(&self) -> Self {
         Self::new(self.0.keys().map(|key| (key.clone(), Vec::new())).collect())
@@ -54,11 +60,8 @@ impl fmt::Debug for Secret {
 /// Returns the names of the Kubernetes Secrets that an object references, sorted and without
 /// duplicates.
 pub fn referenced(kind: Kind, object: &Value) -> Box<[Box<str>]> {
-    let slots = slots(kind, object);
-    let names: BTreeSet<&str> = slots
-        .iter()
-        .map(|(_, reference)| reference.secret)
-        .collect();
+    let keys = referenced_keys(kind, object).into_iter();
+    let names: BTreeSet<&str> = keys.map(|(name, _)| name).collect();
     names.into_iter().map(Box::from).collect()
 }
 
@@ -66,7 +69,9 @@ pub fn referenced(kind: Kind, object: &Value) -> Box<[Box<str>]> {
 pub fn referenced_keys(kind: Kind, object: &Value) -> BTreeSet<(&str, &str)> {
     let slots = slots(kind, object).into_iter();
     slots
-        .map(|(_, reference)| (reference.secret, reference.key.unwrap_or(reference.secret)))
+        .map(|(_, reference)| reference)
+        .chain(client_secret(kind, object))
+        .map(|reference| (reference.secret, reference.key()))
         .collect()
 }
 
@@ -86,9 +91,9 @@ pub fn first_missing_key(
 /// secret references or uses the Kubernetes secret store.
 pub fn foreign_store(kind: Kind, object: &Value) -> Option<&str> {
     let (auth, lists) = lists(kind, object);
-    let is_foreign =
-        !in_kubernetes(auth) && lists.iter().any(|list| !entries(object, list).is_empty());
-    if is_foreign {
+    let has_references = Reference::of(&auth["oauth2"]).is_some()
+        || lists.iter().any(|list| !entries(object, list).is_empty());
+    if has_references && !in_kubernetes(auth) {
         auth["secretStore"].as_str()
     } else {
         None
@@ -109,10 +114,7 @@ pub fn resolve(
     let mut values = Vec::new();
     let mut bytes = 0;
     for (path, reference) in slots(kind, object) {
-        let secret = secrets.get(reference.secret);
-        let missing = || Unresolved(format!("Secret {:?} not found", reference.secret));
-        let secret = secret.ok_or_else(missing)?;
-        let value = value(kind, reference, secret)?;
+        let value = value(kind, reference, reference.find(secrets)?)?;
         bytes += value.as_ref().and_then(Value::as_str).map_or(0, str::len);
         if bytes > MAX_MIB << 20 {
             return Err(Unresolved(format!("its secrets exceed {MAX_MIB} MiB")));
@@ -124,7 +126,34 @@ pub fn resolve(
             slot["value"] = value;
         }
     }
+    if let Some(reference) = client_secret(kind, object) {
+        let value = reference.find(secrets)?.get(reference.key());
+        add_checksum(object, value);
+    }
     Ok(())
+}
+
+/// Returns the reference to the OAuth 2.0 client secret of an `MCPServer`, if it is in a Kubernetes
+/// Secret. daprd reads this value itself, with the permissions of its pod.
+fn client_secret(kind: Kind, object: &Value) -> Option<Reference<'_>> {
+    let (auth, _) = lists(kind, object);
+    Reference::of(&auth["oauth2"]).filter(|_| in_kubernetes(auth))
+}
+
+/// Adds a 32-bit checksum of the client secret to the catalog tags of an `MCPServer`.
+///
+/// daprd reads the client secret again only if the spec changes (Dapr: `pkg/runtime/hotreload`). It
+/// makes no other use of the catalog.
+fn add_checksum(server: &mut Value, client_secret: Option<&[u8]>) {
+    let mut hasher = DefaultHasher::new();
+    client_secret.hash(&mut hasher);
+    let tag = format!("trilby.dev/client-secret={:08x}", hasher.finish() >> 32);
+    let catalog = &mut server["spec"]["catalog"];
+    if catalog.is_null() || catalog.is_object() {
+        let mut tags = catalog["tags"].as_array().cloned().unwrap_or_default();
+        tags.push(tag.into());
+        catalog["tags"] = tags.into();
+    }
 }
 
 /// Returns the resolved value for a reference, or `None` if the existing value must be kept.
@@ -133,7 +162,7 @@ fn value(
     reference: Reference<'_>,
     secret: &Secret,
 ) -> Result<Option<Value>, Unresolved> {
-    let bytes = secret.0.get(reference.key.unwrap_or(reference.secret));
+    let bytes = secret.get(reference.key());
     match (kind, bytes) {
         (Kind::Configuration, _) => text(reference, bytes).map(Some),
         (_, Some(bytes)) => Ok(Some(STANDARD.encode(bytes).into())),
@@ -143,12 +172,12 @@ fn value(
 }
 
 /// Resolves a reference in a Configuration to plain text. The key is required and must exist.
-fn text(reference: Reference<'_>, bytes: Option<&Vec<u8>>) -> Result<Value, Unresolved> {
+fn text(reference: Reference<'_>, bytes: Option<&[u8]>) -> Result<Value, Unresolved> {
     let secret = reference.secret;
     let text = match (reference.key, bytes) {
         (None, _) => Err(format!("the reference to Secret {secret:?} names no key")),
         (Some(key), None) => Err(format!("Secret {secret:?} has no key {key:?}")),
-        (Some(key), Some(bytes)) => String::from_utf8(bytes.clone())
+        (Some(key), Some(bytes)) => String::from_utf8(bytes.to_vec())
             .map_err(|_| format!("key {key:?} of Secret {secret:?} is not text")),
     };
     text.map(Value::String).map_err(Unresolved)
@@ -159,6 +188,29 @@ fn text(reference: Reference<'_>, bytes: Option<&Vec<u8>>) -> Result<Value, Unre
 struct Reference<'a> {
     secret: &'a str,
     key: Option<&'a str>,
+}
+
+impl<'a> Reference<'a> {
+    /// Parses the field `secretKeyRef` of `entry`.
+    fn of(entry: &'a Value) -> Option<Self> {
+        let text = |field: &str| {
+            let text = entry["secretKeyRef"][field].as_str();
+            text.filter(|text| !text.is_empty())
+        };
+        Some(Self {
+            secret: text("name")?,
+            key: text("key"),
+        })
+    }
+
+    fn key(self) -> &'a str {
+        self.key.unwrap_or(self.secret)
+    }
+
+    fn find(self, secrets: &BTreeMap<Box<str>, Secret>) -> Result<&Secret, Unresolved> {
+        let missing = || Unresolved(format!("Secret {:?} not found", self.secret));
+        secrets.get(self.secret).ok_or_else(missing)
+    }
 }
 
 /// Finds the entries that take their value from a Kubernetes Secret. Returns the JSON pointer and
@@ -208,15 +260,9 @@ fn entries<'a>(object: &'a Value, path: &str) -> Vec<(String, Reference<'a>)> {
             .collect(),
         _ => Vec::new(),
     };
-    let text = |value: &'a Value| value.as_str().filter(|text| !text.is_empty());
-    let references = entries.into_iter().filter_map(|(key, entry)| {
-        let reference = &entry["secretKeyRef"];
-        let reference = Reference {
-            secret: text(&reference["name"])?,
-            key: text(&reference["key"]),
-        };
-        Some((format!("{path}/{key}"), reference))
-    });
+    let references = entries
+        .into_iter()
+        .filter_map(|(key, entry)| Some((format!("{path}/{key}"), Reference::of(entry)?)));
     references.collect()
 }
 

@@ -8,6 +8,7 @@ use trilby_diagnostics::lint::{Effect, Problem, problems};
 use trilby_model::Kind;
 
 use crate::access_policy::{REQUIRES_SINCE, first_requirement};
+use crate::concurrency::exceeded_limit;
 use crate::resource::Resource;
 use crate::status::{changed_store, missing_components, removed_store, second_store};
 
@@ -17,9 +18,11 @@ const MAX_WARNING_BYTES: usize = 256;
 /// Returns the response to an `AdmissionReview`, or `None` if the review has no request.
 ///
 /// A problem that the old object already had does not cause a rejection, so unrelated updates still
-/// succeed. `components` returns the Components of a namespace.
+/// succeed. `components` returns the Components of a namespace. `schedulers` is the number of
+/// scheduler replicas that divide a concurrency limit.
 pub fn respond(
     mut review: Value,
+    schedulers: u32,
     components: impl Fn(&str) -> Vec<Arc<Resource>>,
 ) -> Option<Value> {
     let request = review
@@ -32,7 +35,7 @@ pub fn respond(
         .into_iter()
         .partition(|problem| problem.effect == Effect::Fails && !before.contains(problem));
     let tolerated = tolerated.iter().map(ToString::to_string);
-    let warnings = tolerated.chain(contextual_warnings(&request, components));
+    let warnings = tolerated.chain(contextual_warnings(&request, schedulers, components));
     let mut response = json!({
         "uid": request["uid"],
         "allowed": fatal.is_empty(),
@@ -72,11 +75,12 @@ fn object_problems(request: &Value, field: &str) -> Vec<Problem> {
     problems.unwrap_or_default()
 }
 
-/// Returns warnings that depend on other resources in the namespace, on the old object or on the
-/// version of the sidecars. These problems never cause a rejection, because the user may update the
-/// other objects next.
+/// Returns warnings that depend on other resources in the namespace, on the old object, on the
+/// scheduler or on the version of the sidecars. These problems never cause a rejection, because the
+/// user may update the other objects next.
 fn contextual_warnings(
     request: &Value,
+    schedulers: u32,
     components: impl Fn(&str) -> Vec<Arc<Resource>>,
 ) -> Vec<String> {
     let before = &request["oldObject"];
@@ -103,7 +107,51 @@ fn contextual_warnings(
         .map(|problem| problem.to_string())
         .chain(missing)
         .chain(requirement)
+        .chain(exceeded_limit(&object["spec"], schedulers))
+        .chain(undefined_policy(&object["spec"]))
+        .chain(workflow_metrics(&object["spec"]))
         .collect()
+}
+
+/// Returns a warning for the first policy that a target of a Resiliency names, but that the
+/// Resiliency does not define. daprd merges the policies of all Resiliencies of an app.
+fn undefined_policy(spec: &Value) -> Option<String> {
+    let groups = spec["targets"].as_object()?.iter();
+    let mut targets = groups.flat_map(|(group, targets)| {
+        let targets = targets.as_object().into_iter().flatten();
+        targets.map(move |(name, target)| (group, name, target))
+    });
+    targets.find_map(|(group, name, target)| {
+        let uses = [target, &target["inbound"], &target["outbound"]];
+        let (list, policy) = uses.into_iter().find_map(|names| undefined(spec, names))?;
+        Some(format!(
+            "spec.targets.{group}.{name}: {policy:?} is not in spec.policies.{list}; unless another \
+             Resiliency of the app defines it, daprd applies no such policy"
+        ))
+    })
+}
+
+/// Returns the first policy in `names` that `spec` does not define, with the list that lacks it.
+fn undefined<'a>(spec: &Value, names: &'a Value) -> Option<(&'static str, &'a str)> {
+    let lists = [
+        ("timeout", "timeouts"),
+        ("retry", "retries"),
+        ("circuitBreaker", "circuitBreakers"),
+    ];
+    lists.into_iter().find_map(|(field, list)| {
+        let name = names[field].as_str()?;
+        let needs_definition = !name.is_empty() && !name.starts_with("DaprBuiltIn");
+        (needs_definition && spec["policies"][list][name].is_null()).then_some((list, name))
+    })
+}
+
+/// Returns a warning if a Configuration has settings for workflow metrics.
+fn workflow_metrics(spec: &Value) -> Option<String> {
+    let mut fields = ["metric", "metrics"].into_iter();
+    let field = fields.find(|field| spec[field]["workflow"].is_object())?;
+    Some(format!(
+        "spec.{field}.workflow: daprd 1.18 ignores this field"
+    ))
 }
 
 #[cfg(test)]
@@ -134,7 +182,7 @@ mod tests {
             let is_same_namespace = namespace == store.namespace();
             Vec::from_iter(is_same_namespace.then(|| Arc::new(store)))
         };
-        let review = respond(review, components).unwrap();
+        let review = respond(review, 3, components).unwrap();
         assert_eq!(review["kind"], "AdmissionReview");
         assert_eq!(review["response"]["uid"], "u");
         review["response"].clone()
@@ -190,7 +238,7 @@ mod tests {
     }), json!(null), Ok("spec.routes:"))]
     #[case::other_kind("Pod", component("stat.redis"), json!(null), Ok(""))]
     #[case::second_actor_store("Component", in_default("b", actor_store("old")), json!(null),
-        Ok("spec.metadata: actorStateStore is true on both"))]
+        Ok("spec.metadata: actorStateStore is true on both this Component and another one,"))]
     #[case::other_host(
         "Component",
         in_default("a", actor_store("new")),
@@ -211,6 +259,23 @@ mod tests {
         json!(null), Ok("spec.rules[0].activities[1].requires: sidecars older than 1.19.0"))]
     #[case::no_requirement("WorkflowAccessPolicy",
         in_default("p", json!({"spec": {"rules": [{"workflows": [{"requires": []}]}]}})), json!(null), Ok(""))]
+    #[case::limit_below_replicas("Configuration",
+        in_default("c", json!({"spec": {"workflow": {"activityConcurrencyLimits": [{"name": "a", "maxConcurrent": 2}]}}})),
+        json!(null), Ok("spec.workflow.activityConcurrencyLimits[0].maxConcurrent: up to 3 "))]
+    #[case::enforced_limits("Configuration",
+        in_default("c", json!({"spec": {"workflow": {"globalMaxConcurrentWorkflowInvocations": 3,
+            "globalMaxConcurrentActivityInvocations": 0, "maxConcurrentActivityInvocations": 1}}})),
+        json!(null), Ok(""))]
+    #[case::workflow_metrics("Configuration",
+        in_default("c", json!({"spec": {"metrics": {"workflow": {}}}})), json!(null), Ok("spec.metrics.workflow:"))]
+    #[case::undefined_policy("Resiliency",
+        in_default("r", json!({"spec": {"policies": {"timeouts": {"t": "1s"}},
+            "targets": {"components": {"a": {"outbound": {"timeout": "t", "retry": "t"}}}}}})),
+        json!(null), Ok("spec.targets.components.a: \"t\" is not in spec.policies.retries"))]
+    #[case::defined_policies("Resiliency",
+        in_default("r", json!({"spec": {"policies": {"timeouts": {"t": "1s"}},
+            "targets": {"apps": {"a": {"timeout": "t", "retry": "DaprBuiltInServiceRetries"}}}}})),
+        json!(null), Ok(""))]
     fn rejects_warns_or_admits_resource(
         #[case] kind: &str,
         #[case] object: Value,
@@ -240,6 +305,6 @@ mod tests {
     #[case(json!({"request": 1}))]
     #[case(json!([]))]
     fn review_without_request_has_no_response(#[case] review: Value) {
-        assert_eq!(respond(review, |_| Vec::new()), None);
+        assert_eq!(respond(review, 1, |_| Vec::new()), None);
     }
 }

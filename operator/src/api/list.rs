@@ -54,6 +54,9 @@ impl Api {
         message: fn(Vec<Vec<u8>>) -> T,
     ) -> Result<Response<T>, Status> {
         let store = self.available(kind).await?;
+        if kind == Kind::HttpEndpoint {
+            self.restarts.record_endpoint_list(caller.address);
+        }
         let app = &caller.app;
         let mut resources = store.map_or_else(Vec::new, |store| store.list(&app.namespace));
         // Filter first, so that only the Secrets of visible resources are read.

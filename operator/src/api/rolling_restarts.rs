@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use trilby_identity_core::Workload;
+use trilby_operator_core::resource::Resource;
 use trilby_operator_core::rolling_restart::{MAX_ROLLING_RESTART, Replicas};
 
 use super::caller::Caller;
@@ -18,6 +19,8 @@ use super::caller::Caller;
 pub(super) struct RollingRestarts {
     start: Instant,
     apps: Mutex<HashMap<Workload, Replicas>>,
+    /// When each connection last listed the `HTTPEndpoint`s.
+    endpoint_lists: Mutex<HashMap<SocketAddr, Timestamp>>,
 }
 
 /// Handle for one update stream of an app replica. A stream needs this handle only if its updates
@@ -38,11 +41,22 @@ impl Default for RollingRestarts {
         Self {
             start: Instant::now(),
             apps: Mutex::default(),
+            endpoint_lists: Mutex::default(),
         }
     }
 }
 
 impl RollingRestarts {
+    /// Records that the connection from `address` lists the `HTTPEndpoint`s now.
+    pub(super) fn record_endpoint_list(&self, address: SocketAddr) {
+        let mut lists = self.endpoint_lists.lock();
+        let now = trilby_runtime::now();
+        if lists.len() == lists.capacity() {
+            lists.retain(|_, listed| *listed >= now - MAX_ROLLING_RESTART);
+        }
+        lists.insert(address, now);
+    }
+
     /// Registers a stream until the returned handle is dropped.
     pub(super) fn open(self: &Arc<Self>, caller: &Caller) -> Replica {
         let mut apps = self.apps.lock();
@@ -68,6 +82,21 @@ impl RollingRestarts {
 // === impl Replica ===
 
 impl Replica {
+    /// Returns true if the replica may lack the current values of a resource that it would not
+    /// [recognize](Resource::is_recognized). A replay of such a resource always causes a restart.
+    ///
+    /// If the replica listed the resource from another operator, only a recent rotation counts. An
+    /// operator sends the pending writes of such resources before it exits.
+    pub(super) fn may_lack(&self, resource: &Resource) -> bool {
+        let lists = self.restarts.endpoint_lists.lock();
+        let listed = lists.get(&self.address).copied();
+        let changed = match listed {
+            Some(_) => resource.rotated().max(resource.received()),
+            None => resource.rotated(),
+        };
+        !resource.is_recognized() && changed > listed.max(Some(self.synced_at))
+    }
+
     /// Returns true if the replica may restart now to apply a change. The caller must then send the
     /// change. `may_be_known` is true for a replayed change, which the replica may already have.
     pub(super) fn may_restart(&self, may_be_known: bool) -> bool {

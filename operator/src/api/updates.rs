@@ -63,6 +63,13 @@ impl Api {
         let since = replica.as_ref().map(|replica| replica.synced_at);
         let store = self.stores.of(kind);
         let subscription = store.subscribe(&caller.app.namespace, caller.address, since);
+        if let Some(replica) = &replica {
+            let resources = store.list(&caller.app.namespace);
+            let missed = resources
+                .iter()
+                .filter(|resource| replica.may_lack(resource));
+            missed.for_each(|resource| subscription.replay(resource));
+        }
         let subscriber = Subscriber {
             app: caller.app,
             kind,
@@ -246,16 +253,25 @@ impl Subscriber {
         if !is_harmless {
             self.log_delay(change, "after a restart, a Component would lack its Secret");
         }
+        if change.is_rotation() && Box::pin(self.would_lose_resource()).await {
+            self.log_delay(
+                change,
+                "after a restart, another resource would lack its Secret",
+            );
+            self.unless_stopping(sleep(RESTART_POLL_INTERVAL)).await;
+            return false;
+        }
         let may_load = async || self.unless_stopping(self.may_load(change)).await == Some(true);
         if is_harmless && may_load().await && self.may_restart(change).await {
             return true;
         }
         let waiting = self.unless_stopping(sleep(RESTART_POLL_INTERVAL));
         let is_stopping = waiting.await.is_none();
-        // On shutdown, the next operator replays recent writes that the sidecar can recognize as
-        // duplicates. Deletions and all other changes must be sent now.
+        // On shutdown, the next operator replays recent rotations, and recent writes that the
+        // sidecar can recognize as duplicates. Deletions and all other changes must be sent now.
         let is_recognized = change.new.as_ref().is_some_and(|new| new.is_recognized());
-        let is_last_chance = event == EventType::Deleted || !is_recognized;
+        let is_last_chance =
+            event == EventType::Deleted || !(is_recognized || change.is_rotation());
         is_harmless && is_stopping && is_last_chance
     }
 
@@ -312,6 +328,25 @@ impl Subscriber {
                     error = chain(&error),
                     "failed to resolve Secrets"
                 );
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns true if a Secret is missing for a Configuration, `HTTPEndpoint` or `MCPServer` that
+    /// the app's sidecars may have loaded. A rotation must not cause the restart that loses it.
+    async fn would_lose_resource(&self) -> bool {
+        let mut resources: Vec<_> = self.api.stores.list(&self.app.namespace).collect();
+        resources.retain(|resource| {
+            resource.kind() != Kind::Component
+                && !resource.secrets().is_empty()
+                && resource.is_visible_to(&self.app.app_id)
+                && had_secrets(resource)
+        });
+        for resource in resources {
+            let rendered = self.api.render_event(&resource, &self.app).await;
+            if matches!(rendered, Err(RenderError::Unresolved(_))) {
                 return true;
             }
         }

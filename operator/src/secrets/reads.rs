@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret as KubernetesSecret;
 use kube::Api;
 use tokio::time::{sleep_until, timeout};
@@ -11,7 +12,8 @@ use trilby_config::name::is_subdomain;
 use trilby_k8s::is_forbidden;
 use trilby_model::NamespacedName;
 use trilby_operator_core::{
-    secret_cache::{ReadOutcome, SecretKey, SecretState},
+    rotation::SecretRead,
+    secret_cache::{Detail, ReadOutcome, SecretKey, SecretState},
     secrets::Secret,
 };
 use trilby_runtime::chain;
@@ -50,16 +52,25 @@ impl Secrets {
         self.0.state.lock().cache.start_read(self.now())
     }
 
-    /// Reads a Secret. If it was missing, the resources that were withheld for lack of it are sent to
-    /// the sidecars, which would otherwise wait for their next list.
+    /// Reads a Secret, and notifies the sidecars that need its new values. If the Secret was missing,
+    /// this includes the resources that were withheld for lack of it.
     async fn run_read(&self, key: SecretKey, stores: &Stores) {
-        let outcome = self.fetch(&key.0).await;
-        let has_appeared = matches!(outcome, ReadOutcome::Found(..))
-            && self.0.state.lock().cache.state(&key) == Some(&SecretState::Missing);
-        self.finish_read(&key, outcome);
-        if has_appeared {
-            stores.resend_users_of(&key.0);
+        let (outcome, written) = self.fetch(&key.0).await;
+        let before = self.0.state.lock().cache.state(&key).cloned();
+        self.finish_read(&key, outcome.clone());
+        let (ReadOutcome::Found(after, _), (secret, Detail::Values)) = (&outcome, &key) else {
+            return;
+        };
+        if before == Some(SecretState::Missing) {
+            stores.resend_users_of(secret);
         }
+        let read = SecretRead {
+            name: &secret.name,
+            before: before.as_ref(),
+            after,
+            written,
+        };
+        stores.rotate_users_of(secret, read);
     }
 
     /// Records the outcome of a read, and notifies the observer and the callers that wait.
@@ -80,27 +91,32 @@ impl Secrets {
         }
     }
 
-    /// Fetches a Secret from the API server. An invalid name is treated as not found. Without this
-    /// check, users could choose a Secret name that reaches other API paths.
-    async fn fetch(&self, secret: &NamespacedName) -> ReadOutcome {
+    /// Fetches a Secret and the time of its last write from the API server. An invalid name is
+    /// treated as not found. Without this check, users could choose a Secret name that reaches other
+    /// API paths.
+    async fn fetch(&self, secret: &NamespacedName) -> (ReadOutcome, Option<Timestamp>) {
         if !is_subdomain(&secret.name) {
-            return ReadOutcome::Missing;
+            return (ReadOutcome::Missing, None);
         }
         let api = Api::<KubernetesSecret>::namespaced(self.0.client.clone(), &secret.namespace);
         let (outcome, error) = match timeout(READ_TIMEOUT, api.get_opt(&secret.name)).await {
-            Ok(Ok(object)) => return object.map_or(ReadOutcome::Missing, found),
+            Ok(Ok(object)) => return object.map_or((ReadOutcome::Missing, None), found),
             Ok(Err(error)) if is_forbidden(&error) => (ReadOutcome::Refused, chain(&error)),
             Ok(Err(error)) => (ReadOutcome::Failed, chain(&error)),
             Err(error) => (ReadOutcome::Failed, chain(&error)),
         };
         tracing::warn!(error, %secret, "failed to read Secret; retrying");
-        outcome
+        (outcome, None)
     }
 }
 
-fn found(object: KubernetesSecret) -> ReadOutcome {
+fn found(object: KubernetesSecret) -> (ReadOutcome, Option<Timestamp>) {
+    let writes = object.metadata.managed_fields.into_iter().flatten();
+    let times = writes.filter_map(|write| write.time);
+    let written = times.chain(object.metadata.creation_timestamp).max();
     let data = object.data.unwrap_or_default().into_iter();
     let secret = Secret::new(data.map(|(key, value)| (key, value.0)).collect());
     let version = object.metadata.resource_version.unwrap_or_default();
-    ReadOutcome::Found(secret, version.into())
+    let outcome = ReadOutcome::Found(secret, version.into());
+    (outcome, written.map(|time| time.0))
 }

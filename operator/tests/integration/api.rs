@@ -55,10 +55,13 @@ macro_rules! call {
     }};
 }
 
+// Declared after the macro, which it uses.
+mod rotation;
+
 impl Fixture {
     /// Creates an API with empty stores in a cluster with the given pods. The Secrets `redis` and
     /// `large` exist, reading the Secret `broken` fails, and the Secret `private` is forbidden.
-    /// The lists have no resource version, so the watches stay empty.
+    /// The watches stay empty, as if they lagged behind the cluster.
     #[expect(
         clippy::disallowed_methods,
         reason = "tests have no `Process` to spawn tasks on"
@@ -67,7 +70,11 @@ impl Fixture {
         let pods = Arc::new(Mutex::new(pods));
         let known = Arc::clone(&pods);
         let api_server = scripted_api(move |_, path| match path {
-            "/api/v1/pods" | "/api/v1/namespaces/shop/pods" => {
+            "/api/v1/pods" => (
+                200,
+                json!({"metadata": {"resourceVersion": "1"}, "items": []}),
+            ),
+            "/api/v1/namespaces/shop/pods" => {
                 let pods = known.lock().unwrap().clone();
                 let code = if pods.is_string() { 500 } else { 200 };
                 (code, json!({"items": pods}))
@@ -414,12 +421,13 @@ async fn serves_only_configuration_that_app_pods_reference(
     assert!(status.message().starts_with(text), "{status:?}");
 }
 
-#[tokio::test]
-async fn denial_is_not_cached() {
+#[tokio::test(start_paused = true)]
+async fn denial_lasts_only_a_second() {
     let fixture = Fixture::new(json!([pod("shop", "p-1", "old")]));
     fixture.add(Kind::Configuration, "new", json!({}));
     assert!(fixture.configuration("new").await.is_err());
     *fixture.pods.lock().unwrap() = json!([pod("shop", "p-1", "old"), pod("shop", "p-2", "new")]);
+    tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(fixture.configuration("new").await.is_ok());
 }
 

@@ -3,5 +3,6 @@
 #![expect(clippy::unwrap_used, reason = "tests may panic")]
 
 mod api;
+mod configurations;
 mod load;
 mod uptime;

@@ -38,6 +38,7 @@ pub(super) fn check(object: &Value, found: &mut Problems) {
     }
     found.duration("spec.initTimeout", &spec["initTimeout"], "daprd uses 5s");
     check_metadata(&spec["metadata"], found);
+    found.env_refs("spec.metadata", &spec["metadata"]);
 }
 
 /// Returns the first daprd release that has the type of the Component `object`, such as `1.19.0`.

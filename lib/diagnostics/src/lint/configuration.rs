@@ -6,24 +6,156 @@ use serde_json::Value;
 use trilby_config::GoDuration;
 
 use super::problem::Problems;
-use super::values::{list, map, text, url_problem};
+use super::values::{list, map, nearest, text, url_problem};
+use super::{api_rules, workflow};
+
+/// The feature flags of daprd 1.18.
+const FEATURES: [&str; 5] = [
+    "ActorStateTTL",
+    "HotReload",
+    "WorkflowHistorySigning",
+    "WorkflowsClusteredDeployment",
+    "WorkflowsRemoteActivityReminder",
+];
+
+/// The name resolution components of daprd 1.18.
+const RESOLVERS: &str =
+    "aws.cloudmap, consul, hashicorp.consul, kubernetes, mdns, nameformat, sqlite";
+
+/// The values of `httpVerb` that can match a request.
+const VERBS: &str = "CONNECT, DELETE, GET, HEAD, OPTIONS, PATCH, POST, PUT, TRACE, *";
+
+/// Effect of an invalid field in `spec.mtls`, which only the control plane evaluates.
+const SENTRY_FAILS: &str = "sentry fails to start if this is the control plane's Configuration";
+
+const TRUST_DOMAIN_SYNTAX: &str =
+    "use only lowercase letters, digits, dots, dashes and underscores";
 
 pub(super) fn check(spec: &Value, found: &mut Problems) {
     check_secret_scopes(&spec["secrets"]["scopes"], found);
     check_access(&spec["accessControl"], found);
+    check_callers(&spec["accessControl"]["policies"], found);
+    api_rules::check(&spec["api"], found);
     check_tracing(&spec["tracing"], found);
-    for name in ["workloadCertTTL", "allowedClockSkew"] {
-        let field = format!("spec.mtls.{name}");
-        found.duration(field, &spec["mtls"][name], "daprd uses the default");
-    }
-    for (name, value) in map(&spec["workflow"]["stateRetentionPolicy"]) {
-        if let Some(value) = text(value)
-            && value.parse::<GoDuration>().is_err()
-        {
-            let text = format!("{value:?} is not a valid duration; use a value such as 1h30m");
-            found.fails(format!("spec.workflow.stateRetentionPolicy.{name}"), text);
+    check_mtls(&spec["mtls"], found);
+    workflow::check(&spec["workflow"], found);
+    check_names(spec, found);
+    check_selectors(spec, found);
+    for name in ["metric", "metrics"] {
+        let mut bounds = list(&spec[name]["latencyDistributionBuckets"]);
+        if bounds.any(|(_, bound)| bound.as_i64().is_some_and(i64::is_negative)) {
+            let text = "has a negative bound, so daprd exports few or no metrics";
+            found.ignored(format!("spec.{name}.latencyDistributionBuckets"), text);
         }
     }
+}
+
+fn check_mtls(mtls: &Value, found: &mut Problems) {
+    for name in ["workloadCertTTL", "allowedClockSkew"] {
+        found.duration(format!("spec.mtls.{name}"), &mtls[name], SENTRY_FAILS);
+    }
+    let ttl = text(&mtls["workloadCertTTL"]).and_then(|ttl| ttl.parse::<GoDuration>().ok());
+    if ttl.is_some_and(|ttl| ttl.as_std().is_none_or(|ttl| ttl.is_zero())) {
+        let text = "must be positive, or certificates expire when they are issued";
+        found.ignored("spec.mtls.workloadCertTTL", text);
+    }
+    for (index, validator) in list(&mtls["tokenValidators"]) {
+        let mut options = map(&validator["options"]);
+        if !options.any(|(name, value)| name.eq_ignore_ascii_case("source") && *value != "") {
+            let field = format!("spec.mtls.tokenValidators[{index}].options.source");
+            found.ignored(field, format!("is missing, so {SENTRY_FAILS}"));
+        }
+    }
+}
+
+/// Checks the fields that name something which is built into daprd.
+fn check_names(spec: &Value, found: &mut Problems) {
+    // Other releases have other features, so only a misspelling is reported.
+    for (index, feature) in list(&spec["features"]) {
+        if let Some(name) = text(&feature["name"])
+            && let Some(meant) = nearest(name, FEATURES.into_iter())
+            && meant != name
+        {
+            let text = format!("{name:?} is not a feature of daprd (did you mean {meant}?)");
+            found.ignored(format!("spec.features[{index}].name"), text);
+        }
+    }
+    if let Some(name) = text(&spec["nameResolution"]["component"])
+        && !is_listed(RESOLVERS, &name.to_lowercase())
+    {
+        let text = format!(
+            "daprd 1.18 has no resolver {name:?}, so service invocation fails; use one of {RESOLVERS}"
+        );
+        found.ignored("spec.nameResolution.component", text);
+    }
+    for (index, entry) in list(&spec["components"]["deny"]) {
+        if let Some(entry) = text(entry)
+            && (!entry.contains('.') || entry.contains('*') || entry.matches('/').count() > 1)
+        {
+            let text = format!(
+                "{entry:?} denies nothing; use a full type such as state.redis or state.redis/v1"
+            );
+            found.ignored(format!("spec.components.deny[{index}]"), text);
+        }
+    }
+}
+
+fn check_selectors(spec: &Value, found: &mut Problems) {
+    for pipeline in ["httpPipeline", "appHttpPipeline"] {
+        for (index, handler) in list(&spec[pipeline]["handlers"]) {
+            if handler["selector"]["fields"][0].is_object() {
+                let text = "is ignored, so the middleware applies to every request";
+                found.ignored(format!("spec.{pipeline}.handlers[{index}].selector"), text);
+            }
+        }
+    }
+}
+
+/// Checks that each access policy can match a caller and its requests.
+fn check_callers(policies: &Value, found: &mut Problems) {
+    let mut callers = BTreeSet::new();
+    for (index, policy) in list(policies) {
+        let field = format!("spec.accessControl.policies[{index}]");
+        if let Some(caller) = text(&policy["appId"]).zip(text(&policy["namespace"]))
+            && !callers.insert(caller)
+        {
+            let text = "replaces an earlier policy with the same appId and namespace; merge them";
+            found.ignored(&field, text);
+        }
+        if let Some(domain) = text(&policy["trustDomain"])
+            && !is_trust_domain(domain)
+        {
+            let text = format!("{domain:?} matches no caller; {TRUST_DOMAIN_SYNTAX}");
+            found.ignored(format!("{field}.trustDomain"), text);
+        }
+        for (index, operation) in list(&policy["operations"]) {
+            let mut verbs = list(&operation["httpVerb"]).filter_map(|(_, verb)| verb.as_str());
+            if let Some(verb) = verbs.find(|verb| !is_listed(VERBS, verb)) {
+                let text = format!("{verb:?} matches no request; use one of {VERBS}");
+                found.ignored(format!("{field}.operations[{index}].httpVerb"), text);
+            }
+        }
+    }
+}
+
+/// Checks the app's own trust domain. Sentry also accepts a SPIFFE ID in this field.
+fn check_trust_domain(domain: &str, found: &mut Problems) {
+    let authority = domain.strip_prefix("spiffe://");
+    let name = authority.and_then(|rest| rest.split('/').next());
+    if !is_trust_domain(name.unwrap_or(domain)) {
+        let text = format!("sentry issues no certificate for {domain:?}; {TRUST_DOMAIN_SYNTAX}");
+        found.fails("spec.accessControl.trustDomain", text);
+    }
+}
+
+fn is_trust_domain(name: &str) -> bool {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-' | b'_');
+    !name.is_empty() && name.bytes().all(is_allowed)
+}
+
+/// Returns true if the comma-separated `names` include `name`.
+fn is_listed(names: &str, name: &str) -> bool {
+    names.split(", ").any(|listed| listed == name)
 }
 
 fn check_secret_scopes(scopes: &Value, found: &mut Problems) {
@@ -41,10 +173,19 @@ fn check_secret_scopes(scopes: &Value, found: &mut Problems) {
             let text = format!("{access:?} must be allow or deny");
             found.fails(format!("{field}.defaultAccess"), text);
         }
+        let names = |group: &str| list(&scope[group]).filter_map(|(_, name)| name.as_str());
+        let allowed: BTreeSet<_> = names("allowedSecrets").collect();
+        if let Some(name) = names("deniedSecrets").find(|name| allowed.contains(name)) {
+            let text = format!("{name:?} stays readable, because allowedSecrets also lists it");
+            found.ignored(format!("{field}.deniedSecrets"), text);
+        }
     }
 }
 
 fn check_access(access: &Value, found: &mut Problems) {
+    if let Some(domain) = text(&access["trustDomain"]) {
+        check_trust_domain(domain, found);
+    }
     check_action(
         "spec.accessControl.defaultAction",
         &access["defaultAction"],
@@ -81,7 +222,17 @@ fn check_tracing(tracing: &Value, found: &mut Problems) {
     if let Some(text) = text(&tracing["zipkin"]["endpointAddress"]).and_then(url_problem) {
         found.fails("spec.tracing.zipkin.endpointAddress", text);
     }
-    let otel = &tracing["otel"];
+    check_otel(&tracing["otel"], found);
+}
+
+fn check_otel(otel: &Value, found: &mut Problems) {
+    found.typed_duration("spec.tracing.otel.timeout", &otel["timeout"]);
+    if let Some(address) = text(&otel["endpointAddress"])
+        && url_problem(address).is_none()
+    {
+        let text = format!("{address:?} is a URL, so daprd exports no traces; use host:port");
+        found.ignored("spec.tracing.otel.endpointAddress", text);
+    }
     if let Some(protocol) = text(&otel["protocol"])
         && text(&otel["endpointAddress"]).is_some()
         && !["http", "grpc"].contains(&protocol)
@@ -90,6 +241,10 @@ fn check_tracing(tracing: &Value, found: &mut Problems) {
         found.fails("spec.tracing.otel.protocol", text);
     }
     for (index, header) in list(&otel["headers"]) {
+        if text(&header["envRef"]).is_some() {
+            let text = "is ignored in tracing headers; use value or secretKeyRef";
+            found.ignored(format!("spec.tracing.otel.headers[{index}].envRef"), text);
+        }
         let reference = &header["secretKeyRef"];
         if text(&reference["name"]).is_some() && text(&reference["key"]).is_none() {
             let field = format!("spec.tracing.otel.headers[{index}].secretKeyRef.key");

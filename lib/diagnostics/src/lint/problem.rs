@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::Value;
 use trilby_config::GoDuration;
 
-use super::values::text;
+use super::values::{list, text};
 
 /// Maximum number of problems reported for one resource.
 pub(super) const MAX_PROBLEMS: usize = 8;
@@ -99,6 +99,30 @@ impl Problems {
                 "{text:?} is not a valid duration, so {instead}; use a value such as 1m30s"
             );
             self.ignored(field, text);
+        }
+    }
+
+    /// Reports a problem if `value` is set but is not a valid Go duration, for a field that daprd
+    /// parses while it decodes the resource. `ignoreErrors` does not apply to such an error.
+    pub(super) fn typed_duration(&mut self, field: impl Into<String>, value: &Value) {
+        if let Some(text) = value.as_str()
+            && text.parse::<GoDuration>().is_err()
+        {
+            let text = format!("{text:?} is not a valid duration; use a value such as 1m30s");
+            self.fails(field, text);
+        }
+    }
+
+    /// Reports each entry of the list at `field` whose `envRef` names a variable that daprd does not
+    /// expose (Dapr: `pkg/runtime/processor/secret`).
+    pub(super) fn env_refs(&mut self, field: &str, entries: &Value) {
+        for (index, entry) in list(entries) {
+            let name = text(&entry["envRef"]).unwrap_or_default().to_uppercase();
+            if name.starts_with("DAPR_") || name == "APP_API_TOKEN" || name.contains(' ') {
+                let text = "is ignored, because daprd does not read APP_API_TOKEN, names that start \
+                    with DAPR_ or names with spaces; use another variable";
+                self.ignored(format!("{field}[{index}].envRef"), text);
+            }
         }
     }
 }

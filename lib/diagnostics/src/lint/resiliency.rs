@@ -30,7 +30,9 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
         duration(format!("spec.policies.timeouts.{name}"), value, found);
     }
     for (name, retry) in map(&policies["retries"]) {
-        check_retry(&format!("spec.policies.retries.{name}"), retry, found);
+        let field = format!("spec.policies.retries.{name}");
+        check_retry(&field, retry, found);
+        check_built_in(&field, name, retry, found);
     }
     for (name, breaker) in map(&policies["circuitBreakers"]) {
         for part in ["interval", "timeout"] {
@@ -85,6 +87,23 @@ fn check_retry(field: &str, retry: &Value, found: &mut Problems) {
             );
             found.ignored(format!("{field}.matching.{part}"), text);
         }
+    }
+}
+
+/// Checks a retry policy that overrides one of daprd's own policies.
+fn check_built_in(field: &str, name: &str, retry: &Value, found: &mut Problems) {
+    let is_below_minimum = retry["maxRetries"].as_i64().is_some_and(|max| max < 3);
+    match name.strip_prefix("DaprBuiltIn") {
+        Some("ActorNotFoundRetries") => {
+            found.ignored(field, "cannot be overridden; remove the policy");
+        }
+        Some(
+            "ServiceRetries" | "ActorRetries" | "ActorReminderRetries" | "InitializationRetries",
+        ) if is_below_minimum => {
+            let text = "must be at least 3 in a built-in policy; daprd retries 3 times";
+            found.ignored(format!("{field}.maxRetries"), text);
+        }
+        _ => {}
     }
 }
 

@@ -5,6 +5,8 @@ use super::Effect::{Fails, Ignored, MayFail};
 use super::problem::MAX_PROBLEMS;
 use super::*;
 
+mod fields;
+
 /// Returns the field and effect of each problem in `spec`.
 fn found(kind: &str, spec: &Value) -> Vec<(String, Effect)> {
     problems(kind, &json!({ "spec": spec }))
@@ -138,7 +140,7 @@ fn lints_http_endpoints(#[case] spec: Value, #[case] expected: Option<&str>) {
 #[case(json!({"ignoreErrors": true, "endpoint": {"stdio": {"command": "x"}}}), Some(("spec.endpoint.stdio", Ignored)))]
 #[case(
     json!({"endpoint": {"sse": {"url": "https://host", "timeout": "x"}}}),
-    Some(("spec.endpoint.sse.timeout", Ignored))
+    Some(("spec.endpoint.sse.timeout", Fails))
 )]
 fn lints_mcp_servers(#[case] spec: Value, #[case] expected: Option<(&str, Effect)>) {
     let expected = expected.map_or_else(Vec::new, |(field, effect)| one(field, effect));
@@ -159,6 +161,7 @@ fn tolerates_malformed_objects_and_limits_problem_count() {
             "MCPServer",
             "Resiliency",
             "Subscription",
+            "WorkflowAccessPolicy",
         ] {
             problems(kind, &object);
         }

@@ -105,7 +105,8 @@ fn resolves_client_tls_of_http_endpoint() {
 #[case(json!({"streamableHTTP": {"headers": [reference("a", "k")], "auth": {"secretStore": "vault"}}}), &[])]
 #[case(json!({"streamableHTTP": {"headers": [reference("a", "k")]}, "sse": {"headers": [reference("b", "k")]}}), &["a"])]
 #[case(json!({"stdio": {"command": "x", "env": [reference("c", "k")]}}), &["c"])]
-#[case(json!({"sse": {"auth": {"oauth2": {"secretKeyRef": {"name": "d"}}}}}), &[])]
+#[case(json!({"sse": {"auth": {"oauth2": {"secretKeyRef": {"name": "d"}}}}}), &["d"])]
+#[case(json!({"sse": {"auth": {"secretStore": "vault", "oauth2": reference("d", "k")}}}), &[])]
 #[case(Value::Null, &[])]
 fn uses_first_transport_of_mcp_server(#[case] endpoint: Value, #[case] expected: &[&str]) {
     let object = json!({"spec": {"endpoint": endpoint}});

@@ -49,13 +49,15 @@ pub fn other_actor_stores<'a>(store: &Resource, components: &[&'a Resource]) -> 
 }
 
 /// Returns a problem if both `store` and another actor state store are visible to the same app.
+/// The text does not name the other store, because the webhook returns it to callers that it cannot
+/// authenticate. Both stores report the problem in their status.
 pub(crate) fn second_store(store: &Resource, components: &[&Resource]) -> Option<Problem> {
-    let other = other_actor_stores(store, components).into_iter().next()?;
-    Some(Problem {
+    let has_rival = !other_actor_stores(store, components).is_empty();
+    has_rival.then(|| Problem {
         field: "spec.metadata".to_owned(),
         text: format!(
-            "{MARK} is true on both this Component and Component {other:?}, and some apps see \
-             both; keep it only on the one that has the actors' state, or give them different scopes"
+            "{MARK} is true on both this Component and another one, and some apps see both; \
+             keep it only on the one that has the actors' state, or give them different scopes"
         ),
         effect: Effect::Fails.unless(store.to_value()["spec"]["ignoreErrors"] == true),
     })
