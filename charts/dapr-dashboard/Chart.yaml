@@ -8,5 +8,7 @@ type: application
 # newest chart.
 version: 1.0.0
 # Default tag of the console image.
-appVersion: 1.18.2-trilby.1
+appVersion: 1.18.12-trilby.1
+# The suffix admits versions such as 1.30.4-eks-1, which count as pre-releases.
+kubeVersion: ">=1.30.0-0"
 keywords: [dapr, trilby, dashboard]

@@ -6,8 +6,10 @@ type: application
 # The chart version equals the image tag: the compatible Dapr runtime version plus a Trilby suffix.
 # The dapr CLI reads the version from the operator's image and downloads the chart with that
 # version, so the version must not exist in Dapr's chart repository.
-version: 1.18.2-trilby.1
-appVersion: 1.18.2-trilby.1
+version: 1.18.12-trilby.1
+appVersion: 1.18.12-trilby.1
+# The suffix admits versions such as 1.30.4-eks-1, which count as pre-releases.
+kubeVersion: ">=1.30.0-0"
 keywords: [dapr, trilby, sidecar, microservices]
 dependencies:
   - {name: dapr_config, version: 1.18.2, repository: "file://charts/dapr_config"}

@@ -10,7 +10,7 @@ global:
   # Tag of the control plane images. It also sets the `app.kubernetes.io/version` label on every
   # object. The `dapr` CLI reads the control plane version from this tag. The chart rejects a Dapr
   # version without `trilby`, such as `1.18.2`.
-  tag: 1.18.2-trilby.1
+  tag: 1.18.12-trilby.1
   # Image pull policy of the control plane containers: `Always`, `IfNotPresent` or `Never`.
   imagePullPolicy: IfNotPresent
   # Secrets for pulling the control plane images: one name, a list of names, or a list of
@@ -56,7 +56,7 @@ global:
   # `RequireDualStack`. If empty, the cluster default applies.
   ipFamilyPolicy: ""
   # IP families of the control plane Services, such as `[IPv6, IPv4]`. If empty, the cluster default
-  # applies.
+  # applies. Kubernetes does not allow the first entry to change on an existing Service.
   ipFamilies: []
 
   # Extra labels for the control plane pods. They are never added to selectors.
@@ -205,7 +205,7 @@ global:
 
   sidecarRollouts:
     # Restart workloads automatically when the sidecar image changes, with a canary and automatic
-    # rollback. Also restart workloads whose root certificates expire soon. Requires Kubernetes 1.30.
+    # rollback. Also restart workloads whose root certificates expire soon.
     # You must also set `dapr_sidecar_injector.shutdownDelaySeconds`. See
     # docs/guides/sidecar-rollouts.md.
     enabled: false
@@ -275,9 +275,8 @@ dapr_rbac:
     # is true.
     namespace: default
   # Create ValidatingAdmissionPolicies that limit the patches of the injector, the operator and sentry
-  # to the fields that they need. The policies require Kubernetes 1.30 and are omitted on older
-  # clusters. Without them, sentry sets no pod condition, and the injector does not end the back-off
-  # of workloads after an outage.
+  # to the fields that they need. Without them, sentry sets no pod condition, and the injector does
+  # not end the back-off of workloads after an outage.
   admissionPolicies: {enabled: true}
   serviceAccount:
     # Annotations for the injector's service account.
@@ -345,7 +344,7 @@ dapr_sentry:
     interval: 2920h
     # Restart workloads whose sidecars trust only root certificates that expire soon, in namespaces
     # that have the `trilby.dev/restart-window` annotation. The rollout controller does this, and
-    # `global.sidecarRollouts.enabled` includes it. Requires Kubernetes 1.30. You must also set
+    # `global.sidecarRollouts.enabled` includes it. You must also set
     # `dapr_sidecar_injector.shutdownDelaySeconds`.
     restarts: false
   # Create a PrometheusRule (Prometheus Operator) that alerts when sentry is down, certificates are
@@ -539,7 +538,7 @@ dapr_shared:
     port: 443
   managedMode:
     # Create the ClusterRole `dapr-tenant`, for users who manage Components, Subscriptions and API
-    # keys but have no access to daprd's pods. Requires Kubernetes 1.30.
+    # keys but have no access to daprd's pods.
     enabled: false
     # The Component types that tenants may create. Do not add a type that can read files, run code or
     # send arbitrary HTTP requests, such as `bindings.http`, because it runs in daprd's pod.
@@ -742,11 +741,11 @@ dapr_scheduler:
     # Path at which the data volume is mounted in the scheduler container.
     etcdDataDirPath: /var/run/data/dapr-scheduler
     # StorageClass of the scheduler's PersistentVolumeClaims. If empty, the cluster's default class
-    # is used. Kubernetes does not allow this to change on an existing StatefulSet, so keep the
-    # current value when you upgrade.
+    # is used. Kubernetes does not allow this to change on an existing StatefulSet. An upgrade keeps
+    # the existing class if the value is empty, and is refused if the value names another class.
     storageClassName: ""
-    # Size of the data volume of each scheduler replica. Kubernetes does not allow the claim size to
-    # change on an existing StatefulSet, so keep the current value when you upgrade.
+    # Size of the data volume of each scheduler replica. An upgrade keeps the size of an existing
+    # StatefulSet. To enlarge the volumes, see docs/guides/scheduler-operations.md.
     storageSize: 16Gi
     # Store jobs in memory, up to `storageSize`, instead of on persistent volumes. All jobs are lost
     # if all scheduler pods are deleted at the same time. Kubernetes does not allow this to change
@@ -762,7 +761,7 @@ dapr_scheduler:
     # for 30 days.
     keep: 24
     # Size of the volume for the backups. The volume is kept when backups are disabled or the
-    # release is uninstalled.
+    # release is uninstalled. It cannot shrink, and can grow only if its StorageClass allows that.
     storageSize: 16Gi
     # StorageClass of the volume for the backups. If empty, the cluster's default class is used.
     # Kubernetes does not allow this to change on an existing PersistentVolumeClaim.
@@ -886,8 +885,7 @@ dapr_sidecar_injector:
   # Otherwise, `null` leaves the number to an autoscaler.
   replicaCount: 1
   # Failure policy of the injector's webhook. `Fail` rejects annotated pods while the injector is
-  # unavailable. `Ignore` lets them start without a sidecar. Before Kubernetes 1.28, `Ignore` is
-  # always used.
+  # unavailable. `Ignore` lets them start without a sidecar.
   webhookFailurePolicy: Fail
   # Label selector that restricts sidecar injection to matching namespaces. `global.rbac.namespaced`
   # also restricts injection, to the release namespace.
@@ -931,21 +929,21 @@ dapr_sidecar_injector:
   ignoreEntrypointTolerations: >-
     [{"effect":"NoSchedule","key":"alibabacloud.com/eci"},{"effect":"NoSchedule","key":"azure.com/aci"},{"effect":"NoSchedule","key":"aws"},{"effect":"NoSchedule","key":"huawei.com/cci"}]
   # Inject daprd into all annotated pods as a native sidecar (a restartable init container).
-  # Requires Kubernetes 1.29. The `dapr.io/enable-native-sidecar` annotation overrides this value.
+  # The `dapr.io/enable-native-sidecar` annotation overrides this value.
   nativeSidecar: false
   # Inject daprd as a native sidecar (a restartable init container) into the pods of Jobs and
   # CronJobs, and into other pods with the restart policy `Never` or `OnFailure`, so that they can
   # complete. The value also applies to the pods of Knative Services, so that daprd runs whenever they
-  # serve requests. It has no effect on pods with several containers, or before Kubernetes 1.29.
+  # serve requests. It has no effect on pods with several containers.
   nativeSidecarInJobs: true
   # Number of seconds for which the containers of a pod with a sidecar keep running after the pod is
   # deleted. `null` and 0 add no delay, as with Dapr. With 25, no calls fail in a rolling update,
   # because other sidecars cache a pod's address for 20 seconds. The delay also postpones restarts
-  # after a failed liveness probe, and uses up a shortened grace period, as on spot nodes. Requires
-  # Kubernetes 1.30. See docs/concepts/injection.md#shutdown.
+  # after a failed liveness probe, and uses up a shortened grace period, as on spot nodes.
+  # See docs/concepts/injection.md#shutdown.
   shutdownDelaySeconds: null
   # Cluster-wide defaults for Dapr annotations, such as `{dapr.io/log-level: debug}`. A default
-  # applies if neither the pod nor its namespace has the annotation.
+  # applies if neither the pod nor its namespace has the annotation. Every tenant can read these values.
   sidecarDefaults: {}
   # Run the injector pods in the host network.
   hostNetwork: false

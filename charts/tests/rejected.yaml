@@ -120,3 +120,15 @@
 - values:
     dapr_scheduler: {postgres: {caSecretName: jobs-ca}}
   error: "is set without a database"
+
+- values:
+    global: {labels: {app: dapr}}
+  error: "the label app is set in global.labels"
+
+- values:
+    global: {k8sLabels: {app: dapr}}
+  error: "the label app is set in global.k8sLabels"
+
+- values:
+    global: {ipFamilyPolicy: SingleStack, ipFamilies: [IPv4, IPv6]}
+  error: "remove the second entry"

@@ -558,6 +558,6 @@ global:
     soakTime: ["other","1m"]
     window: ["other","always"]
   strictValues: ["boolean",false]
-  tag: ["other","1.18.2-trilby.1"]
+  tag: ["other","1.18.12-trilby.1"]
   tolerations: ["array",[]]
 # {{ end }}

@@ -108,8 +108,7 @@ root, name, app, always and holdsOnlyCopy. The selector has no version label, so
 old and new pods during a rolling update.
 
 Unready pods can always be evicted, so that a broken service does not block node drains. The
-exception is holdsOnlyCopy, for pods whose eviction deletes data. The field is enabled by default
-since Kubernetes 1.27. */}}
+exception is holdsOnlyCopy, for pods whose eviction deletes data. */}}
 {{- define "trilby.disruptionBudget" -}}
 {{- $ha := .root.Values.global.ha }}
 {{- if or .always $ha.enabled -}}
@@ -127,7 +126,7 @@ spec:
   {{- else }}
   maxUnavailable: {{ $ha.disruption.maximumUnavailable }}
   {{- end }}
-  {{- if and (not .holdsOnlyCopy) (semverCompare ">=1.27-0" .root.Capabilities.KubeVersion.Version) }}
+  {{- if not .holdsOnlyCopy }}
   unhealthyPodEvictionPolicy: AlwaysAllow
   {{- end }}
   selector:

@@ -62,13 +62,19 @@ checks read the cluster, so `helm template` skips them. */}}
 {{- end }}
 {{- end }}
 {{- end }}
+{{- include "trilby.refuseImmutableChanges" . }}
+{{- range $name := list "labels" "k8sLabels" }}
+{{- if hasKey (get $.Values.global $name) "app" }}
+{{- fail (printf "the label app is set in global.%s, but the selectors of the control plane's workloads use that label and cannot change: remove the label" $name) }}
+{{- end }}
+{{- end }}
+{{- if and (eq .Values.global.ipFamilyPolicy "SingleStack") (gt (len .Values.global.ipFamilies) 1) }}
+{{- fail "global.ipFamilies has two entries, but global.ipFamilyPolicy is SingleStack, so Kubernetes would reject every Service: remove the second entry" }}
+{{- end }}
 {{- if hasKey $sidecar.sidecarDefaults "trilby.dev/mode" }}
 {{- fail "dapr_sidecar_injector.sidecarDefaults must not contain trilby.dev/mode: set global.sharedInstances.defaultMode instead" }}
 {{- end }}
 {{- if or .Values.global.sidecarRollouts.enabled .Values.dapr_sentry.rotation.restarts }}
-{{- if semverCompare "<1.30-0" .Capabilities.KubeVersion.Version }}
-{{- fail "global.sidecarRollouts.enabled and dapr_sentry.rotation.restarts require Kubernetes 1.30, because an admission policy must confine the rollout controller: set both to false" }}
-{{- end }}
 {{- if not .Values.dapr_rbac.admissionPolicies.enabled }}
 {{- fail "global.sidecarRollouts.enabled and dapr_sentry.rotation.restarts need the pod condition that sentry may set only under an admission policy: set dapr_rbac.admissionPolicies.enabled to true" }}
 {{- end }}
@@ -97,9 +103,6 @@ checks read the cluster, so `helm template` skips them. */}}
 {{- if not (and (contains "{appId}" $pattern) (regexMatch `^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)+$` $example)) }}
 {{- fail (printf "dapr_shared.gateway.hostname is %q, which does not give each app a host name: set it to a lowercase pattern such as {appId}--{namespace}.dapr.example.com" $pattern) }}
 {{- end }}
-{{- end }}
-{{- if and $shared.managedMode.enabled (semverCompare "<1.30-0" .Capabilities.KubeVersion.Version) }}
-{{- fail "dapr_shared.managedMode.enabled requires Kubernetes 1.30, because admission policies must confine the tenants: set it to false" }}
 {{- end }}
 {{- if not (kindIs "invalid" $sidecar.sidecarRunAsUser) }}
 {{- $user := $sidecar.sidecarRunAsUser | int64 }}

@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   maxUnavailable: 25%
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -30,7 +30,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 ---
 # Source: dapr/charts/dapr_rbac/templates/operator.yaml
 apiVersion: v1
@@ -43,7 +43,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 ---
 # Source: dapr/charts/dapr_rbac/templates/placement.yaml
 apiVersion: v1
@@ -56,7 +56,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 ---
 # Source: dapr/charts/dapr_rbac/templates/scheduler.yaml
 apiVersion: v1
@@ -69,7 +69,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 ---
 # Source: dapr/charts/dapr_rbac/templates/sentry.yaml
 apiVersion: v1
@@ -82,7 +82,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 ---
 # Source: dapr/charts/dapr_sentry/templates/dapr_sentry_trust_bundle.yaml
 apiVersion: v1
@@ -96,10 +96,9 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     helm.sh/resource-policy: keep
-type: Opaque
 data: {}
 ---
 # Source: dapr/charts/dapr_sentry/templates/dapr_sentry_trust_bundle.yaml
@@ -114,7 +113,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     helm.sh/resource-policy: keep
 data: {}
@@ -129,7 +128,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [serviceaccounts]
@@ -167,7 +166,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [dapr.io]
     resources: [components, configurations, httpendpoints, mcpservers, resiliencies, subscriptions, workflowaccesspolicies]
@@ -240,7 +239,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -256,7 +255,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [namespaces]
@@ -272,7 +271,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
@@ -300,7 +299,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-injector
@@ -320,7 +319,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-operator
@@ -340,7 +339,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-placement
@@ -360,7 +359,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-scheduler
@@ -380,7 +379,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-sentry
@@ -401,7 +400,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [dapr.io]
     resources: [configurations]
@@ -426,7 +425,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -454,7 +453,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -475,7 +474,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [secrets, configmaps]
@@ -497,7 +496,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -522,7 +521,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-injector
@@ -543,7 +542,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-operator
@@ -564,7 +563,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-placement
@@ -585,7 +584,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-sentry
@@ -606,7 +605,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 subjects:
   - kind: ServiceAccount
     name: dapr-scheduler
@@ -627,7 +626,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -664,7 +663,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   type: ClusterIP
   selector:
@@ -687,7 +686,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -732,7 +731,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     # Running sidecars keep using this Service, even after a switch back to Dapr's chart.
     helm.sh/resource-policy: keep
@@ -758,7 +757,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -805,7 +804,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -851,7 +850,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -883,7 +882,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
   annotations:
     "prometheus.io/path": "/"
     "prometheus.io/port": "9090"
@@ -916,7 +915,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   replicas: 1
   selector:
@@ -930,7 +929,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.1'
+        app.kubernetes.io/version: '1.18.12-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -951,7 +950,7 @@ spec:
                 values: ["linux"]
       containers:
         - name: dapr-operator
-          image: "ghcr.io/trilby-dev/operator:1.18.2-trilby.1"
+          image: "ghcr.io/trilby-dev/operator:1.18.12-trilby.1"
           command: ["/operator"]
           args:
             - --watch-interval
@@ -1040,7 +1039,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   replicas: 1
   selector:
@@ -1054,7 +1053,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.1'
+        app.kubernetes.io/version: '1.18.12-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -1075,7 +1074,7 @@ spec:
                 values: ["linux"]
       containers:
         - name: dapr-sentry
-          image: "ghcr.io/trilby-dev/sentry:1.18.2-trilby.1"
+          image: "ghcr.io/trilby-dev/sentry:1.18.12-trilby.1"
           command: ["/sentry"]
           args:
             - --mode
@@ -1150,7 +1149,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   replicas: 1
   selector:
@@ -1164,7 +1163,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.1'
+        app.kubernetes.io/version: '1.18.12-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -1185,7 +1184,7 @@ spec:
                 values: ["linux"]
       containers:
         - name: dapr-sidecar-injector
-          image: "ghcr.io/trilby-dev/injector:1.18.2-trilby.1"
+          image: "ghcr.io/trilby-dev/injector:1.18.12-trilby.1"
           command: ["/injector"]
           args:
             - --log-level
@@ -1302,7 +1301,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   replicas: 1
   serviceName: dapr-placement-server
@@ -1318,7 +1317,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.1'
+        app.kubernetes.io/version: '1.18.12-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -1341,7 +1340,7 @@ spec:
                 values: ["linux"]
       containers:
         - name: dapr-placement-server
-          image: "ghcr.io/trilby-dev/placement:1.18.2-trilby.1"
+          image: "ghcr.io/trilby-dev/placement:1.18.12-trilby.1"
           command: ["/placement"]
           args:
             - --id=$(PLACEMENT_ID)
@@ -1450,7 +1449,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   replicas: 3
   serviceName: dapr-scheduler-server
@@ -1476,7 +1475,7 @@ spec:
         app.kubernetes.io/managed-by: 'Helm'
         app.kubernetes.io/name: 'dapr'
         app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.2-trilby.1'
+        app.kubernetes.io/version: '1.18.12-trilby.1'
         "istio.io/dataplane-mode": "none"
         "sidecar.istio.io/inject": "false"
       annotations:
@@ -1509,7 +1508,7 @@ spec:
                   values: [dapr-scheduler-server]
       containers:
         - name: dapr-scheduler-server
-          image: "ghcr.io/trilby-dev/scheduler:1.18.2-trilby.1"
+          image: "ghcr.io/trilby-dev/scheduler:1.18.12-trilby.1"
           command: ["/scheduler"]
           args:
             - --id
@@ -1641,7 +1640,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 webhooks:
   - name: sidecar-injector.dapr.io
     # The injector sets caBundle at run time. Helm preserves fields that were never in a manifest.
@@ -1685,7 +1684,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 webhooks:
   - name: resources.dapr.io
     # The operator sets caBundle at run time. Helm preserves fields that were never in a manifest.
@@ -1716,7 +1715,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   mtls:
     # Always set this field, because the dapr CLI reads it without checking that it exists.
@@ -1736,7 +1735,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1781,7 +1780,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1821,7 +1820,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1866,7 +1865,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   policyName: dapr-webhook-configurations
   validationActions: [Deny]
@@ -1881,7 +1880,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   policyName: dapr-pod-status
   validationActions: [Deny]
@@ -1896,7 +1895,7 @@ metadata:
     app.kubernetes.io/managed-by: 'Helm'
     app.kubernetes.io/name: 'dapr'
     app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.2-trilby.1'
+    app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   policyName: dapr-workload-status
   validationActions: [Deny]

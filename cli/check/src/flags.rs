@@ -88,7 +88,7 @@ fn chart_version(text: &str) -> Result<String, &'static str> {
     let version = text.strip_prefix('v').unwrap_or(text);
     match Release::parse(version) {
         Some(_) => Ok(version.to_owned()),
-        None => Err("expected a complete chart version, such as 1.19.2 or 1.18.2-trilby.1"),
+        None => Err("expected a complete chart version, such as 1.19.2 or 1.18.12-trilby.1"),
     }
 }
 
@@ -121,8 +121,8 @@ mod tests {
     #[test]
     fn target_must_be_a_complete_version() {
         assert_eq!(
-            chart_version("v1.18.2-trilby.1").unwrap(),
-            "1.18.2-trilby.1"
+            chart_version("v1.18.12-trilby.1").unwrap(),
+            "1.18.12-trilby.1"
         );
         assert_eq!(chart_version("1.19.2").unwrap(), "1.19.2");
         for wrong in ["1.18", "latest", ""] {

@@ -26,6 +26,7 @@ mod sidecar_images;
 mod sidecar_version;
 mod status_policies;
 mod traps;
+mod upgrades;
 mod values;
 mod webhook_policy;
 

@@ -85,6 +85,7 @@ rules! {
         checks [] needs [Webhooks, Deployments, TrustBundles];
     webhooks::namespaces finds [NamespaceNotServed, NamespaceServedTwice]
         checks [] needs [Webhooks, Namespaces, Deployments];
+    webhooks::ignored_defaults finds [InvalidAnnotation] checks [Namespaces] needs [];
     webhooks::pod_security finds [PodSecurityViolated]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs] needs [Namespaces, Deployments];
 

@@ -106,8 +106,8 @@ fn every_alert_links_to_its_runbook() {
 }
 
 #[rstest]
-#[case("500Mi", "vector(500 * 1024 ^ 2 - 2 ^ 29)")]
-#[case("1.5G", "vector(1.5 * 1000 ^ 3 - 2 ^ 29)")]
+#[case("500Mi", "vector(524288000 - 2 ^ 29)")]
+#[case("1.5G", "vector(1500000000 - 2 ^ 29)")]
 fn store_alert_uses_the_volume_size(#[case] size: &str, #[case] limit: &str) {
     let rules = rules(&[&format!("dapr_scheduler.cluster.storageSize={size}")]);
     let is_store_alert = |rule: &&Value| rule["alert"] == "DaprSchedulerStoreFilling";

@@ -112,9 +112,9 @@ fn rejects_images_of_dapr(#[case] values: &str, #[case] named: &str) {
 
 #[rstest]
 #[case("global.registry=mirror.example/ghcr.io/dapr")]
-#[case("global.registry=ghcr.io/dapr-users,global.tag=1.18.2-trilby.1")]
+#[case("global.registry=ghcr.io/dapr-users,global.tag=1.18.12-trilby.1")]
 #[case("global.registry=mirror.example,global.tag=1234567")]
-#[case("dapr_sentry.image.name=mirror.example:1443/sentry:1.18.2-trilby.1")]
+#[case("dapr_sentry.image.name=mirror.example:1443/sentry:1.18.12-trilby.1")]
 #[case("dapr_sidecar_injector.image.name=docker.io/daprio/daprd:1.18.2")]
 fn accepts_mirrors_and_the_sidecar_of_dapr(#[case] values: &str) {
     render(&["--set", values]).unwrap();

@@ -19,12 +19,17 @@ const DAPR_CLI_VALUES: [&str; 4] = [
 ];
 
 pub(crate) fn render(values: &[&str]) -> Result<String> {
+    let args: Vec<&str> = values.iter().flat_map(|value| ["--set", value]).collect();
+    render_with(&args)
+}
+
+/// Runs `helm template` on the console's chart with these additional arguments.
+pub(crate) fn render_with(args: &[&str]) -> Result<String> {
     let mut helm = Command::new(workspace().join(".cache/bin/helm"));
     helm.args(["template", "dapr-dashboard"]);
     helm.arg(workspace().join("charts/dapr-dashboard"));
     helm.args(["--namespace", "dapr-system"]);
-    helm.args(values.iter().flat_map(|value| ["--set", value]));
-    output(&mut helm)
+    output(helm.args(args))
 }
 
 fn objects(values: &[&str]) -> Vec<Value> {

@@ -1,6 +1,6 @@
 //! Checks that a broken service does not block node drains.
 
-use crate::chart::{ALL_WORKLOADS, named, objects, of_kind, render};
+use crate::chart::{ALL_WORKLOADS, named, objects, of_kind};
 
 const POLICY: &str = "unhealthyPodEvictionPolicy";
 
@@ -20,10 +20,4 @@ fn unready_schedulers_that_hold_their_jobs_in_memory_stay_protected() {
     let name = "dapr-scheduler-server-disruption-budget";
     let spec = &named(&objects, "PodDisruptionBudget", name)["spec"];
     assert!(spec.is_object() && spec[POLICY].is_null(), "{spec}");
-}
-
-#[test]
-fn the_policy_is_omitted_where_kubernetes_does_not_know_it() {
-    let rendered = render(&["--kube-version", "1.26.0"]).unwrap();
-    assert!(!rendered.contains(POLICY));
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, path::Path};
 
 use rstest::rstest;
 use serde_json::Value;
-use trilby_test_tools::DaprModule;
+use trilby_test_tools::DaprRelease;
 
 use crate::chart::{ALL_WORKLOADS, named, objects, of_kind, workloads, workspace};
 
@@ -200,7 +200,7 @@ fn sidecars_are_not_scraped(#[case] value: &str) {
 /// Checks that Dapr's Grafana dashboard for the control plane also works with Trilby's metrics.
 #[test]
 fn dapr_dashboard_uses_metrics_that_trilby_exports() {
-    let module = DaprModule::find(&workspace()).unwrap();
+    let module = DaprRelease::Baseline.module(&workspace()).unwrap();
     let dashboard = module
         .dir
         .join("grafana/grafana-system-services-dashboard.json");

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use serde_json::{Map, Value};
-use trilby_test_tools::DaprModule;
+use trilby_test_tools::DaprRelease;
 
 use crate::chart::{
     known_values::{resolved, section},
@@ -28,7 +28,7 @@ fn yaml(file: &Path) -> Value {
 
 #[test]
 fn renders_with_all_default_values_of_dapr_chart_except_its_images() {
-    let dapr_chart = DaprModule::find(&workspace()).unwrap().chart();
+    let dapr_chart = DaprRelease::Baseline.module(&workspace()).unwrap().chart();
     let folder = tempfile::tempdir().unwrap();
     let mut all = Map::new();
     for name in SUBCHARTS {
@@ -46,7 +46,7 @@ fn renders_with_all_default_values_of_dapr_chart_except_its_images() {
     ];
     let error = format!("{:#}", render(&args).unwrap_err());
     assert!(error.contains(": global.registry, global.tag."), "{error}");
-    let mirror = "global.registry=registry.example,global.tag=1.18.2-trilby.1";
+    let mirror = "global.registry=registry.example,global.tag=1.18.12-trilby.1";
     let rendered = render(&[&args[..], &["--set", mirror]].concat()).unwrap();
     assert!(rendered.contains("dapr-scheduler-server"));
 }
@@ -55,7 +55,7 @@ fn renders_with_all_default_values_of_dapr_chart_except_its_images() {
 /// Dapr's templates, because values without a default do not appear in any values file.
 #[test]
 fn schema_knows_every_value_that_dapr_chart_reads() {
-    let dapr_chart = DaprModule::find(&workspace()).unwrap().chart();
+    let dapr_chart = DaprRelease::Baseline.module(&workspace()).unwrap().chart();
     let text = fs::read_to_string(workspace().join("charts/dapr/values.schema.json")).unwrap();
     let schema: Value = serde_json::from_str(&text).unwrap();
     let mut unknown = BTreeSet::new();
@@ -150,7 +150,7 @@ fn crds(chart: &Path) -> Vec<Value> {
 /// Checks that Trilby's CRDs accept every field that Dapr's CRDs accept.
 #[test]
 fn crds_have_every_field_of_dapr_crds() {
-    let module = DaprModule::find(&workspace()).unwrap();
+    let module = DaprRelease::Baseline.module(&workspace()).unwrap();
     let trilby = crds(&workspace().join("charts/dapr"));
     let dapr = crds(&module.chart());
     assert_eq!(dapr.len(), 7);

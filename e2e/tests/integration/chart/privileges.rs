@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::Value;
 use trilby_test_process::output;
-use trilby_test_tools::DaprModule;
+use trilby_test_tools::DaprRelease;
 
 use crate::chart::{ALL_WORKLOADS, named, objects, of_kind, parsed, workspace};
 
@@ -35,7 +35,7 @@ struct Grant {
 fn list_of_privileges_is_up_to_date() {
     let mut helm = Command::new(workspace().join(".cache/bin/helm"));
     helm.args(["template", "dapr", "--namespace", "dapr-system"]);
-    helm.arg(DaprModule::find(&workspace()).unwrap().chart());
+    helm.arg(DaprRelease::Baseline.module(&workspace()).unwrap().chart());
     let dapr = grants(&parsed(&output(&mut helm).unwrap()));
     let page = page(
         &grants(&objects(&[])),

@@ -59,10 +59,12 @@ const NONDETERMINISTIC: [&str; 11] = [
 
 /// The templates that may use `lookup`, and nothing else from the list above. The first two only
 /// refuse upgrades. The third keeps a Role that Helm would delete while Dapr's scheduler needs it.
-const WITH_LOOKUP: [&str; 3] = [
+/// The last keeps fields that Kubernetes does not allow to change.
+const WITH_LOOKUP: [&str; 4] = [
     "dapr/templates/checks.yaml",
     "dapr/templates/_sidecar_version.tpl",
     "dapr_rbac/templates/_dapr_scheduler.tpl",
+    "dapr/templates/_immutable.tpl",
 ];
 
 #[test]

@@ -2,7 +2,7 @@
 
 use rstest::rstest;
 use trilby_test_process::output;
-use trilby_test_tools::{ApiServer, DaprdVersion};
+use trilby_test_tools::{ApiServer, DaprRelease};
 
 use crate::chart::{upgrade, upgrade_in, workspace};
 
@@ -25,7 +25,7 @@ fn assert_names_remedy(result: anyhow::Result<String>, current: &str) {
 #[test]
 fn qualification_runs_the_default_version() {
     let (_, tag) = DEFAULT.rsplit_once(':').unwrap();
-    assert_eq!(tag, DaprdVersion::Patched.number());
+    assert_eq!(tag, DaprRelease::Baseline.version());
 }
 
 #[test]

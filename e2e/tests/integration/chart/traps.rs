@@ -39,7 +39,7 @@ fn version_differs_from_every_dapr_release() {
     let (_, tag) = image.rsplit_once(':').unwrap();
     let label = &objects[0]["metadata"]["labels"]["app.kubernetes.io/version"];
     assert_eq!(label, tag);
-    assert!(tag.starts_with("1.18.2-trilby."), "{tag}");
+    assert!(tag.starts_with("1.18.12-trilby."), "{tag}");
     let chart = std::fs::read_to_string(super::workspace().join("charts/dapr/Chart.yaml"));
     let chart: Value = trilby_config::yaml::from_str(&chart.unwrap()).unwrap();
     assert_eq!((&chart["version"], &chart["appVersion"]), (label, label));
@@ -160,8 +160,8 @@ fn the_scheduler_lists_as_many_etcd_peers_as_it_has_replicas(#[values(1, 3, 5)] 
     assert!(args.contains("--etcd-stateful-set=dapr-scheduler-server"));
 }
 
-/// Checks that the scheduler's volume claim depends only on the chart values. The claim must be the
-/// same whether or not Helm has access to a cluster.
+/// Checks that the scheduler's volume claim follows the chart values if Helm has no access to a
+/// cluster.
 #[test]
 fn scheduler_volume_claim_follows_the_values() {
     let objects = objects(&[

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use trilby_test_process::{output, until};
 use trilby_test_tools::ApiServer;
 
-use crate::chart::{objects, of_kind, render, workspace};
+use crate::chart::{objects, of_kind, workspace};
 
 const DENIED: &str = "may change only clientConfig.caBundle";
 const DEADLINE: Duration = Duration::from_mins(1);
@@ -90,9 +90,7 @@ fn a_stolen_token_cannot_redirect_a_webhook() {
 }
 
 #[test]
-fn the_policy_is_omitted_if_disabled_or_unsupported() {
+fn the_policy_is_omitted_if_disabled() {
     let disabled = objects(&["dapr_rbac.admissionPolicies.enabled=false"]);
     assert!(of_kind(&disabled, "ValidatingAdmissionPolicy").is_empty());
-    let unsupported = render(&["--kube-version", "1.29.0"]).unwrap();
-    assert!(!unsupported.contains("ValidatingAdmissionPolicy"));
 }

@@ -5,7 +5,6 @@ use std::{collections::BTreeSet, process::Command, time::Duration};
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, Install};
 use trilby_test_process::{output, program, until};
-use trilby_test_tools::DaprdVersion;
 
 use crate::cluster::stage::{local_cluster, with_apps};
 
@@ -63,13 +62,7 @@ pub(crate) fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
     let findings = report["reports"][0]["findings"].as_array().unwrap().iter();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let urgent = findings.filter(|finding| finding["severity"] != "advice");
-    // The baseline version of daprd lacks later security fixes.
-    let (vulnerable, urgent): (Vec<_>, Vec<_>) =
-        urgent.partition(|finding| finding["reason"] == "SidecarVulnerable");
-    let is_patched = DaprdVersion::selected() == DaprdVersion::Patched;
-    assert_eq!(vulnerable.is_empty(), is_patched, "{vulnerable:?}");
     urgent
-        .into_iter()
         .map(|finding| {
             format!(
                 "{} of {}",

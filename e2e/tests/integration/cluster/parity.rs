@@ -61,7 +61,7 @@ const SCENARIOS: [Scenario; 9] = [
 #[test]
 fn pods_do_no_worse_than_with_dapr() {
     with_exclusive_empty_cluster(|install, apps| {
-        let releases = Releases::prepare(install, false).with_default_values();
+        let releases = Releases::with_default_values(install);
         let dapr = run_scenarios(&releases, Implementation::Dapr, apps);
         let trilby = run_scenarios(&releases, Implementation::Trilby, apps);
         summary::table(

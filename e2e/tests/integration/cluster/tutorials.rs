@@ -14,10 +14,7 @@ use crate::cluster::{
 fn first_app() {
     with_exclusive_empty_cluster(|install, apps| {
         install.down().unwrap();
-        // The chart's daprd has security fixes that the daprd of the tests lacks.
-        let check = "trilby check --ignore SidecarVulnerable";
-        let tutorial = read("first-app", install, apps);
-        run(&tutorial.replace("trilby check", check).unwrap(), install);
+        run(&read("first-app", install, apps), install);
     });
 }
 
@@ -26,7 +23,7 @@ fn migrate_from_dapr() {
     with_exclusive_empty_cluster(|install, apps| {
         let releases = Releases::prepare(install, false);
         releases.remove(apps);
-        let daprd = &install.images.daprd;
+        let daprd = &releases.daprd;
         let chart = format!(
             "{} --set {},dapr_sidecar_injector.image.name={daprd}",
             releases.dapr_chart.display(),

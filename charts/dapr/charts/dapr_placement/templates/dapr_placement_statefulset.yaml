@@ -16,6 +16,10 @@ spec:
   selector:
     matchLabels:
       app: dapr-placement-server
+  {{- /* Placement needs no volumes, but Dapr's chart requests them in HA mode. */}}
+  {{- with include "trilby.existingClaimTemplates" (list . "dapr-placement-server") }}
+  volumeClaimTemplates: {{ . }}
+  {{- end }}
   template:
     metadata:
       {{- include "trilby.podMetadata" (dict "root" . "app" "dapr-placement-server" "service" "placement" "annotations" .Values.statefulsetAnnotations) | nindent 6 }}

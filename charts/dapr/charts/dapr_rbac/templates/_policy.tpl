@@ -1,9 +1,3 @@
-{{- /* Returns "true" if the chart creates the admission policies of the control plane's accounts.
-ValidatingAdmissionPolicy requires Kubernetes 1.30. */}}
-{{- define "rbac.hasPolicies" -}}
-{{- if and .Values.admissionPolicies.enabled (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}true{{ end }}
-{{- end }}
-
 {{- /* Renders a ValidatingAdmissionPolicy and its binding. The policy applies only to the given
 service accounts. Takes a dict with root, name, accounts, and the YAML texts rules and checks. */}}
 {{- define "rbac.policy" -}}

@@ -41,8 +41,18 @@ The chart grants these rules only together with the policy dapr-workload-status.
   verbs: [get]
 {{- end }}
 
-{{- /* Allows the injector to read Components, for pods that request pluggable components. */}}
+{{- /* Allows the injector to read Components, for pods that request pluggable components. The
+injector first gets the pod's controller, to verify that the pod belongs to the namespace. */}}
 {{- define "rbac.injectorComponentRules" -}}
+- apiGroups: [""]
+  resources: [replicationcontrollers]
+  verbs: [get]
+- apiGroups: [apps]
+  resources: [replicasets, statefulsets, daemonsets]
+  verbs: [get]
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [get]
 - apiGroups: [dapr.io]
   resources: [components]
   verbs: [get, list]

@@ -12,7 +12,7 @@ cluster-scoped, so a Role cannot grant this. */}}
   verbs: [get, list, watch]
 {{- /* Sentry sets a condition on pods whose trusted root certificates are about to expire. The
 policy dapr-pod-status limits the patch to that condition. */}}
-{{- if include "rbac.hasPolicies" . }}
+{{- if .Values.admissionPolicies.enabled }}
 - apiGroups: [""]
   resources: [pods/status]
   verbs: [patch]

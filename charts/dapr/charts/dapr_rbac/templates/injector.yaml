@@ -2,7 +2,7 @@
 {{- $clusterRules := include "rbac.injectorClusterRules" . }}
 {{- $workloadRules := include "rbac.injectorComponentRules" . }}
 {{- $releaseRules := printf "%s\n%s" (include "rbac.injectorConfigurationRules" .) (include "rbac.trustBundleRules" .) }}
-{{- if include "rbac.hasPolicies" . }}
+{{- if .Values.admissionPolicies.enabled }}
 {{- $workloadRules = printf "%s\n%s" $workloadRules (include "rbac.injectorRetryRules" .) }}
 {{- $releaseRules = printf "%s\n%s" $releaseRules (include "rbac.injectorProbeRules" .) }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- /* RBAC cannot limit a patch to one field, so these policies do. */}}
-{{- if include "rbac.hasPolicies" . }}
+{{- if .Values.admissionPolicies.enabled }}
 {{ include "rbac.policy" (dict "root" . "name" "dapr-webhook-configurations" "accounts" (list "dapr-injector" "dapr-operator") "rules" (include "rbac.webhookPolicyRules" .) "checks" (include "rbac.webhookPolicyChecks" .)) }}
 ---
 {{ include "rbac.policy" (dict "root" . "name" "dapr-pod-status" "accounts" (list "dapr-sentry") "rules" (include "rbac.podStatusPolicyRules" .) "checks" (include "rbac.podStatusPolicyChecks" .)) }}

@@ -48,7 +48,8 @@ spec:
             summary: The Dapr scheduler has no quorum and cannot deliver jobs
             description: Jobs, reminders and workflows are blocked. Check that a majority of the scheduler pods is ready, and look for etcd errors in their logs.
             {{ include "trilby.runbook" "DaprSchedulerHasNoQuorum" }}
-        {{- $volume := include "scheduler.volumeBytes" . }}
+        {{- $existing := include "trilby.existingSchedulerStorage" . | default "{}" | fromJson }}
+        {{- $volume := include "trilby.bytes" ($existing.size | default .Values.cluster.storageSize) }}
         # The scheduler rejects jobs at 80% of its quota, or of the volume without the space for
         # the write-ahead log. No metric has the size of the volume, so the rule uses the requested size.
         # etcd's own quota is 48 MiB above the scheduler's.
@@ -97,12 +98,4 @@ spec:
             description: The newest backup is older than twice the interval, or the backup pod is not running. Check the status, Events and logs of the Deployment dapr-scheduler-backups.
             {{ include "trilby.runbook" "DaprSchedulerBackupOverdue" }}
         {{- end }}
-{{- end }}
-
-{{- /* Returns the requested size of a replica's volume in bytes, as a PromQL expression. */}}
-{{- define "scheduler.volumeBytes" -}}
-{{- $size := toString .Values.cluster.storageSize }}
-{{- $unit := regexFind "[kKMGTPE]i?$" $size }}
-{{- $powers := dict "k" 1 "K" 1 "M" 2 "G" 3 "T" 4 "P" 5 "E" 6 }}
-{{- trimSuffix $unit $size }} * {{ ternary 1024 1000 (hasSuffix "i" $unit) }} ^ {{ get $powers (trimSuffix "i" $unit) | default 0 }}
 {{- end }}

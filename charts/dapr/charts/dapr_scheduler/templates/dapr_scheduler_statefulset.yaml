@@ -20,8 +20,10 @@ spec:
     matchLabels:
       app: dapr-scheduler-server
       {{- include "trilby.includeIndented" (list "trilby.stringMap" $storeLabel 6) }}
-  {{- if and $usesEtcd (not .Values.cluster.inMemoryStorage) }}
-  {{- /* volumeClaimTemplates is immutable, so an existing release must keep its storage size. */}}
+  {{- $existingClaims := include "trilby.existingClaimTemplates" (list . "dapr-scheduler-server") }}
+  {{- if $existingClaims }}
+  volumeClaimTemplates: {{ $existingClaims }}
+  {{- else if and $usesEtcd (not .Values.cluster.inMemoryStorage) }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

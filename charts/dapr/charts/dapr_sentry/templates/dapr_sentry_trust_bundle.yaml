@@ -25,7 +25,6 @@ metadata:
     {{- include "trilby.labels" . | nindent 4 }}
   annotations:
     helm.sh/resource-policy: keep
-type: Opaque
 {{- if $pemCount }}
 data:
   ca.crt: {{ $root | b64enc | quote }}

@@ -1,8 +1,7 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- /* Like a pod, a SharedInstance can run any image with any service account in its namespace, so
-this policy requires permission to create pods. ValidatingAdmissionPolicy requires
-Kubernetes 1.30. */}}
-{{- if and (include "trilby.runsSharedInstances" .) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+this policy requires permission to create pods. */}}
+{{- if include "trilby.runsSharedInstances" . }}
 {{ include "shared.policyHead" (list . "dapr-shared-instances") }}
   matchConstraints:
     resourceRules:

@@ -1,7 +1,7 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- /* A key with spec.allow can do what a pod in its namespace can do, so this policy requires
-permission to create pods. ValidatingAdmissionPolicy requires Kubernetes 1.30. */}}
-{{- if and (include "trilby.runsSharedInstances" .) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+permission to create pods. */}}
+{{- if include "trilby.runsSharedInstances" . }}
 {{ include "shared.policyHead" (list . "dapr-api-keys") }}
   matchConstraints:
     resourceRules:

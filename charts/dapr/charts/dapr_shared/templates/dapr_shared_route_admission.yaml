@@ -1,9 +1,8 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- /* A Gateway merges all routes with the same host name. Without this policy, a user who may create
-routes in any namespace could receive the requests of API keys, including their tokens.
-ValidatingAdmissionPolicy requires Kubernetes 1.30. */}}
+routes in any namespace could receive the requests of API keys, including their tokens. */}}
 {{- $gateway := .Values.gateway }}
-{{- if and (include "trilby.runsSharedInstances" .) $gateway.name (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+{{- if and (include "trilby.runsSharedInstances" .) $gateway.name }}
 {{- $pattern := $gateway.hostname | replace "." "[.]" | replace "{appId}" "[^.]+" | replace "{namespace}" "[^.]+" }}
 {{- $domain := regexReplaceAll "^.*\\}[^.]*" $gateway.hostname "" }}
 {{ include "shared.policyHead" (list . "dapr-api-key-routes") }}

@@ -1,8 +1,8 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- /* The controller keeps the tokens in a Secret that has its label or its owner reference, so that a
 restored namespace works again. A user who writes such a Secret knows these tokens, so this policy
-requires permission to read it. ValidatingAdmissionPolicy requires Kubernetes 1.30. */}}
-{{- if and (include "trilby.runsSharedInstances" .) (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+requires permission to read it. */}}
+{{- if include "trilby.runsSharedInstances" . }}
 {{ include "shared.policyHead" (list . "dapr-token-secrets") }}
   matchConstraints:
     resourceRules:

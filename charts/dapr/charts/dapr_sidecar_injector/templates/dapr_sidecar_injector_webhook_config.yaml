@@ -1,8 +1,5 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- if .Values.enabled }}
-{{- /* matchConditions requires Kubernetes 1.28. Without it, failurePolicy Fail would block every
-pod while the injector is unavailable, including the injector's own pods. */}}
-{{- $conditions := semverCompare ">=1.28-0" .Capabilities.KubeVersion.Version }}
 {{- $namespaces := deepCopy .Values.namespaceSelector }}
 {{- $expressions := $namespaces.matchExpressions | default list }}
 {{- if .Values.global.rbac.namespaced }}
@@ -43,7 +40,8 @@ webhooks:
         resources: [functions]
         operations: [CREATE, UPDATE]
       {{- end }}
-    {{- if $conditions }}
+    {{- /* Without this condition, failurePolicy Fail would block every pod while the injector is
+    unavailable, including the injector's own pods. */}}
     matchConditions:
       - name: asks-for-dapr
         expression: >-
@@ -54,14 +52,13 @@ webhooks:
           || 'trilby.dev/mode' in object.metadata.annotations
           || 'openfunction.io/enable-dapr' in object.metadata.annotations
           || 'openfunction.io/dapr-service-mode' in object.metadata.annotations)
-    {{- end }}
     namespaceSelector:
       {{- toYaml $namespaces | nindent 6 }}
     {{- with .Values.objectSelector }}
     objectSelector:
       {{- toYaml . | nindent 6 }}
     {{- end }}
-    failurePolicy: {{ ternary .Values.webhookFailurePolicy "Ignore" $conditions }}
+    failurePolicy: {{ .Values.webhookFailurePolicy }}
     reinvocationPolicy: IfNeeded
     sideEffects: None
     admissionReviewVersions: [v1, v1beta1]

@@ -14,7 +14,6 @@ use trilby_operator_core::{
     access_policy::{REQUIRES_SINCE, first_requirement},
     resource::Resource,
 };
-use trilby_sidecar::SettingOrigin;
 
 use crate::facts::{INJECTOR, Target};
 use crate::finding::{Findings, printable};
@@ -138,21 +137,11 @@ fn downgraded(facts: &Facts, next: Minor) -> Vec<App<'_>> {
             current: injected?,
         })
     });
-    let mut is_pinned = BTreeMap::new();
-    let newer = running.chain(declared).filter(|app| app.current > next);
-    let unpinned = newer.filter(|app| {
-        let entry = is_pinned.entry(app.namespace);
-        !*entry.or_insert_with(|| pins_sidecar_image(facts, app.namespace))
-    });
-    unpinned.collect()
+    let apps = running.chain(declared);
+    apps.filter(|app| app.current > next).collect()
 }
 
-fn pins_sidecar_image(facts: &Facts, namespace: &str) -> bool {
-    let default = facts.defaults(namespace).remove(SIDECAR_IMAGE);
-    matches!(default, Some((_, SettingOrigin::Namespace)))
-}
-
-/// Returns the image that pods get unless they or their namespace name one. If there are several
+/// Returns the image that pods get unless they name one. If there are several
 /// injectors, returns the newest image.
 fn injected_image(facts: &Facts) -> Option<String> {
     let cluster_default = facts.defaults("").remove(SIDECAR_IMAGE);

@@ -17,6 +17,9 @@ use crate::facts::{Coverage, OPERATOR, REQUIRED_SERVICES, SCHEDULER, Service};
 use crate::finding::Findings;
 use crate::{FactSource, Facts, ObjectKey};
 
+/// Oldest Kubernetes version that the charts accept.
+const MIN_KUBERNETES: (u32, u32) = (1, 30);
+
 /// First Dapr release in which sidecars store reminders in the scheduler.
 const SCHEDULER_REMINDERS_SINCE: (u16, u16) = (1, 15);
 
@@ -31,7 +34,7 @@ fn control_planes(facts: &Facts) -> BTreeMap<&str, Vec<Service<'_>>> {
 }
 
 pub(super) fn missing(facts: &Facts, findings: &mut Findings) {
-    if let Some((major, minor)) = facts.kubernetes.filter(|version| *version < (1, 28)) {
+    if let Some((major, minor)) = facts.kubernetes.filter(|version| *version < MIN_KUBERNETES) {
         let key = ObjectKey::new("Cluster", "", "kubernetes");
         findings.add(
             KubernetesTooOld,

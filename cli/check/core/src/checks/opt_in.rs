@@ -13,9 +13,6 @@ use crate::finding::Findings;
 /// The recommended shutdown delay, in seconds. A pod needs a longer grace period to get it.
 const DELAY_SECONDS: u64 = 25;
 
-/// First Kubernetes version with the `sleep` hooks that the shutdown delay needs.
-const SLEEP_HOOKS: (u32, u32) = (1, 30);
-
 /// Reports the Deployments that receive calls and have no shutdown delay, although they could have
 /// one. A user who has set a delay of 0 gets no recommendation.
 pub(super) fn shutdown_delay(facts: &Facts, findings: &mut Findings) {
@@ -27,7 +24,7 @@ pub(super) fn shutdown_delay(facts: &Facts, findings: &mut Findings) {
                 .variable("NATIVE_SIDECAR_ENABLED")
                 .is_some_and(truthy)
     });
-    if injectors.is_empty() || !can_delay || facts.kubernetes < Some(SLEEP_HOOKS) {
+    if injectors.is_empty() || !can_delay {
         return;
     }
     let cluster_delay = injectors

@@ -1,13 +1,14 @@
 //! Finds problems that an upgrade would cause, given the target chart version and Helm values. A
 //! migration from Dapr's chart to Trilby's also counts as an upgrade.
 
+mod volume_claims;
+
 use std::str::FromStr;
 
 use serde_json::Value;
 use trilby_diagnostics::Reason::{
     ReleaseSkipped, ResourceWillBeIgnored, RollbackImpossible, SchedulerCannotScale,
     SchedulerStoreChanges, SchedulerWillStop, SidecarsTooOld, TrustBundleWillBeEmptied,
-    VolumeClaimsDiffer,
 };
 use trilby_model::{Kind, Release};
 
@@ -16,9 +17,6 @@ use super::trust::is_written_by_helm;
 use crate::facts::{OPERATOR, PLACEMENT, SCHEDULER, SENTRY, Service, Target};
 use crate::finding::Findings;
 use crate::{FactSource, Facts};
-
-/// Default size of a scheduler volume in both Trilby's and Dapr's chart.
-const DEFAULT_VOLUME_SIZE: &str = "16Gi";
 
 /// Number of scheduler replicas. This is the default in Trilby's chart and is fixed in Dapr's.
 const SCHEDULER_REPLICAS: i64 = 3;
@@ -38,7 +36,7 @@ pub(super) fn services(facts: &Facts, findings: &mut Findings) {
         match service.name {
             OPERATOR => skipped(target, service, findings),
             SCHEDULER => scheduler(target, service, findings),
-            PLACEMENT => placement(target, service, findings),
+            PLACEMENT => volume_claims::placement(target, service, findings),
             _ => {}
         }
     }
@@ -68,36 +66,10 @@ fn scheduler(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
         (false, true) => "the scheduler uses etcd, but would use PostgreSQL after the upgrade",
         (false, false) => {
             scheduler_replicas(target, scheduler, findings);
-            return scheduler_volumes(target, scheduler, findings);
+            return volume_claims::scheduler(target, scheduler, findings);
         }
     };
     findings.add(SchedulerStoreChanges, scheduler.key, message);
-}
-
-fn scheduler_volumes(target: &Target, scheduler: Service<'_>, findings: &mut Findings) {
-    let claim = &scheduler.claim_template()["spec"];
-    let current = claim["resources"]["requests"]["storage"].as_str();
-    let in_memory = target.parsed("/dapr_scheduler/cluster/inMemoryStorage") == Some(true);
-    let size = target.value("/dapr_scheduler/cluster/storageSize");
-    let desired = (!in_memory).then(|| size.as_str().unwrap_or(DEFAULT_VOLUME_SIZE));
-    if current != desired {
-        let text = |size| match size {
-            Some(size) => format!("{size} volumes"),
-            None => "no volumes".to_owned(),
-        };
-        let message = format!(
-            "the scheduler has {}, but the new values request {}",
-            text(current),
-            text(desired)
-        );
-        let finding = findings.add(VolumeClaimsDiffer, scheduler.key, message);
-        finding.remedy = current
-            .map_or_else(
-                || "dapr_scheduler.cluster.inMemoryStorage=true".to_owned(),
-                |size| format!("dapr_scheduler.cluster.storageSize={size}"),
-            )
-            .into();
-    }
 }
 
 /// Reports a migration from or to Dapr that would resize the scheduler's embedded etcd cluster. Only
@@ -115,19 +87,6 @@ fn scheduler_replicas(target: &Target, scheduler: Service<'_>, findings: &mut Fi
             "the upgrade changes the scheduler's replica count from {current} to {desired}"
         );
         findings.add(SchedulerCannotScale, scheduler.key, message);
-    }
-}
-
-/// Reports placement volumes that the upgrade would remove. Dapr's placement service has volumes in
-/// high availability mode. Trilby's placement service never has volumes.
-fn placement(target: &Target, placement: Service<'_>, findings: &mut Findings) {
-    if target.is_trilby() && placement.claim_template().is_object() {
-        let message = "placement has volume claim templates, but the new release has none";
-        let delete = placement.key.kubectl("delete");
-        findings
-            .add(VolumeClaimsDiffer, placement.key, message)
-            .remedy =
-            format!("immediately before the upgrade, run `{delete} --cascade=orphan`").into();
     }
 }
 

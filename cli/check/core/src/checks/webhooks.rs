@@ -10,10 +10,11 @@ use serde::Deserialize;
 use serde_json::Value;
 use trilby_config::truthy;
 use trilby_diagnostics::Reason::{
-    InjectionOptional, NamespaceNotServed, NamespaceServedTwice, PodSecurityViolated,
-    WebhookMissing, WebhookUntrusted,
+    InjectionOptional, InvalidAnnotation, NamespaceNotServed, NamespaceServedTwice,
+    PodSecurityViolated, WebhookMissing, WebhookUntrusted,
 };
 use trilby_sentry_core::ca::KnownRoots;
+use trilby_sidecar::Defaults;
 
 use crate::facts::{INJECTOR, OPERATOR};
 use crate::finding::Findings;
@@ -96,6 +97,19 @@ pub(super) fn pod_security(facts: &Facts, findings: &mut Findings) {
                  has {setting}=false"
             );
             findings.add(PodSecurityViolated, key, message);
+        }
+    }
+}
+
+/// Reports the annotations of a namespace that the injector does not apply to its pods.
+pub(super) fn ignored_defaults(facts: &Facts, findings: &mut Findings) {
+    for (key, namespace) in namespaces_with_sidecars(facts) {
+        let annotations = BTreeMap::deserialize(&namespace["metadata"]["annotations"]);
+        let (_, ignored) = Defaults::of_namespace(annotations.unwrap_or_default());
+        for annotation in ignored {
+            let message =
+                format!("{annotation}: has no effect on a namespace; set it on the pod templates");
+            findings.add(InvalidAnnotation, key, message);
         }
     }
 }

@@ -11,7 +11,7 @@ use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
 use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::ca::KnownRoots;
-use trilby_sidecar::is_setting;
+use trilby_sidecar::{Defaults, is_setting};
 
 use super::{Coverage, INJECTOR, SCHEDULER, service::ROLLOUTS, workload::Settings};
 use crate::{FactSource, Facts, ObjectKey, PodFacts, Service, WorkloadFacts};
@@ -284,6 +284,7 @@ impl Facts {
         let defaults = defaults.and_then(|json| serde_json::from_str(json).ok());
         let namespace = self.others.get(&ObjectKey::of_namespace(namespace));
         let namespace = namespace.map(|namespace| read(&namespace["metadata"]["annotations"]));
+        let namespace = namespace.map(|all| Defaults::of_namespace(all).0.into_annotations());
         let places = [
             (trilby_sidecar::SettingOrigin::Cluster, defaults),
             (trilby_sidecar::SettingOrigin::Namespace, namespace),

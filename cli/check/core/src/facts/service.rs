@@ -106,6 +106,12 @@ impl<'a> Service<'a> {
         &self.workload["spec"]["volumeClaimTemplates"][0]
     }
 
+    /// Returns true if the workload belongs to a Helm release. A tool that applies the output of
+    /// `helm template`, such as Argo CD, creates no release.
+    pub(crate) fn is_installed_by_helm(self) -> bool {
+        self.workload["metadata"]["annotations"]["meta.helm.sh/release-name"].is_string()
+    }
+
     /// Returns the container that is named after the service, or else the first container.
     pub fn container(self) -> &'a Value {
         let containers = &self.pod_spec()["containers"];

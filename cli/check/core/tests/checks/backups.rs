@@ -26,10 +26,10 @@ pub(crate) fn set_flag(cluster: &mut Cluster, flag: &str) {
 }
 
 #[rstest]
-#[case::no_backups("--etcd-embed=true", "1.18.2-trilby.2", true)]
-#[case::backups("--serve-backups", "1.18.2-trilby.2", false)]
-#[case::external_etcd("--etcd-embed=false", "1.18.2-trilby.2", false)]
-#[case::postgres("--postgres-url-file=/url", "1.18.2-trilby.2", false)]
+#[case::no_backups("--etcd-embed=true", "1.18.12-trilby.2", true)]
+#[case::backups("--serve-backups", "1.18.12-trilby.2", false)]
+#[case::external_etcd("--etcd-embed=false", "1.18.12-trilby.2", false)]
+#[case::postgres("--postgres-url-file=/url", "1.18.12-trilby.2", false)]
 #[case::dapr("--etcd-embed=true", "1.18.2", false)]
 fn ha_mode_needs_backups(#[case] flag: &str, #[case] version: &str, #[case] expected: bool) {
     let mut cluster = Cluster::healthy();

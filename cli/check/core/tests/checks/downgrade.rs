@@ -11,7 +11,7 @@ use trilby_diagnostics::{
 use crate::cluster::Cluster;
 use crate::{APP, BROKER, INJECTOR, POD, POLICY, annotation, image, policy_with_condition};
 
-const TRILBY: &str = "1.18.2-trilby.2";
+const TRILBY: &str = "1.18.12-trilby.2";
 const OLD: &str = "ghcr.io/dapr/daprd:1.18.13";
 const NEW: &str = "ghcr.io/dapr/daprd:1.19.2";
 const CONFIGURATION: &str = "Configuration shop/strict";
@@ -137,18 +137,13 @@ fn ignores_features_that_no_app_loses(#[case] at: &str, #[case] patch: Value) {
 }
 
 #[test]
-fn apps_and_namespaces_that_pin_their_image_lose_nothing() {
+fn only_an_app_can_pin_its_image() {
     let pinned = json!({"metadata": {"annotations": {"dapr.io/sidecar-image": NEW}}});
-    let by_app = vec![
-        (POD, pinned.clone()),
-        (APP, annotation("sidecar-image", NEW)),
-    ];
-    for patches in [by_app, vec![("Namespace shop", pinned)]] {
-        let mut cluster = cluster(NEW);
-        cluster.patch(CONFIGURATION, &fast_path(true));
-        for (at, patch) in patches {
-            cluster.patch(at, &patch);
-        }
-        assert_eq!(lost_by_default(&cluster), None);
-    }
+    let mut cluster = cluster(NEW);
+    cluster.patch(CONFIGURATION, &fast_path(true));
+    cluster.patch("Namespace shop", &pinned);
+    assert!(lost_by_default(&cluster).is_some());
+    cluster.patch(POD, &pinned);
+    cluster.patch(APP, &annotation("sidecar-image", NEW));
+    assert_eq!(lost_by_default(&cluster), None);
 }

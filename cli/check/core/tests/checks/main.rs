@@ -16,6 +16,7 @@ mod shared;
 mod subscriptions;
 mod tenants;
 mod values;
+mod volume_claims;
 
 use std::collections::BTreeSet;
 
@@ -62,7 +63,7 @@ fn condition(type_: &str, status: &str, reason: &str) -> Value {
 /// Returns a patch that sets the arguments of the placement container.
 fn placement(args: &[&str]) -> Value {
     json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-placement-server", "args": args,
-        "image": "placement:1.18.2-trilby.2", "resources": {"requests": {"cpu": 1}}}]}}}})
+        "image": "placement:1.18.12-trilby.2", "resources": {"requests": {"cpu": 1}}}]}}}})
 }
 
 /// Returns a patch that sets the status of the daprd container.
@@ -110,11 +111,11 @@ fn policy_with_condition(scope: &str) -> Value {
 #[case("WebhookUntrusted", WEBHOOK, json!({"webhooks": [{"clientConfig": {"service": {"name":
     "dapr-sidecar-injector", "namespace": "dapr-system"}}}]}))]
 #[case("PodSecurityViolated", INJECTOR, json!({"spec": {"template": {"spec": {"containers": [{
-    "name": "dapr-sidecar-injector", "image": "injector:1.18.2-trilby.2", "resources": {"requests": {"cpu": 1}},
+    "name": "dapr-sidecar-injector", "image": "injector:1.18.12-trilby.2", "resources": {"requests": {"cpu": 1}},
     "env": [{"name": "SIDECAR_DROP_ALL_CAPABILITIES", "value": "false"}]}]}}}}))]
 #[case("NamespaceNotServed", "Namespace shop", json!({"metadata": {"labels": {"trilby.dev/revision": "x"}}}))]
 #[case("CrdsOutdated", "CustomResourceDefinition components.dapr.io",
-    json!({"metadata": {"annotations": {"trilby.dev/version": "1.18.2-trilby.1"}}}))]
+    json!({"metadata": {"annotations": {"trilby.dev/version": "1.18.12-trilby.1"}}}))]
 // Availability
 #[case("ReplicasColocated", "Node b", json!({"metadata": {"labels": {"topology.kubernetes.io/zone": "east"}}}))]
 #[case("ReplicasColocated", "Pod dapr-system/placement-1", json!({"spec": {"nodeName": "a"}}))]
@@ -123,7 +124,7 @@ fn policy_with_condition(scope: &str) -> Value {
     json!({"status": {"disruptionsAllowed": 0}}))]
 #[case("NoPriorityClass", SENTRY, json!({"spec": {"template": {"spec": {"priorityClassName": null}}}}))]
 #[case("NoResourceRequests", PLACEMENT, json!({"spec": {"template": {"spec": {"containers": [
-    {"name": "dapr-placement-server", "image": "placement:1.18.2-trilby.2"}]}}}}))]
+    {"name": "dapr-placement-server", "image": "placement:1.18.12-trilby.2"}]}}}}))]
 #[case("SchedulerVolumeSmall", "PersistentVolumeClaim dapr-system/data-0",
     json!({"status": {"capacity": {"storage": "1Gi"}}}))]
 #[case("StorageClassNotFound", "PersistentVolumeClaim dapr-system/data-0",
@@ -133,7 +134,7 @@ fn policy_with_condition(scope: &str) -> Value {
     [{"name": "dapr-scheduler-data-dir", "emptyDir": {"medium": "Memory"}}]}}}}))]
 // Trust
 #[case("RotationDisabled", SENTRY, json!({"spec": {"template": {"spec": {"containers": [{"name": "dapr-sentry",
-    "image": "sentry:1.18.2-trilby.2", "args": ["--root-rotation=false"],
+    "image": "sentry:1.18.12-trilby.2", "args": ["--root-rotation=false"],
     "resources": {"requests": {"cpu": 1}}}]}}}}))]
 #[case("MutualTlsDisabled", "Configuration dapr-system/daprsystem", json!({"spec": {"mtls": {"enabled": false}}}))]
 #[case("TrustBundleRepaired", "Event dapr-system/repaired", json!({"series": {"count": 2}}))]
@@ -164,6 +165,7 @@ fn policy_with_condition(scope: &str) -> Value {
 #[case("FailedCreate", APP, json!({"status": {"conditions": [
     {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "exceeded quota"}]}}))]
 #[case("InvalidAnnotation", APP, annotation("app-port", "web"))]
+#[case("InvalidAnnotation", "Namespace shop", json!({"metadata": {"annotations": {"dapr.io/env": "A=b"}}}))]
 #[case("ConfigurationNotFound", "Configuration shop/strict", json!(null))]
 #[case("AppUnreachable", "Service shop/checkout-dapr", json!(null))]
 #[case("AppUnreachable", "Service shop/checkout-dapr", json!({"spec": {"selector": null}}))]
@@ -494,7 +496,7 @@ fn recommends_holds_for_actors() {
         !cluster.names().contains("ActorsMayRunTwice"),
         "Dapr has no such flag"
     );
-    let labels = json!({"app.kubernetes.io/version": "1.18.2-trilby.2"});
+    let labels = json!({"app.kubernetes.io/version": "1.18.12-trilby.2"});
     cluster.patch(PLACEMENT, &json!({"metadata": {"labels": labels}}));
     assert!(cluster.names().contains("ActorsMayRunTwice"));
     cluster.patch(PLACEMENT, &placement(&["--unreachable-host-timeout=2m"]));
@@ -606,7 +608,7 @@ fn reports_upgrade_problems(
 #[case("WorkflowAccessPolicy shop/strict", "1.17.9", true)]
 #[case("WorkflowAccessPolicy shop/strict", "1.18.2", false)]
 #[case(SHARED, "1.18.2", true)]
-#[case(SHARED, "1.18.2-trilby.1", false)]
+#[case(SHARED, "1.18.12-trilby.1", false)]
 fn reports_kinds_unsupported_by_target_release(
     #[case] at: &str,
     #[case] to: &str,
@@ -631,7 +633,7 @@ fn reports_problems_of_migration_from_dapr() {
     cluster.patch(BUNDLE, &json!({"metadata": {"managedFields": [writer]}}));
     assert_eq!(cluster.names(), ["IssuerKeyInRelease"].into());
     let mut facts = cluster.facts();
-    facts.set_target("1.18.2-trilby.2".to_owned(), json!({}));
+    facts.set_target("1.18.12-trilby.2".to_owned(), json!({}));
     let expected = [
         "TrustBundleWillBeEmptied",
         "VolumeClaimsDiffer",
@@ -644,7 +646,7 @@ fn reports_problems_of_migration_from_dapr() {
 #[test]
 fn reports_old_and_unreachable_clusters() {
     let mut facts = Cluster::healthy().facts();
-    facts.set_kubernetes("1", "27+");
+    facts.set_kubernetes("1", "29+");
     assert_eq!(names(&check("c", &facts, &[])), ["KubernetesTooOld"].into());
     let report = Report::unreachable("c", "no route");
     assert!(report.is_unreachable());

@@ -40,7 +40,7 @@ fn assert_removed_by(mut cluster: Cluster, reason: &str, at: &str, patch: &Value
 #[case::no_surge(APP, json!({"spec": {"strategy": {"rollingUpdate": {"maxSurge": 0}}}}))]
 fn shutdown_delay_is_recommended_unless(#[case] at: &str, #[case] patch: Value) {
     let mut cluster = Cluster::healthy();
-    cluster.patch(INJECTOR, &version("1.18.2-trilby.2"));
+    cluster.patch(INJECTOR, &version("1.18.12-trilby.2"));
     assert_removed_by(cluster, "NoShutdownDelay", at, &patch);
 }
 
@@ -50,7 +50,7 @@ fn shutdown_delay_is_recommended_unless(#[case] at: &str, #[case] patch: Value) 
 #[case::daprd_blocks(APP, annotation("block-shutdown-duration", "5s"))]
 fn hook_that_disables_the_delay_is_reported_unless(#[case] at: &str, #[case] patch: Value) {
     let mut cluster = Cluster::healthy();
-    cluster.patch(INJECTOR, &version("1.18.2-trilby.2"));
+    cluster.patch(INJECTOR, &version("1.18.12-trilby.2"));
     let delay = json!({"env": [{"name": "SHUTDOWN_DELAY_SECONDS", "value": "25"}]});
     cluster.patch(INJECTOR, &container(&delay));
     assert!(!cluster.names().contains("NoShutdownDelay"));

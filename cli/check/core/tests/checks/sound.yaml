@@ -9,7 +9,7 @@ metadata: {name: shop, labels: {kubernetes.io/metadata.name: shop, pod-security.
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: dapr-operator, namespace: dapr-system, labels: {app.kubernetes.io/version: 1.18.2-trilby.2}}
+metadata: {name: dapr-operator, namespace: dapr-system, labels: {app.kubernetes.io/version: 1.18.12-trilby.2}}
 spec: &service
   replicas: 1
   selector: {matchLabels: {app: dapr-operator}}
@@ -18,14 +18,14 @@ spec: &service
       priorityClassName: system-cluster-critical
       containers:
         - name: dapr-operator
-          image: ghcr.io/trilby-dev/operator:1.18.2-trilby.2
+          image: ghcr.io/trilby-dev/operator:1.18.12-trilby.2
           args: [--watch-interval, "0", --log-level=info]
           resources: {requests: {memory: 32Mi}}
 status: {readyReplicas: 1}
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: dapr-sentry, namespace: dapr-system, labels: {app.kubernetes.io/version: 1.18.2-trilby.2}}
+metadata: {name: dapr-sentry, namespace: dapr-system, labels: {app.kubernetes.io/version: 1.18.12-trilby.2}}
 spec:
   selector: {matchLabels: {app: dapr-sentry}}
   template:
@@ -33,7 +33,7 @@ spec:
       priorityClassName: system-cluster-critical
       containers:
         - name: dapr-sentry
-          image: ghcr.io/trilby-dev/sentry:1.18.2-trilby.2
+          image: ghcr.io/trilby-dev/sentry:1.18.12-trilby.2
           resources: {requests: {memory: 16Mi}, limits: {memory: 100Mi}}
 status: {readyReplicas: 1}
 ---
@@ -47,7 +47,7 @@ spec:
       priorityClassName: system-cluster-critical
       containers:
         - name: dapr-sidecar-injector
-          image: ghcr.io/trilby-dev/injector:1.18.2-trilby.2
+          image: ghcr.io/trilby-dev/injector:1.18.12-trilby.2
           env: [{name: SIDECAR_IMAGE, value: "ghcr.io/dapr/daprd:1.18.13"}]
           resources: {requests: {memory: 16Mi}}
 status: {readyReplicas: 1}
@@ -63,13 +63,13 @@ spec:
       priorityClassName: system-cluster-critical
       containers:
         - name: dapr-placement-server
-          image: ghcr.io/trilby-dev/placement:1.18.2-trilby.2
+          image: ghcr.io/trilby-dev/placement:1.18.12-trilby.2
           resources: {requests: {memory: 16Mi}}
 status: {readyReplicas: 3}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: dapr-scheduler-server, namespace: dapr-system, labels: {app.kubernetes.io/version: 1.18.2-trilby.2}}
+metadata: {name: dapr-scheduler-server, namespace: dapr-system, labels: {app.kubernetes.io/version: 1.18.12-trilby.2}}
 spec:
   replicas: 3
   selector: {matchLabels: {app: dapr-scheduler-server}}
@@ -79,7 +79,7 @@ spec:
       priorityClassName: system-cluster-critical
       containers:
         - name: dapr-scheduler-server
-          image: ghcr.io/trilby-dev/scheduler:1.18.2-trilby.2
+          image: ghcr.io/trilby-dev/scheduler:1.18.12-trilby.2
           resources: {requests: {memory: 16Mi}}
 status: {readyReplicas: 3}
 ---
@@ -219,7 +219,7 @@ metadata: {name: deny, namespace: shop}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: components.dapr.io, annotations: {trilby.dev/version: 1.18.2-trilby.2}}
+metadata: {name: components.dapr.io, annotations: {trilby.dev/version: 1.18.12-trilby.2}}
 ---
 apiVersion: v1
 kind: Node

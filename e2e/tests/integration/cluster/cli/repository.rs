@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use tempfile::TempDir;
 use trilby_e2e::Install;
 use trilby_test_process::output;
-use trilby_test_tools::DaprModule;
+use trilby_test_tools::DaprRelease;
 
 /// Version of Dapr's chart.
 pub(super) const DAPR_VERSION: &str = "1.18.2";
@@ -36,7 +36,7 @@ impl Repository {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let url = format!("http://{}", listener.local_addr()?);
         let trilby_chart = install.workspace.join("charts/dapr");
-        let dapr_chart = DaprModule::find(install.workspace)?.chart();
+        let dapr_chart = DaprRelease::Control.module(install.workspace)?.chart();
         let dashboard = trilby_chart.with_file_name("dapr-dashboard");
         let tag = &*install.images.tag;
         for (chart, version, tag) in [

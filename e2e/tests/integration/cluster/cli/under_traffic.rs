@@ -121,7 +121,7 @@ fn dapr_cli_switches_from_dapr_to_trilby_and_back() {
             .iter()
             .map(|value| format!("--set {value}"))
             .collect();
-        let daprd = &install.images.daprd;
+        let daprd = &releases.daprd;
         let back = format!(
             "upgrade -k --runtime-version {DAPR_VERSION} \
              --set dapr_sidecar_injector.image.name={daprd} {}",

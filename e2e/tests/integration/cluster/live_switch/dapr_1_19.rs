@@ -13,7 +13,7 @@ use anyhow::Result;
 use trilby_cluster::images;
 use trilby_e2e::{Apps, Install, disks, pod};
 use trilby_test_process::output;
-use trilby_test_tools::{DaprModule, Group, Progress, Tools};
+use trilby_test_tools::{DaprRelease, Group, Progress, Tools};
 
 use super::{Sidecars, join, releases::Releases, traffic::during};
 use crate::cluster::{
@@ -138,7 +138,12 @@ impl<'a> User<'a> {
         disks::provision(install.kube, install.workspace).unwrap();
         let folder = tempfile::tempdir().unwrap();
         let user = Self { install, folder };
-        user.write_charts(&DaprModule::find(install.workspace).unwrap().chart());
+        user.write_charts(
+            &DaprRelease::Control
+                .module(install.workspace)
+                .unwrap()
+                .chart(),
+        );
         user.run(&format!(
             "helm install dapr dapr-{VERSION}.tgz -n dapr-system --create-namespace --wait \
              --set global.registry={REGISTRY},global.tag={VERSION} \

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use trilby_cluster::images;
 use trilby_e2e::{Apps, CONTROL_PLANE, Install, disks, steps::roots};
 use trilby_test_process::{output, until};
-use trilby_test_tools::{DaprModule, Group, Progress, Tools};
+use trilby_test_tools::{DaprRelease, Group, Progress, Tools};
 
 use crate::cluster::stage::local_cluster;
 
@@ -51,6 +51,8 @@ pub(crate) enum Implementation {
 pub(crate) struct Releases<'a> {
     install: &'a Install<'a>,
     pub(crate) dapr_chart: PathBuf,
+    /// The sidecar image that both charts inject.
+    pub(crate) daprd: String,
     ha: bool,
     values: &'static [&'static str],
 }
@@ -58,25 +60,33 @@ pub(crate) struct Releases<'a> {
 // === impl Releases ===
 
 impl<'a> Releases<'a> {
-    /// Builds Dapr's control plane binaries and loads their images into the cluster.
+    /// Prepares a migration: the user has the example values, and the sidecar of Dapr's release.
     pub(crate) fn prepare(install: &'a Install<'a>, ha: bool) -> Self {
-        let tools = Tools::ensure(install.workspace, &[Group::Originals], Progress).unwrap();
-        let images = images::originals(&tools).unwrap();
-        local_cluster().load(&images, Progress).unwrap();
-        let dapr_chart = DaprModule::find(install.workspace).unwrap().chart();
+        let tools = Tools::ensure(install.workspace, &[Group::OriginalDaprd], Progress).unwrap();
+        let daprd = images::original_daprd(&tools).unwrap();
+        let name = daprd.name.clone();
+        local_cluster().load(&[daprd], Progress).unwrap();
         Self {
-            install,
-            dapr_chart,
+            daprd: name,
             ha,
             values: &VALUES,
+            ..Self::with_default_values(install)
         }
     }
 
-    /// Omits the example values, so that only the images differ from each chart's defaults.
-    pub(crate) fn with_default_values(self) -> Self {
+    /// Prepares a comparison: only the images differ from each chart's defaults. Builds Dapr's
+    /// control plane and loads its images into the cluster.
+    pub(crate) fn with_default_values(install: &'a Install<'a>) -> Self {
+        let tools = Tools::ensure(install.workspace, &[Group::Originals], Progress).unwrap();
+        let images = images::originals(&tools).unwrap();
+        local_cluster().load(&images, Progress).unwrap();
+        let module = DaprRelease::Control.module(install.workspace).unwrap();
         Self {
+            install,
+            dapr_chart: module.chart(),
+            daprd: install.images.daprd.clone(),
+            ha: false,
             values: &[],
-            ..self
         }
     }
 
@@ -154,7 +164,9 @@ impl<'a> Releases<'a> {
         match implementation {
             // Dapr's Service would keep the pod's address in DNS after the pod has terminated.
             Implementation::Dapr if !self.ha => self.delete_placement("--cascade=foreground"),
-            _ => self.orphan_placement_with_volumes(),
+            Implementation::Dapr => self.orphan_placement_with_volumes(),
+            // Trilby's chart keeps the volume claim templates.
+            Implementation::Trilby => {}
         }
         self.upgrade(implementation, &[WITHOUT_VOLUMES]);
     }
@@ -189,7 +201,7 @@ impl<'a> Releases<'a> {
         helm.arg(chart);
         helm.args(["--namespace", CONTROL_PLANE, "--create-namespace"]);
         helm.args(["--wait", "--timeout=5m", "--reset-values"]);
-        let daprd = &self.install.images.daprd;
+        let daprd = &self.daprd;
         let both = [
             format!("global.ha.enabled={}", self.ha),
             format!("dapr_sidecar_injector.image.name={daprd}"),
