@@ -123,7 +123,7 @@ mod tests {
 
     #[rstest]
     #[case::same(Some("1.18.12-trilby.3"), CrdPlan::Keep)]
-    #[case::newer(Some("1.18.10-trilby.1"), CrdPlan::Keep)]
+    #[case::newer(Some("1.18.100-trilby.1"), CrdPlan::Keep)]
     #[case::newer_trilby_revision(Some("1.18.12-trilby.10"), CrdPlan::Keep)]
     #[case::older(Some("1.18.1-trilby.9"), CrdPlan::Apply)]
     #[case::older_trilby_revision(Some("1.18.12-trilby.2"), CrdPlan::Apply)]

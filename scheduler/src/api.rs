@@ -29,9 +29,7 @@ use trilby_proto::scheduler::v1::{
     ScheduleJobResponse, WatchHostsRequest, WatchHostsResponse, WatchJobsRequest,
     WatchJobsResponse, scheduler_server::Scheduler,
 };
-use trilby_scheduler_core::{
-    Priority, commit_queue::FINISH_DELAY, name, record, streams::TargetType, usage::size,
-};
+use trilby_scheduler_core::{Priority, commit_queue::FINISH_DELAY, name, record, usage::size};
 
 use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},

@@ -9,7 +9,7 @@ use trilby_sidecar::{Owner, OwnerError};
 
 /// A workload whose namespace and name are safe to use in a URL.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Workload(ObjectKey<Kind>);
+pub(crate) struct Workload(pub(crate) ObjectKey<Kind>);
 
 /// Deployments and `CronJob`s create pods through a `ReplicaSet` or a Job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

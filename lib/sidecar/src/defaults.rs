@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 
 use trilby_model::{APP_ID, ENABLED, pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 
-use crate::{
-    options::{CONFIGURATION, START_BEFORE},
-    pod::Metadata,
-};
+use crate::pod::Metadata;
 
 /// Prefixes of Dapr's and Trilby's annotations.
 const PREFIXES: [&str; 2] = ["dapr.io/", "trilby.dev/"];
@@ -28,13 +25,12 @@ const POD_ONLY: [&str; 7] = [
 /// authenticate its caller, so any client could read a namespace's defaults from a patch.
 const FREE_FORM: [&str; 21] = [
     API_TLS_SECRET,
-    CONFIGURATION,
     SIDECAR_IMAGE,
-    START_BEFORE,
     "dapr.io/api-token-secret",
     "dapr.io/app-channel-address",
     "dapr.io/app-health-check-path",
     "dapr.io/app-token-secret",
+    "dapr.io/config",
     "dapr.io/disable-init-endpoints",
     "dapr.io/env",
     "dapr.io/env-from-secret",
@@ -48,6 +44,7 @@ const FREE_FORM: [&str; 21] = [
     "dapr.io/unix-domain-socket-path",
     "dapr.io/volume-mounts",
     "dapr.io/volume-mounts-rw",
+    "trilby.dev/start-sidecar-before",
 ];
 
 /// Default values for annotations that a pod does not set.

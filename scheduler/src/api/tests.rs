@@ -10,7 +10,7 @@ use trilby_net::{CallLimit, Peer};
 use trilby_proto::scheduler::v1::{
     ConcurrencyLimit, ConcurrencyLimitActor, DeleteByMetadataRequest, DeleteByNamePrefixRequest,
     DeleteJobRequest, GetJobRequest, Job, JobMetadata, JobTargetMetadata, ListJobsRequest,
-    ScheduleJobRequest, TargetActorReminder, TargetJob, WatchJobsRequest, WatchJobsRequestInitial,
+    ScheduleJobRequest, TargetJob, WatchJobsRequest, WatchJobsRequestInitial,
     concurrency_limit::Target, job_target_metadata::Type, scheduler_server::SchedulerServer,
     watch_jobs_request::WatchJobRequestType,
 };

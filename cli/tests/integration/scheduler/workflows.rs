@@ -22,7 +22,10 @@ use self::apps::Apps;
 use super::fixture::{DEADLINE, IN_PROCESS};
 
 const GUIDE: &str = include_str!("../../../../docs/guides/disaster-recovery.md");
-const RESTORE_ALL: &str = "restore later --workflow-steps=restore --reused-workflow-ids=none";
+/// daprd creates a job when a client reads the status of a workflow whose start is overdue, so the
+/// restore must merge.
+const RESTORE_ALL: &str =
+    "restore later --merge --workflow-steps=restore --reused-workflow-ids=none";
 
 /// An instance that has a reminder in the backup.
 struct Case {
@@ -42,7 +45,9 @@ const fn case(id: &'static str, kind: &'static str, end: Option<OrchestrationSta
     let new_run = match kind.as_bytes() {
         b"start" | b"event" => ("scheduled", Pending, Some(Failed)),
         b"timer" => ("timer", Running, Some(Completed)),
-        b"termination" => ("activity", Running, Some(Terminated)),
+        b"termination" => ("parent", Running, Some(Terminated)),
+        // daprd accepts a result only from the app that was asked for it.
+        b"activity-result" => ("remote", Running, Some(Completed)),
         b"retention" => ("failure", Failed, None),
         _ => ("activity", Running, Some(Completed)),
     };
@@ -189,7 +194,7 @@ fn workflows_that_have_not_advanced_continue_after_a_restore() {
     let pending = ["scheduled", "starting:0000"].map(str::to_owned);
     assert_eq!(follow_guide(&apps), pending.into());
 
-    let unchosen = "restore later --reused-workflow-ids=none";
+    let unchosen = "restore later --merge --reused-workflow-ids=none";
     apps.scheduler.refuses(unchosen, "--workflow-steps=skip");
     let skipping = format!("{unchosen} --workflow-steps=skip --dry-run");
     let skipping = apps.scheduler.run(&skipping).unwrap();
@@ -222,13 +227,19 @@ fn no_reminder_reaches_a_run_with_a_purged_and_reused_id_unless_the_user_rules_t
     for case in &CASES {
         apps.stall(&format!("{}/activity", case.id));
         let (name, status, _) = case.new_run;
-        apps.create(case.id, name);
+        // daprd applies a termination only to a child workflow.
+        if let ("termination", Some(parent)) = (case.kind, case.id.strip_suffix(":0000")) {
+            apps.purge(parent);
+            apps.create(parent, name);
+        } else {
+            apps.create(case.id, name);
+        }
         apps.wait_for(case.id, Some(status));
     }
     apps.lose_jobs();
 
     assert_eq!(follow_guide(&apps), CASES.map(|case| case.id.into()).into());
-    let line = "restore later --workflow-steps=restore --reused-workflow-ids=reused.tsv";
+    let line = "restore later --merge --workflow-steps=restore --reused-workflow-ids=reused.tsv";
     assert_eq!(apps.scheduler.run(line).unwrap()["restored"], 0);
     for case in &CASES {
         assert_eq!(apps.status(case.id), Some(case.new_run.1), "{}", case.id);

@@ -1,5 +1,6 @@
 use rstest::rstest;
 use serde_json::json;
+use trilby_model::ObjectKey;
 
 use super::*;
 
@@ -15,7 +16,7 @@ fn event(reason: &str, message: &str, name: &str) -> Event {
 }
 
 fn workload(kind: Kind) -> Suspect {
-    Suspect(ObjectKey::typed(kind, "shop", "web"))
+    Suspect(Workload(ObjectKey::typed(kind, "shop", "web")))
 }
 
 #[rstest]

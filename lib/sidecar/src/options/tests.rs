@@ -130,7 +130,6 @@ fn ignores_invalid_integer_with_a_warning(#[case] key: &str, #[case] value: &str
 #[case::level("log-level", "loud", "use one of debug, info")]
 #[case::duration("block-shutdown-duration", "5", "not a valid duration")]
 #[case::dissemination("actors-disseminate-timeout", "x", "not a valid duration")]
-#[case::binding("app-binding-options-timeout", "30s", "requires daprd 1.18.3")]
 #[case::startup("actors-placement-startup-timeout", "30s", "requires daprd 1.19.0")]
 #[case::size("max-body-size", "big", "not a valid size")]
 #[case::buffer("read-buffer-size", "4KB", "not a valid size")]
@@ -272,12 +271,12 @@ fn reads_mounts_read_only_first() {
 fn takes_each_setting_from_the_first_place_that_has_it() {
     let (options, _) = read_all(
         &[("log-level", "warn"), ("app-port", "x")],
-        &[("log-level", "debug"), ("config", "tracing")],
+        &[("log-level", "debug"), ("log-as-json", "true")],
         &[("sidecar-cpu-limit", "1")],
     );
     assert_eq!(options.log.level, "warn");
     assert_eq!(options.app.port, 0);
-    assert_eq!(options.services.configuration, "tracing");
+    assert!(options.log.json);
     let resources = json!(options.container.resources);
     assert_eq!(resources["limits"]["cpu"], "1");
     assert_eq!(options.container.image, "daprd:test");

@@ -74,7 +74,9 @@ impl Apps {
     /// Loses all jobs, and everything that the sidecar of `shop` has in memory.
     pub(super) fn lose_jobs(&mut self) {
         self.shop = None;
-        self.stalled.send_replace(Stalled::new());
+        // The other app keeps running, so its activity must stay stalled.
+        let is_remote = |key: &String| key.starts_with("remote/");
+        self.stalled.send_modify(|keys| keys.retain(is_remote));
         self.scheduler.lose_jobs(&[IN_PROCESS]);
         self.shop = Some(self.sidecar("shop"));
     }

@@ -48,12 +48,13 @@ fn the_volume_outlives_the_release() {
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "2Gi");
     // The guides delete the scheduler's volumes by this label.
     assert_ne!(claim["metadata"]["labels"]["app"], SCHEDULER);
-    let protections = json!({
+    let annotations = json!({
+        "trilby.dev/storage-class": "regional",
         "helm.sh/resource-policy": "keep",
         "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
         "kustomize.toolkit.fluxcd.io/prune": "disabled",
     });
-    assert_eq!(claim["metadata"]["annotations"], protections);
+    assert_eq!(claim["metadata"]["annotations"], annotations);
 }
 
 #[test]
