@@ -1,6 +1,7 @@
 //! The gRPC API from which sidecars read their resources.
 
 mod caller;
+mod client_tls;
 mod list;
 mod render;
 mod rolling_restarts;

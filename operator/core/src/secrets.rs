@@ -19,7 +19,11 @@ const MAX_MIB: usize = 4;
 
 /// The data of a Kubernetes Secret. Clones share the data.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Secret(Arc<BTreeMap<String, Vec<u8>>>);
+pub struct Secret {
+    data: Arc<BTreeMap<String, Vec<u8>>>,
+    /// The UID of the Secret, which sidecars do not know.
+    uid: Arc<str>,
+}
 
 /// Error for a secret reference that cannot be resolved. The message never contains secret values.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -31,29 +35,46 @@ pub struct Unresolved(String);
 impl Secret {
     /// Creates a secret from its data.
     pub fn new(data: BTreeMap<String, Vec<u8>>) -> Self {
-        Self(data.into())
+        Self {
+            data: data.into(),
+            uid: Arc::default(),
+        }
+    }
+
+    /// Sets the UID, which keeps an app from guessing a value from its checksum.
+    #[must_use]
+    pub fn with_uid(self, uid: &str) -> Self {
+        Self {
+            uid: uid.into(),
+            ..self
+        }
     }
 
     /// Returns the keys of the secret.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.data.keys().map(String::as_str)
     }
 
     /// Returns the value of a key.
     pub(crate) fn get(&self, key: &str) -> Option<&[u8]> {
-        self.0.get(key).map(Vec::as_slice)
+        self.data.get(key).map(Vec::as_slice)
     }
 
     /// Returns a secret with the same keys and empty values.
     pub(crate) fn without_values(&self) -> Self {
-        Self::new(self.0.keys().map(|key| (key.clone(), Vec::new())).collect())
+        Self::new(
+            self.data
+                .keys()
+                .map(|key| (key.clone(), Vec::new()))
+                .collect(),
+        )
     }
 }
 
 /// Prints only the keys, never the values.
 impl fmt::Debug for Secret {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_set().entries(self.0.keys()).finish()
+        formatter.debug_set().entries(self.data.keys()).finish()
     }
 }
 
@@ -127,8 +148,9 @@ pub fn resolve(
         }
     }
     if let Some(reference) = client_secret(kind, object) {
-        let value = reference.find(secrets)?.get(reference.key());
-        add_checksum(object, value);
+        let secret = reference.find(secrets)?;
+        let value = secret.get(reference.key());
+        add_checksum(object, &secret.uid, value);
     }
     Ok(())
 }
@@ -144,9 +166,9 @@ fn client_secret(kind: Kind, object: &Value) -> Option<Reference<'_>> {
 ///
 /// daprd reads the client secret again only if the spec changes (Dapr: `pkg/runtime/hotreload`). It
 /// makes no other use of the catalog.
-fn add_checksum(server: &mut Value, client_secret: Option<&[u8]>) {
+fn add_checksum(server: &mut Value, uid: &str, client_secret: Option<&[u8]>) {
     let mut hasher = DefaultHasher::new();
-    client_secret.hash(&mut hasher);
+    (uid, client_secret).hash(&mut hasher);
     let tag = format!("trilby.dev/client-secret={:08x}", hasher.finish() >> 32);
     let catalog = &mut server["spec"]["catalog"];
     if catalog.is_null() || catalog.is_object() {

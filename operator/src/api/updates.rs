@@ -15,7 +15,7 @@ use trilby_operator_core::{
     canary::{LOAD_TIME, ROLLOUT_TIME},
     change::{Change, EventType},
     resource::Resource,
-    status::had_secrets,
+    status::{had_secrets, has_secrets},
 };
 use trilby_proto::operator::v1::ResourceEventType;
 use trilby_runtime::{chain, now};
@@ -23,7 +23,7 @@ use trilby_runtime::{chain, now};
 use super::caller::Caller;
 use super::render::RenderError;
 use super::rolling_restarts::Replica;
-use super::{Api, stopping};
+use super::{Api, client_tls, stopping};
 use crate::resource_log::{log_resource, out_of_scope};
 use crate::store::Subscription;
 
@@ -253,11 +253,11 @@ impl Subscriber {
         if !is_harmless {
             self.log_delay(change, "after a restart, a Component would lack its Secret");
         }
-        if change.is_rotation() && Box::pin(self.would_lose_resource()).await {
-            self.log_delay(
-                change,
-                "after a restart, another resource would lack its Secret",
-            );
+        if change.is_rotation()
+            && let Some((obstacle, reason)) = Box::pin(self.obstacle_to_rotation()).await
+        {
+            self.log_delay(change, reason);
+            self.api.restarts.report_obstacle(&obstacle, reason);
             self.unless_stopping(sleep(RESTART_POLL_INTERVAL)).await;
             return false;
         }
@@ -334,23 +334,32 @@ impl Subscriber {
         false
     }
 
-    /// Returns true if a Secret is missing for a Configuration, `HTTPEndpoint` or `MCPServer` that
-    /// the app's sidecars may have loaded. A rotation must not cause the restart that loses it.
-    async fn would_lose_resource(&self) -> bool {
+    /// Returns a Configuration, `HTTPEndpoint` or `MCPServer` that the app's sidecars would lose or
+    /// fail to load after a restart, and the reason. A rotation must not cause that restart.
+    async fn obstacle_to_rotation(&self) -> Option<(Arc<Resource>, &'static str)> {
         let mut resources: Vec<_> = self.api.stores.list(&self.app.namespace).collect();
         resources.retain(|resource| {
             resource.kind() != Kind::Component
                 && !resource.secrets().is_empty()
                 && resource.is_visible_to(&self.app.app_id)
-                && had_secrets(resource)
         });
         for resource in resources {
-            let rendered = self.api.render_event(&resource, &self.app).await;
-            if matches!(rendered, Err(RenderError::Unresolved(_))) {
-                return true;
+            if let Some(reason) = self.fault_after_restart(&resource).await {
+                return Some((resource, reason));
             }
         }
-        false
+        None
+    }
+
+    async fn fault_after_restart(&self, resource: &Resource) -> Option<&'static str> {
+        let is_incomplete = match self.api.render_event(resource, &self.app).await {
+            Ok(json) => match client_tls::fault(&json) {
+                None => !has_secrets(resource),
+                fault => return fault,
+            },
+            Err(error) => matches!(error, RenderError::Unresolved(_)),
+        };
+        (is_incomplete && had_secrets(resource)).then_some("a Secret or one of its keys is missing")
     }
 
     fn components(&self) -> impl Iterator<Item = Arc<Resource>> {

@@ -116,6 +116,7 @@ fn found(object: KubernetesSecret) -> (ReadOutcome, Option<Timestamp>) {
     let written = times.chain(object.metadata.creation_timestamp).max();
     let data = object.data.unwrap_or_default().into_iter();
     let secret = Secret::new(data.map(|(key, value)| (key, value.0)).collect());
+    let secret = secret.with_uid(&object.metadata.uid.unwrap_or_default());
     let version = object.metadata.resource_version.unwrap_or_default();
     let outcome = ReadOutcome::Found(secret, version.into());
     (outcome, written.map(|time| time.0))

@@ -13,12 +13,12 @@ const MINUTE: Duration = Duration::from_mins(1);
 fn put(server: &ApiServer, name: &str, value: &str) {
     server.put(
         SECRETS,
-        json!({"metadata": {"name": name}, "data": {"key": value}}),
+        json!({"metadata": {"name": name, "uid": name}, "data": {"key": value}}),
     );
 }
 
 fn secret(value: &str) -> Secret {
-    Secret::new([("key".to_owned(), value.into())].into())
+    Secret::new([("key".to_owned(), value.into())].into()).with_uid("redis")
 }
 
 /// Returns the paths of the requests for single Secrets since the last call.

@@ -77,7 +77,6 @@ async fn next_has(events: &mut Events<Update>, value: &str) -> bool {
 #[rstest]
 #[case::header(Kind::HttpEndpoint, using("token"))]
 #[case::tracing_header(Kind::Configuration, using("token"))]
-#[case::certificate(Kind::HttpEndpoint, json!({"spec": {"clientTLS": {"rootCA": secret_reference("token")[0]}}}))]
 #[tokio::test(start_paused = true)]
 async fn changed_value_restarts_replicas_in_batches(#[case] kind: Kind, #[case] fields: Value) {
     let (server, fixture) = settled(kind, fields).await;
@@ -89,6 +88,20 @@ async fn changed_value_restarts_replicas_in_batches(#[case] kind: Kind, #[case] 
     assert!(is_quiet_for(&mut second, 50 * SECOND).await);
     assert!(next_has(&mut second, "new").await);
     assert!(is_quiet_for(&mut first, 5 * MINUTE).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rotated_certificate_arrives_only_when_daprd_can_load_it() {
+    let tls = json!({"rootCA": secret_reference("token")[0]});
+    let (server, fixture) = settled(Kind::HttpEndpoint, json!({"spec": {"clientTLS": tls}})).await;
+    let mut events = fixture.watch(Kind::HttpEndpoint, 1).await.unwrap();
+    put_secret(&server, "token", "key", "not PEM");
+    assert!(is_quiet_for(&mut events, 5 * MINUTE).await);
+    put_secret(&server, "token", "renamed", "new");
+    assert!(is_quiet_for(&mut events, 5 * MINUTE).await);
+    let certificate = rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
+    put_secret(&server, "token", "key", &certificate);
+    assert!(next_has(&mut events, &certificate).await);
 }
 
 #[rstest]
