@@ -132,3 +132,7 @@
 - values:
     global: {ipFamilyPolicy: SingleStack, ipFamilies: [IPv4, IPv6]}
   error: "remove the second entry"
+
+- values:
+    global: {ipFamilies: [IPv4, IPv6]}
+  error: "set the policy to PreferDualStack"

@@ -85,14 +85,19 @@ the existing value without defeating the purpose of that change. Takes the paren
 {{- end }}
 {{- end }}
 
-{{- /* A headless Service has no cluster IP, so its IP families can change. */}}
+{{- /* A headless Service has no cluster IP, so its first IP family can change. */}}
 {{- define "trilby.refuseIPFamilyChange" -}}
 {{- with first .Values.global.ipFamilies }}
 {{- $family := . }}
 {{- range (lookup "v1" "Service" $.Release.Namespace "").items }}
-{{- $isOwned := eq $.Release.Name (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) }}
+{{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}
+{{- $isOwned := and (eq $release $.Release.Name) (hasPrefix "dapr-" .metadata.name) }}
+{{- $dropsSecond := lt (len $.Values.global.ipFamilies) (len (.spec.ipFamilies | default list)) }}
+{{- if and $isOwned $dropsSecond (hasSuffix "DualStack" $.Values.global.ipFamilyPolicy) }}
+{{- fail (printf "global.ipFamilies would remove the second entry in spec.ipFamilies of the Service %s, which Kubernetes allows only for a single stack: set global.ipFamilyPolicy to SingleStack" .metadata.name) }}
+{{- end }}
 {{- $existing := first (.spec.ipFamilies | default (list $family)) }}
-{{- if and $isOwned (hasPrefix "dapr-" .metadata.name) (ne .spec.clusterIP "None") (ne $existing $family) }}
+{{- if and $isOwned (ne .spec.clusterIP "None") (ne $existing $family) }}
 {{- fail (printf "global.ipFamilies would change the first entry in spec.ipFamilies of the Service %s, which Kubernetes does not allow: list %s first, or delete the control plane's Services immediately before the upgrade" .metadata.name $existing) }}
 {{- end }}
 {{- end }}

@@ -68,8 +68,8 @@ checks read the cluster, so `helm template` skips them. */}}
 {{- fail (printf "the label app is set in global.%s, but the selectors of the control plane's workloads use that label and cannot change: remove the label" $name) }}
 {{- end }}
 {{- end }}
-{{- if and (eq .Values.global.ipFamilyPolicy "SingleStack") (gt (len .Values.global.ipFamilies) 1) }}
-{{- fail "global.ipFamilies has two entries, but global.ipFamilyPolicy is SingleStack, so Kubernetes would reject every Service: remove the second entry" }}
+{{- if and (not (hasSuffix "DualStack" .Values.global.ipFamilyPolicy)) (gt (len .Values.global.ipFamilies) 1) }}
+{{- fail "global.ipFamilies has two entries, but global.ipFamilyPolicy allows only one, so Kubernetes would reject every Service: remove the second entry, or set the policy to PreferDualStack" }}
 {{- end }}
 {{- if hasKey $sidecar.sidecarDefaults "trilby.dev/mode" }}
 {{- fail "dapr_sidecar_injector.sidecarDefaults must not contain trilby.dev/mode: set global.sharedInstances.defaultMode instead" }}

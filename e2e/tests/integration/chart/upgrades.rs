@@ -69,6 +69,16 @@ fn placement_keeps_the_volumes_of_dapr_until_they_are_removed(
 }
 
 #[test]
+fn second_ip_family_is_removed_only_with_a_single_stack() {
+    let dual = "global.ipFamilyPolicy=PreferDualStack";
+    let release = Release::install(Trilby, ServerSide, &[dual]);
+    let ipv4 = "global.ipFamilies={IPv4}";
+    release.assert_refused(&[dual, ipv4], &["would remove the second entry"]);
+    let single = "global.ipFamilyPolicy=SingleStack";
+    release.upgrade(Trilby, &[single, ipv4]).unwrap();
+}
+
+#[test]
 fn primary_ip_family_changes_only_on_new_services() {
     let release = Release::install(Dapr(Baseline), ServerSide, &[]);
     let ipv6 = "global.ipFamilies={IPv6}";
