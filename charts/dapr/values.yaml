@@ -234,6 +234,9 @@ global:
     # Mode to use if neither a pod nor its namespace has the `trilby.dev/mode` annotation:
     # `sidecar`, `shared-deployment` or `shared-daemonset`.
     defaultMode: sidecar
+    # Image of the proxy that runs next to each shared daprd, and as the relay in pods with
+    # `trilby.dev/relay`. A name without a slash uses `global.registry` and `global.tag`.
+    proxyImage: {name: proxy}
 
   # Keys of the `dapr-trust-bundle` Secret from which sentry reads the root certificates (`ca`), the
   # issuer certificate (`cert`) and the issuer key (`key`). For cert-manager, use
@@ -503,9 +506,6 @@ dapr_shared:
   # Image of the shared instances controller. A name without a slash uses `global.registry` and
   # `global.tag`.
   image: {name: shared-instances}
-  # Image of the proxy that runs next to each shared daprd and forwards traffic between daprd and
-  # the app's pods. A name without a slash uses `global.registry` and `global.tag`.
-  proxyImage: {name: proxy}
   networkPolicy:
     # Create a NetworkPolicy for each shared instance. The policy opens the Dapr API only to the
     # pods that use the instance, and the other ports only to the `callers` and `monitoring` peers.

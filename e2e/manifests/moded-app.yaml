@@ -17,6 +17,7 @@ spec:
         dapr.io/app-protocol: ${PROTOCOL}
         dapr.io/config: demo
         trilby.dev/mode: ${MODE}
+        trilby.dev/relay: "${RELAY}"
     spec:
       terminationGracePeriodSeconds: ${GRACE_PERIOD}
       securityContext:
@@ -28,6 +29,7 @@ spec:
         image: ${IMAGE}
         imagePullPolicy: IfNotPresent
         env:
+        - {name: LISTEN_ADDRESS, value: "${LISTEN_ADDRESS}"}
         - {name: PROTOCOL, value: ${PROTOCOL}}
         - {name: APP_PORT, value: "${APP_PORT}"}
         - {name: DRIVER_PORT, value: "3000"}
@@ -38,9 +40,7 @@ spec:
         - {name: ACTOR_TYPE, value: ${NAME}}
         - {name: EVENT_DELAY_MS, value: "${EVENT_DELAY_MS}"}
         - {name: LEDGER, value: "http://ledger:3000"}
-        readinessProbe:
-          httpGet: {path: /healthz, port: 3000}
-          periodSeconds: 1
+        readinessProbe: ${PROBE}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

@@ -127,7 +127,7 @@ impl Reconciler<'_> {
         outcome: &mut Outcome,
     ) -> Result<Option<Vec<DesiredObject>>, ReconcileError> {
         let environment = &self.context.environment;
-        let instance = plan.instance(&environment.proxy_image);
+        let instance = plan.instance(&environment.sidecars.proxy_image);
         let images = self.context.rollout_images.as_ref();
         let config = environment
             .sidecars
@@ -142,6 +142,7 @@ impl Reconciler<'_> {
         outcome.tls = template.tls_secret.is_some();
         let warnings = template.warnings.iter().map(ToString::to_string);
         let warnings = warnings.chain(inputs.exclusive.warnings.iter().cloned());
+        let warnings = warnings.chain(inputs.per_pod_warnings.iter().cloned());
         let configured = inputs.configuration.is_some();
         let accounts = plan.accounts().iter();
         outcome.warnings = warnings

@@ -31,8 +31,6 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 pub struct Environment {
     /// The daprd settings. They come from the same environment variables that the injector reads.
     pub(crate) sidecars: SidecarConfig,
-    /// Container image of the proxy that runs in front of daprd.
-    pub(crate) proxy_image: String,
     /// True if daprd authenticates to sentry with a service account token.
     pub(crate) identity_token: bool,
     /// Additional clients that may connect to a shared instance. The app's pods that use the
@@ -64,7 +62,6 @@ impl Environment {
         env: &dyn Fn(&str) -> Option<String>,
         scheduler: bool,
     ) -> Result<Self, EnvironmentError> {
-        const PROXY: &str = "SHARED_PROXY_IMAGE";
         let resolv_conf = fs::read_to_string(RESOLV_CONF).unwrap_or_else(|error| {
             tracing::debug!(file = RESOLV_CONF, %error, "failed to read the cluster domain");
             String::new()
@@ -73,10 +70,11 @@ impl Environment {
         for warning in warnings {
             tracing::warn!("{warning}");
         }
-        let proxy_image = env(PROXY).filter(|image| !image.is_empty());
+        if sidecars.proxy_image.is_empty() {
+            return Err(EnvironmentError::Missing("SHARED_PROXY_IMAGE"));
+        }
         Ok(Self {
             sidecars,
-            proxy_image: proxy_image.ok_or(EnvironmentError::Missing(PROXY))?,
             identity_token: Path::new(TOKEN_PATH).exists(),
             peers: json_variable(
                 env,

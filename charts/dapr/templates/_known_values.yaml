@@ -361,8 +361,6 @@ dapr_shared:
     monitoring: ["array",[]]
   nodeSelector: ["object",{}]
   priorityClassName: ["other",""]
-  proxyImage:
-    name: ["other","proxy"]
   readinessProbe:
     failureThreshold: ["integer",3]
     initialDelaySeconds: ["integer",1]
@@ -550,6 +548,8 @@ global:
   sharedInstances:
     defaultMode: ["other","sidecar"]
     enabled: ["boolean",false]
+    proxyImage:
+      name: ["other","proxy"]
   sidecarRollouts:
     enabled: ["boolean",false]
     maxConcurrentRestarts: ["integer",null]

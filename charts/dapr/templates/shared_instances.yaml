@@ -3,7 +3,6 @@
 {{- $injector := .Subcharts.dapr_sidecar_injector }}
 {{- $env := include "injector.env" $injector | fromYaml }}
 {{- range $key, $value := $injector.Values.extraEnvVars }}{{ $_ := set $env $key (toString $value) }}{{ end }}
-{{- $_ := set $env "SHARED_PROXY_IMAGE" (include "trilby.image" (list . .Values.dapr_shared.proxyImage.name)) }}
 {{- with .Values.dapr_shared.networkPolicy }}
 {{- $peers := pick . "callers" "monitoring" "keyClients" }}
 {{- with $.Values.dapr_shared.gateway.namespace }}

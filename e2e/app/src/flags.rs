@@ -1,3 +1,5 @@
+use std::net::IpAddr;
+
 use clap::{ArgAction, Parser, ValueEnum};
 
 /// Protocol that the sidecar uses to call this app.
@@ -14,6 +16,9 @@ pub(crate) struct Flags {
     /// Port on which the sidecar calls the app
     #[arg(long, env, default_value_t = 3000)]
     pub(crate) app_port: u16,
+    /// Address on which the app listens
+    #[arg(long, env, default_value = "::")]
+    pub(crate) listen_address: IpAddr,
     /// Protocol that the sidecar uses to call the app
     #[arg(long, env, value_enum, default_value_t = Protocol::Http)]
     pub(crate) protocol: Protocol,

@@ -1,3 +1,4 @@
+use crate::actor;
 use crate::app::App;
 use crate::load::{self, Load, Outcome};
 use anyhow::Context;
@@ -113,6 +114,8 @@ fn callback_routes() -> Router<Arc<App>> {
         .route("/actors/{type}/{id}", delete(deactivate))
         .route("/actors/{type}/{id}/method/{method}", put(act))
         .route("/actors/{type}/{id}/method/remind/{name}", put(reminded))
+        .route("/actors/{type}/{id}/method/timer/{name}", put(timer))
+        .route("/configuration/{store}/{key}", post(configured))
         .route("/job/{name}", post(job))
 }
 
@@ -272,6 +275,9 @@ async fn act(
         "increment" => Json(app.increment(&id)).into_response(),
         "get" => Json(app.count(&id)).into_response(),
         "visit" => visit(&app, &id).into_response(),
+        "save" => actor::save(&app, &id).await.into_response(),
+        "start-timer" => actor::start_timer(&app, &id).await.into_response(),
+        "stop-timer" => actor::stop_timer(&app, &id).await.into_response(),
         other => (StatusCode::NOT_FOUND, format!("no actor method {other:?}")).into_response(),
     }
 }
@@ -288,6 +294,21 @@ async fn reminded(
     Path((_, id, name)): Path<(String, String, String)>,
 ) -> StatusCode {
     record(&app, json!({"actor": id, "reminder": name})).await
+}
+
+/// Records a timer with its callback, by which an SDK finds the method to call.
+async fn timer(
+    State(app): Shared,
+    Path((_, id, _)): Path<(String, String, String)>,
+    Json(timer): Json<Value>,
+) -> StatusCode {
+    let data = json!({"actor": id, "callback": timer["callback"]});
+    record(&app, json!({"data": data})).await
+}
+
+/// Records an update of a configuration store, with the name of the pod that has received it.
+async fn configured(State(app): Shared, Json(update): Json<Value>) -> StatusCode {
+    record(&app, json!({"data": {"pod": app.name, "update": update}})).await
 }
 
 async fn job(State(app): Shared, Path(name): Path<String>) -> StatusCode {

@@ -6,6 +6,7 @@
     reason = "the app uses HTTP/2 as any app would, without Trilby's libraries"
 )]
 
+mod actor;
 mod app;
 mod callback;
 mod flags;
@@ -20,7 +21,7 @@ use bytes::Bytes;
 use clap::Parser;
 use flags::{Flags, Protocol};
 use sidecar::Sidecar;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,6 +44,7 @@ async fn main() -> anyhow::Result<()> {
 
 async fn serve(app: Arc<App>, flags: &Flags) -> anyhow::Result<()> {
     let stop_delay = Duration::from_millis(flags.stop_delay_ms);
+    let address = |port| SocketAddr::new(flags.listen_address, port);
     let http = http::serve(app.clone(), address(flags.http_port()), stopped(stop_delay));
     match flags.protocol {
         Protocol::Http => http.await,
@@ -69,10 +71,6 @@ async fn succeed(sidecar: &Sidecar, method: Method, url: &str) -> anyhow::Result
     let text = String::from_utf8_lossy(&body).into_owned();
     anyhow::ensure!(status.is_success(), "{url} returned {status}: {text}");
     Ok(text)
-}
-
-fn address(port: u16) -> SocketAddr {
-    (Ipv6Addr::UNSPECIFIED, port).into()
 }
 
 /// Waits for SIGTERM, and then for `delay`. The handler is required, because PID 1 in a container

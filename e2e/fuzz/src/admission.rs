@@ -24,6 +24,7 @@ static CONFIG: LazyLock<SidecarConfig> = LazyLock::new(|| SidecarConfig {
     actors: Some(Actors::Placement("placement:50005".into())),
     reminders: None,
     shared_instances: true,
+    proxy_image: "proxy".into(),
     scheduler: true,
     host_ip: true,
     native: Native::WhereNeeded,

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use serde_json::Value;
+use serde_json::{Value, json};
 use trilby_test_process::until;
 
 use crate::{Apps, Kube, pod};
@@ -14,6 +14,10 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A Deployment of the test app.
 #[derive(Clone, Copy, Debug)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is one setting of the app"
+)]
 pub struct TestApp<'a> {
     /// Name of the Deployment. It is also the app ID, the topic and the actor type.
     pub name: &'a str,
@@ -27,6 +31,12 @@ pub struct TestApp<'a> {
     pub actors: bool,
     /// If true, the app runs workflows.
     pub workflows: bool,
+    /// If true, a bound pod gets a relay.
+    pub relay: bool,
+    /// If true, the app listens only on 127.0.0.1, and has no readiness probe.
+    pub loopback: bool,
+    /// Path of the readiness probe.
+    pub probe: &'a str,
     /// Time that the app takes to handle an event, in milliseconds.
     pub event_delay_ms: u64,
     /// Termination grace period, in seconds. A pod gets a shutdown delay only if the delay is
@@ -46,6 +56,9 @@ impl<'a> TestApp<'a> {
             grpc: false,
             actors: false,
             workflows: false,
+            relay: false,
+            loopback: false,
+            probe: "/healthz",
             event_delay_ms: 0,
             grace_period: 20,
         }
@@ -70,7 +83,16 @@ impl<'a> TestApp<'a> {
         } else {
             ("http", "3000")
         };
+        let (listen_address, probe) = if self.loopback {
+            ("127.0.0.1", Value::Null)
+        } else {
+            let request = json!({"path": self.probe, "port": 3000});
+            ("::", json!({"httpGet": request, "periodSeconds": 1}))
+        };
         let manifest = MANIFEST
+            .replace("${RELAY}", &self.relay.to_string())
+            .replace("${LISTEN_ADDRESS}", listen_address)
+            .replace("${PROBE}", &probe.to_string())
             .replace("${NAME}", self.name)
             .replace("${ENABLED}", &self.mode.is_some().to_string())
             .replace("${MODE}", self.mode.unwrap_or("sidecar"))

@@ -922,6 +922,11 @@ reasons! { findings {
         "no pod of a shared instance's app is ready. Calls to the app wait for a limited time and \
          then fail",
         "start the app, or check that it listens on its app port and is ready";
+    AppPortClosed Warning
+        "the pods of a shared instance's app are ready, but refuse connections to the app port. \
+         Calls to the app fail",
+        "check `dapr.io/app-port`. If the app listens only on 127.0.0.1, set `trilby.dev/relay` to \
+         \"true\" on its pod template";
     NoApp Advice
         "a shared instance has no app port, so daprd has no app to call",
         "if the app receives calls, set `dapr.io/app-port` on the workload or `spec.app.port` on \

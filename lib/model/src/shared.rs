@@ -10,6 +10,7 @@ mod mode;
 mod modes;
 mod names;
 pub mod preface;
+mod problem;
 
 pub use function::{
     ENABLE, FUNCTION_CONTEXTS, SERVICE_MODE, SERVING, STANDALONE, function_app_id, wants_dapr,
@@ -17,6 +18,7 @@ pub use function::{
 pub use mode::{MODE, Mode, ModeError};
 pub use modes::Modes;
 pub use names::Names;
+pub use problem::Problem;
 
 /// Label on pods that are bound to a shared instance. The value is the instance's app ID.
 pub const BOUND_TO: &str = "trilby.dev/bound-to";
@@ -29,6 +31,8 @@ pub const HAS_API_KEYS: &str = "trilby.dev/has-api-keys";
 
 /// Name of the proxy container in the pods of a shared instance.
 pub const PROXY: &str = "proxy";
+/// Name of the relay container in a bound pod, and of the port on which the relay receives calls.
+pub const RELAY: &str = "trilby-relay";
 
 /// Annotation that enables TLS on a shared instance's [`HTTP_PORT`] and [`GRPC_PORT`]. The value is
 /// the name of a `kubernetes.io/tls` Secret. The annotation has no effect on sidecars, because apps
@@ -61,6 +65,10 @@ pub const KEY_GRPC_PORT: u16 = 3521;
 /// Loopback port that serves the same as [`KEY_PORT`] without a key. `trilby connect` reaches it by
 /// port forwarding, which Kubernetes RBAC authorizes. Each connection starts with a [`preface`].
 pub const PORT_FORWARD_PORT: u16 = 3522;
+/// Port on which the replicas of a shared instance call each other.
+pub const REPLICA_PORT: u16 = 3523;
+/// Port on which the relay in a bound pod receives the instance's calls to the app.
+pub const RELAY_PORT: u16 = 3524;
 /// Port of the proxy's metrics endpoint. daprd serves its metrics on a separate port.
 pub const PROXY_METRICS_PORT: u16 = 9091;
 /// Port of the proxy's health endpoints, on the pod IP.

@@ -158,6 +158,9 @@ fn with_dapr(
         }
         let names = Names::of(derived.as_deref().or(annotated).unwrap_or_default())?;
         let binding = Binding::new(pod, namespace, names, mode, config, defaults);
+        if binding.has_relay_with_tls() {
+            return Err(Denial::RelayWithTls);
+        }
         return Ok(InjectionPlan::Bind(Box::new(binding)));
     }
     let candidate = Candidate::new(pod, derived, namespace, config, defaults)?;

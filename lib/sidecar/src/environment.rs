@@ -106,6 +106,7 @@ fn config(
         reminders: None,
         scheduler,
         shared_instances: is_on_or_unset(env, "SHARED_INSTANCES_ENABLED"),
+        proxy_image: text(env, "SHARED_PROXY_IMAGE"),
         host_ip: truthy(&text(env, "ENABLE_K8S_DOWNWARD_APIS")),
         native: native(env),
         shutdown_delay: shutdown_delay(env)?,

@@ -111,7 +111,7 @@ pub(crate) struct Container {
     pub(crate) lifecycle: Option<Lifecycle>,
     pub(crate) startup_probe: Option<IgnoredAny>,
     #[serde(default, deserialize_with = "lenient")]
-    ports: Vec<Port>,
+    pub(crate) ports: Vec<Port>,
     #[serde(default, deserialize_with = "lenient")]
     pub(crate) restart_policy: String,
 }
@@ -119,7 +119,7 @@ pub(crate) struct Container {
 /// A port that a container declares.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Port {
+pub(crate) struct Port {
     container_port: Option<i32>,
     protocol: Option<String>,
 }

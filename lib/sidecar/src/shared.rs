@@ -1,6 +1,8 @@
 //! Pod patches and pod templates for shared instances.
 
 mod binding;
+mod proxy_container;
+mod relay;
 mod takeover;
 mod template;
 

@@ -44,6 +44,8 @@ pub struct SidecarConfig {
     pub scheduler: bool,
     /// True if shared instances are enabled in the cluster.
     pub shared_instances: bool,
+    /// Image of the proxy, which also runs as the relay of a bound pod.
+    pub proxy_image: String,
     /// True if daprd gets the pod IP from the downward API, as `DAPR_HOST_IP`.
     pub host_ip: bool,
     /// Selects the pods in which daprd is a native sidecar by default. An annotation overrides this

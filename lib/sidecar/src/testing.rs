@@ -21,6 +21,7 @@ pub(crate) fn config() -> SidecarConfig {
         reminders: None,
         scheduler: true,
         shared_instances: true,
+        proxy_image: "proxy:test".into(),
         host_ip: false,
         native: Native::WhereNeeded,
         shutdown_delay: 0,

@@ -7,6 +7,7 @@ pub(crate) mod gateway;
 pub(crate) mod item;
 pub(crate) mod knative;
 pub(crate) mod observed;
+mod per_pod;
 pub(crate) mod pods;
 pub(crate) mod quota;
 

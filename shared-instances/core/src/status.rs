@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus, Urls};
 use trilby_diagnostics::Reason;
-use trilby_model::shared::INSTANCE;
+use trilby_model::shared::{INSTANCE, Problem};
 use trilby_sidecar::shared::App;
 
 use crate::condition::{ConditionValue, Conflict, conditions};
@@ -113,7 +113,9 @@ impl Plan {
             (None, Some(counts)) => {
                 let status = if counts.ready > 0 { "True" } else { "False" };
                 let (reason, problem) = self.pods_state(counts, outcome);
-                let lines: Vec<_> = outcome.warnings.iter().cloned().chain(problem).collect();
+                let warnings = outcome.warnings.iter().cloned();
+                let reported = self.inputs.problems.iter().map(ToString::to_string);
+                let lines: Vec<_> = warnings.chain(reported).chain(problem).collect();
                 condition(status, reason, lines.join("\n"))
             }
         }
@@ -196,6 +198,10 @@ impl Plan {
                      and is ready"
                 );
                 condition("False", Reason::NoReadyPod, message)
+            }
+            _ if self.inputs.problems.contains(&Problem::AppPortClosed) => {
+                let message = Problem::AppPortClosed.to_string();
+                condition("False", Reason::AppPortClosed, message)
             }
             (_, Some(_), ready) => {
                 condition("True", Reason::PodsReady, format!("{ready} pods are ready"))

@@ -10,7 +10,7 @@ use std::{
 
 pub(crate) use axum::body::Body;
 use bytes::Bytes;
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
 use trilby_runtime::{BoxError, chain};
@@ -40,6 +40,12 @@ pub(crate) struct Buffered {
 pub(crate) struct GuardedBody<B, G> {
     body: B,
     _guard: G,
+}
+
+/// Reads a response of up to [`MAX_RESPONSE_BYTES`].
+pub(crate) async fn read_whole(body: Body) -> Result<Bytes, BoxError> {
+    let collected = Limited::new(body, MAX_RESPONSE_BYTES).collect().await?;
+    Ok(collected.to_bytes())
 }
 
 // === impl ReplayBody ===
@@ -90,15 +96,21 @@ impl ReplayBody {
     /// # Errors
     /// Fails if the body is cut off.
     pub(crate) async fn repeatable(&self, limit: usize) -> Result<Option<Self>, axum::Error> {
-        let Self::Received(received) = self else {
-            return Ok(Some(self.clone()));
+        Ok(self.whole(limit).await?.map(Self::from))
+    }
+
+    /// Like [`Self::repeatable`], but returns the bytes.
+    pub(crate) async fn whole(&self, limit: usize) -> Result<Option<Bytes>, axum::Error> {
+        let received = match self {
+            Self::Received(received) => received,
+            Self::Own(body) => return Ok(Some(body.clone().into_inner().unwrap_or_default())),
         };
         let mut size: usize = received.lock().buffer.iter().map(Bytes::len).sum();
         while size <= limit {
             let frame =
                 poll_fn(|context| Pin::new(&mut received.lock().body).poll_frame(context)).await;
             let Some(frame) = frame.transpose()? else {
-                let whole = Self::Own(self.buffered().into());
+                let whole = self.buffered().into();
                 received.lock().buffer.clear();
                 return Ok(Some(whole));
             };
@@ -121,6 +133,12 @@ impl ReplayBody {
         } else {
             Self::empty()
         }
+    }
+}
+
+impl From<Bytes> for ReplayBody {
+    fn from(bytes: Bytes) -> Self {
+        Self::Own(bytes.into())
     }
 }
 

@@ -7,7 +7,6 @@ use trilby_runtime::chain;
 use crate::{
     headers,
     response::{GRPC_STATUS, Rejection},
-    server::Worker,
     upstream::SendError,
 };
 
@@ -20,6 +19,10 @@ impl DaprdToken {
     pub fn new(token: &str) -> Self {
         Self(headers::token(token))
     }
+
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        self.0.as_ref().map_or(&[], HeaderValue::as_bytes)
+    }
 }
 
 /// Prepares an authenticated request for daprd.
@@ -31,9 +34,6 @@ pub(crate) fn prepare(parts: &mut Parts, daprd_token: &DaprdToken) {
     if route::is_invocation(parts.uri.path(), &parts.headers) {
         let mark = HeaderValue::from_static("1");
         parts.headers.insert(route::INVOKED, mark);
-    }
-    if let Some(worker) = parts.extensions.get::<Worker>() {
-        worker.keep_connection();
     }
 }
 

@@ -4,7 +4,7 @@ use std::{net::IpAddr, path::PathBuf};
 
 use clap::{Args, Parser};
 use trilby_config::GoDuration;
-use trilby_model::shared::{KEY_PORT, Names, PORT_FORWARD_PORT};
+use trilby_model::shared::{KEY_PORT, Names, PORT_FORWARD_PORT, REPLICA_PORT};
 
 use crate::{endpoints::Host, forwarder::Protocol};
 
@@ -24,6 +24,10 @@ pub struct Flags {
     /// Flags for clients that use API keys or port forwarding.
     #[command(flatten)]
     pub hosted: HostedFlags,
+    /// Run as the relay in a pod of the app, for the instance with this host name. The relay serves
+    /// --http-port and --grpc-port on loopback, and delivers calls to --app-port on loopback
+    #[arg(long, value_name = "HOST")]
+    pub relay_to: Option<String>,
     /// Wait this long for calls in flight on shutdown (must be less than 20s)
     #[arg(long, default_value = "15s")]
     pub drain_timeout: GoDuration,
@@ -186,6 +190,9 @@ pub struct HostedFlags {
     /// Loopback port for clients that use port forwarding, such as `trilby connect`
     #[arg(long, default_value_t = PORT_FORWARD_PORT)]
     pub port_forward_port: u16,
+    /// Port for the other replicas of the instance, on --guard-listen-address
+    #[arg(long, default_value_t = REPLICA_PORT)]
+    pub replica_port: u16,
     /// Maximum size of a request with an API key, in bytes
     #[arg(long, default_value_t = 4 << 20)]
     pub max_body_bytes: usize,

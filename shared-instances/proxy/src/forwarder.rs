@@ -7,6 +7,8 @@
 //! - `dispatcher` sends a call, and retries it if that is safe.
 //! - `balancer` tracks the endpoints and their load, and `call_permit` reserves an endpoint.
 //! - `health` checks the endpoints, and `app_config_drift` detects changes in their configuration.
+//! - `subscriptions` finds the pod that must get an update of a configuration store.
+//! - `unready` lets daprd start before a pod is ready.
 //! - `knative` and `tunnels` handle the endpoints that are not pods.
 
 mod app_config_drift;
@@ -17,7 +19,9 @@ mod failure;
 mod health;
 mod kind;
 mod knative;
+mod subscriptions;
 mod tunnels;
+mod unready;
 
 use std::{
     net::IpAddr,
@@ -33,6 +37,7 @@ use trilby_crds::shared_instance::Client;
 use trilby_net::Listener;
 use trilby_proxy_core::{
     access::ActorTypes,
+    actors::Presence,
     endpoint::Endpoint,
     hold_queue::{Bounds, HoldError},
     pool::{Counts, Locality, Pool},
@@ -45,6 +50,7 @@ use crate::{
     body::{Body, ReplayBody},
     exclusive::{Delivery, Exclusive},
     metrics::{GaugeGuard, Metrics, Side},
+    problems::Problems,
     request_protocol::RequestProtocol,
     response,
     server::{App, ConnectionLifetime, IDLE_TIMEOUT, Server},
@@ -54,6 +60,7 @@ use app_config_drift::AppConfig;
 use balancer::Balancer;
 use dispatcher::{Delivered, Dispatcher};
 use failure::Failure;
+use subscriptions::Subscriptions;
 
 pub use health::{Checks, Protocol};
 pub use kind::AppKind;
@@ -75,6 +82,8 @@ pub struct Settings {
     /// The name under which requests address the app. An ingress routes requests by this name.
     /// `None` keeps the `Host` header that daprd sent.
     pub authority: Option<Authority>,
+    /// IP address of this pod, if it is known. It identifies this replica to the others.
+    pub own: Option<IpAddr>,
     /// Where the app runs.
     pub kind: AppKind,
     /// The token with which the proxy authenticates to the app. daprd does not hold it, because daprd
@@ -89,8 +98,10 @@ pub struct Settings {
 /// Delivers daprd's calls to the app's endpoints.
 #[derive(Debug)]
 pub struct Forwarder {
+    own: Option<IpAddr>,
     kind: AppKind,
     balancer: Arc<Balancer>,
+    subscriptions: Subscriptions,
     dispatcher: Dispatcher,
     config: AppConfig,
     checks: Option<Checks>,
@@ -106,11 +117,14 @@ impl Forwarder {
         let pool = Pool::new(settings.locality, settings.checks.is_some());
         let balancer = Balancer::new(pool, settings.hold, metrics);
         let upstream =
-            Upstream::new(settings.connect, settings.authority).with_app_token(settings.app_token);
+            Upstream::new(settings.connect, settings.authority).with_token(settings.app_token);
+        let may_host_actors = !matches!(settings.kind, AppKind::Knative { .. });
         Arc::new(Self {
+            own: settings.own,
             kind: settings.kind,
+            subscriptions: Subscriptions::new(balancer.clone()),
             dispatcher: Dispatcher::new(balancer.clone(), upstream.clone()),
-            config: AppConfig::new(balancer.clone(), upstream),
+            config: AppConfig::new(balancer.clone(), upstream, may_host_actors),
             balancer,
             checks: settings.checks,
             exclusive: settings.exclusive,
@@ -179,6 +193,20 @@ impl Forwarder {
         self.exclusive.as_ref()
     }
 
+    /// Returns the problems that this replica has seen.
+    pub fn problems(&self) -> &Problems {
+        &self.balancer.problems
+    }
+
+    /// Returns what this replica knows about the actor with this key.
+    pub(crate) fn presence(&self, actor: u64) -> Presence {
+        self.balancer.lock().actors.presence(actor)
+    }
+
+    pub(crate) fn subscriptions(&self) -> &Subscriptions {
+        &self.subscriptions
+    }
+
     /// Adds a tunnel that is not ready yet.
     pub(crate) fn open_tunnel(
         &self,
@@ -219,6 +247,15 @@ impl Forwarder {
                 }
                 Delivery::Unknown => Err(Failure::NoLeader),
             },
+            AppCall::ConfigurationUpdate => {
+                let (route, body) = self.subscriptions.address(&mut parts, body).await?;
+                let delivered = self.dispatcher.deliver(&parts, &body, &route).await?;
+                Ok(delivered.into_response())
+            }
+            AppCall::Locate => {
+                let own = self.own.map(|ip| ip.to_string());
+                Ok(Response::new(own.unwrap_or_default().into()))
+            }
             AppCall::Other(route) => {
                 let delivered = self.dispatcher.deliver(&parts, &body, &route).await?;
                 Ok(delivered.into_response())
@@ -259,7 +296,10 @@ impl Forwarder {
                     .await;
             }
         }
-        self.dispatcher.deliver(parts, body, route).await
+        tokio::select! {
+            delivered = self.dispatcher.deliver(parts, body, route) => delivered,
+            delivered = unready::ask(&self.balancer, &self.dispatcher, parts) => Ok(delivered),
+        }
     }
 
     /// Waits until a client is ready. `wait` counts from daprd's first request, because clients

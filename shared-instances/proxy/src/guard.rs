@@ -6,7 +6,7 @@ mod tokens;
 use std::{
     net::{IpAddr, SocketAddr},
     sync::{Arc, OnceLock},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use futures::future::Either;
@@ -22,12 +22,13 @@ use trilby_proxy_core::{
 
 use crate::{
     body::{Body, GuardedBody, ReplayBody},
-    daprd::{self, DaprdToken},
+    daprd,
     metrics::{GaugeGuard, Metrics, Side},
+    replicas::{Caller, Replicas, Sent},
     request_protocol::RequestProtocol,
     response::{self, Rejection},
     server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
-    upstream::{self, SendError, Upstream},
+    upstream::{self, Upstream},
 };
 
 pub use tokens::TokenFile;
@@ -39,8 +40,6 @@ pub struct Settings {
     pub bounds: Bounds,
     /// The valid API tokens. If `None`, no token is required.
     pub tokens: Option<TokenFile>,
-    /// The API token that is sent to daprd.
-    pub daprd_token: DaprdToken,
 }
 
 /// Authenticates and limits calls to daprd's API.
@@ -51,7 +50,7 @@ pub struct Guard {
     /// The calls of workflow workers that are in flight, by client.
     worker_calls: Quota<IpAddr>,
     metrics: Metrics,
-    upstream: Upstream,
+    replicas: Arc<Replicas>,
 }
 
 /// A listener that accepts requests from apps and forwards them to one of daprd's ports.
@@ -82,15 +81,14 @@ type Slot = Either<Running, Share<IpAddr>>;
 // === impl Guard ===
 
 impl Guard {
-    /// Creates the access control for daprd's API. `connect` is the timeout for connecting to
-    /// daprd.
-    pub fn new(settings: Settings, connect: Duration, metrics: Metrics) -> Arc<Self> {
+    /// Creates the access control for daprd's API.
+    pub fn new(settings: Settings, replicas: Arc<Replicas>, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self {
             limits: Mutex::new(Limits::new(settings.bounds)),
             worker_calls: Quota::new(settings.bounds.requests as usize),
             settings,
             metrics,
-            upstream: Upstream::new(connect, None),
+            replicas,
         })
     }
 
@@ -172,23 +170,20 @@ impl Guard {
         Ok(Either::Left(Running { guard, ip }))
     }
 
-    async fn forward(
-        &self,
-        client: &Client,
-        to: SocketAddr,
-        request: Request<Incoming>,
-    ) -> Result<Response<Incoming>, SendError> {
+    async fn forward(&self, client: &Client, to: SocketAddr, request: Request<Incoming>) -> Sent {
         let (mut parts, body) = request.into_parts();
         if self.settings.tokens.is_some() {
             // Without a token of its own, daprd would pass the client's on to the apps that it calls.
             parts.headers.remove(TOKEN);
         }
-        daprd::prepare(&mut parts, &self.settings.daprd_token);
-        client
-            .upstream()
-            .send(to, &parts, ReplayBody::new(body))
+        let caller = Caller {
+            ip: Some(client.ip),
+            upstream: client.upstream(),
+            daprd: to,
+        };
+        self.replicas
+            .send(caller, parts, ReplayBody::new(body))
             .await
-            .inspect(daprd::log_error)
     }
 
     fn is_authenticated(&self, headers: &HeaderMap) -> bool {
@@ -240,7 +235,7 @@ impl Client {
     /// connection, the proxy opens a separate HTTP/2 connection to daprd.
     fn upstream(&self) -> &Upstream {
         self.upstream
-            .get_or_init(|| self.guard.upstream.with_own_http2())
+            .get_or_init(|| self.guard.replicas.upstream().with_own_http2())
     }
 }
 

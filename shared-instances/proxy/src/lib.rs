@@ -10,6 +10,8 @@
 //!
 //! - [`forwarder`] chooses an endpoint for each call from daprd to the app.
 //! - [`guard`] controls access to daprd's API.
+//! - [`replicas`] sends a call to another replica if the daprd there must handle it.
+//! - [`relay`] runs in a pod of the app instead, and connects it to the instance through loopback.
 //! - [`hosted`] serves clients outside the app's pods: those with API keys, and `trilby connect`.
 //! - [`endpoints`] discovers the app's endpoints.
 //! - [`exclusive`] decides which instance delivers an event that all instances receive.
@@ -26,7 +28,10 @@ pub mod guard;
 mod headers;
 pub mod hosted;
 pub mod metrics;
+pub mod problems;
 mod random;
+pub mod relay;
+pub mod replicas;
 mod request_protocol;
 mod response;
 pub mod server;

@@ -15,7 +15,9 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderValue, Request, Response, StatusCode, Version, header::CONNECTION};
+use http::{
+    HeaderValue, Request, Response, StatusCode, Version, header::CONNECTION, request::Parts,
+};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -30,10 +32,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{Instrument, field::Empty};
 use trilby_net::{Listener, Socket, http2::Windows};
-use trilby_proxy_core::{
-    age,
-    route::{self, WorkerCall},
-};
+use trilby_proxy_core::age;
 
 use crate::{
     body::{Body, GuardedBody},
@@ -223,15 +222,15 @@ impl<A: App> Server<A> {
     /// Waits until a newly opened connection reaches its maximum age, or until the timeout for its
     /// first request expires.
     ///
-    /// The connection of a workflow worker expires only when the proxy drains. The worker's stream
-    /// would stay on the old connection, while its results would reach another replica.
+    /// A kept connection expires only when the proxy drains. The stream of a workflow worker would
+    /// otherwise stay on the old connection, while its results would reach another replica.
     async fn expired(&self, state: &ConnectionState) {
         let mut expired = pin!(self.lifetime.expired());
         let is_young = timeout(self.first_call, &mut expired).await.is_err();
         if is_young && state.has_called() {
             expired.await;
         }
-        if state.has_worker() {
+        if state.is_kept() {
             self.lifetime.draining.cancelled().await;
         }
     }
@@ -271,8 +270,9 @@ impl<A: App> Server<A> {
         headers::strip(request.headers_mut());
         let http1 = request.version() != Version::HTTP_2;
         state.set_version(http1);
-        if !http1 && route::worker_call(request.uri().path()) == Some(WorkerCall::Stream) {
-            request.extensions_mut().insert(Worker(state.clone()));
+        if !http1 {
+            let keep = KeepConnection(state.clone());
+            request.extensions_mut().insert(keep);
         }
         // The span has no HTTP path, because paths can contain users' data, such as the keys of state.
         let span = tracing::debug_span!(
@@ -298,20 +298,22 @@ impl<A: App> Server<A> {
     }
 }
 
-// === impl Worker ===
+// === impl KeepConnection ===
 
-/// An extension of a request that opens the stream of a workflow worker.
+/// An extension of each HTTP/2 request.
 #[derive(Clone, Debug)]
-pub(crate) struct Worker(Arc<ConnectionState>);
+pub(crate) struct KeepConnection(Arc<ConnectionState>);
 
-impl Worker {
-    /// Exempts the connection from its maximum age. The request must have been authenticated.
-    pub(crate) fn keep_connection(&self) {
-        self.0.set_worker();
+impl KeepConnection {
+    /// Exempts the connection of an authenticated request from its maximum age.
+    pub(crate) fn request(parts: &Parts) {
+        if let Some(Self(state)) = parts.extensions.get() {
+            state.keep();
+        }
     }
 }
 
-/// The HTTP version of a connection, whether a workflow worker uses it, and whether it has reached
+/// The HTTP version of a connection, whether it must be kept, and whether it has reached
 /// its maximum age. An expired HTTP/1.1 connection stays open until its next response, because a
 /// request may already be in transit.
 #[derive(Debug, Default)]
@@ -320,7 +322,7 @@ struct ConnectionState(AtomicU8);
 const HTTP1: u8 = 1;
 const HTTP2: u8 = 2;
 const EXPIRED: u8 = 4;
-const WORKER: u8 = 8;
+const KEPT: u8 = 8;
 
 // === impl ConnectionState ===
 
@@ -330,12 +332,12 @@ impl ConnectionState {
         self.0.fetch_or(version, Ordering::Relaxed);
     }
 
-    fn set_worker(&self) {
-        self.0.fetch_or(WORKER, Ordering::Relaxed);
+    fn keep(&self) {
+        self.0.fetch_or(KEPT, Ordering::Relaxed);
     }
 
-    fn has_worker(&self) -> bool {
-        self.0.load(Ordering::Relaxed) & WORKER != 0
+    fn is_kept(&self) -> bool {
+        self.0.load(Ordering::Relaxed) & KEPT != 0
     }
 
     fn has_called(&self) -> bool {

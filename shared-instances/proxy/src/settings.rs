@@ -1,9 +1,15 @@
 //! Converts flags to the settings of the forwarder (calls to the app) and the guard (calls to
 //! daprd).
 
-use std::{env, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    env,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use trilby_config::GoDuration;
+use trilby_model::shared::key::API_TOKEN;
 use trilby_proxy_core::{app_config_drift::expects_client, hold_queue, limits, pool::Locality};
 
 use crate::{
@@ -11,12 +17,12 @@ use crate::{
     endpoints::Host,
     exclusive::{self, Exclusive},
     flags::{AppFlags, Flags, GuardFlags},
-    forwarder::{self, AppKind, Checks},
+    forwarder::{self, AppKind, Checks, Protocol},
     guard::{self, TokenFile},
     headers,
     hosted::{self, HostedApp},
     metrics::Metrics,
-    random,
+    random, replicas,
 };
 
 /// Converts a duration, treating a negative value as zero.
@@ -32,33 +38,40 @@ fn unique_name() -> String {
     format!("{host}_{:x}", random::number())
 }
 
-fn daprd_token() -> DaprdToken {
-    DaprdToken::new(&env::var("DAPR_API_TOKEN").unwrap_or_default())
-}
-
 // === impl Flags ===
 
 impl Flags {
     pub(crate) fn hosted_settings(&self, app_id: &str) -> hosted::Settings {
-        let daprd = |port| SocketAddr::new(self.guard.daprd_address, port);
         hosted::Settings {
             app_id: app_id.to_owned(),
             namespace: self.app.namespace.clone(),
             pod: self.hosted.pod_name.clone(),
-            daprd_http: daprd(self.guard.daprd_http_port),
-            daprd_grpc: daprd(self.guard.daprd_grpc_port),
-            daprd_token: daprd_token(),
             max_body: self.hosted.max_body_bytes,
-            connect: positive(self.app.connect_timeout),
             app: self.app.hosted_app(),
         }
+    }
+
+    pub(crate) fn replica_settings(&self) -> replicas::Settings {
+        let daprd = |port| SocketAddr::new(self.guard.daprd_address, port);
+        replicas::Settings {
+            daprd_http: daprd(self.guard.daprd_http_port),
+            daprd_grpc: daprd(self.guard.daprd_grpc_port),
+            daprd_token: DaprdToken::new(&env::var(API_TOKEN).unwrap_or_default()),
+            own: self.own_address(),
+            forwards_actors: self.app.is_configured() && self.app.app_protocol != Protocol::Grpc,
+            connect: positive(self.app.connect_timeout),
+        }
+    }
+
+    pub(crate) fn own_address(&self) -> Option<IpAddr> {
+        self.guard.guard_listen_address.parse().ok()
     }
 }
 
 // === impl AppFlags ===
 
 impl AppFlags {
-    pub(crate) fn settings(&self, metrics: &Metrics) -> forwarder::Settings {
+    pub(crate) fn settings(&self, own: Option<IpAddr>, metrics: &Metrics) -> forwarder::Settings {
         let text = |text: &Option<String>| {
             let text = text.as_deref().filter(|text| !text.is_empty());
             text.map(Arc::from)
@@ -76,6 +89,7 @@ impl AppFlags {
             },
             connect: positive(self.connect_timeout),
             authority: self.app_address.as_ref().map(Host::authority),
+            own,
             kind: self.kind(),
             app_token: headers::token(&env::var("APP_API_TOKEN").unwrap_or_default()),
             checks: self.enable_app_health_check.then(|| self.checks()),
@@ -146,7 +160,6 @@ impl GuardFlags {
                 requests: self.client_requests,
             },
             tokens: self.tokens(),
-            daprd_token: daprd_token(),
         }
     }
 

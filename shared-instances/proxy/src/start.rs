@@ -1,6 +1,7 @@
 //! Starts the proxy's tasks according to its flags.
 
 mod hosted;
+mod relay;
 
 use std::{convert::Infallible, io, net::SocketAddr, process::ExitCode, sync::Arc};
 
@@ -23,6 +24,7 @@ use crate::{
     forwarder::Forwarder,
     guard::Guard,
     metrics::{Metrics, Side},
+    replicas::{Replicas, TlsError},
     server::{ConnectionLifetime, MAX_IDLE_CONNECTIONS},
     settings::positive,
 };
@@ -51,6 +53,9 @@ pub enum StartError {
     /// The TLS certificate or its key cannot be loaded.
     #[error("failed to load the TLS certificate")]
     Certificate(#[from] FileCertificateError),
+    /// The key for the connections between replicas cannot be created.
+    #[error("failed to configure TLS between the replicas")]
+    ReplicaTls(#[from] TlsError),
     /// The handler for the preStop hook's signal cannot be installed.
     #[error("failed to install the drain signal handler")]
     Signal(#[source] io::Error),
@@ -89,8 +94,9 @@ impl Proxy {
     /// Creates a proxy from its flags.
     pub fn new(flags: Flags) -> Self {
         let metrics = Metrics::default();
+        let settings = flags.app.settings(flags.own_address(), &metrics);
         Self {
-            forwarder: Forwarder::new(flags.app.settings(&metrics), metrics.clone()),
+            forwarder: Forwarder::new(settings, metrics.clone()),
             draining: CancellationToken::new(),
             metrics,
             flags,
@@ -124,6 +130,9 @@ impl Proxy {
     /// # Errors
     /// Fails if the Kubernetes client cannot be created, or [`Self::start_with`] fails.
     pub async fn start(self, process: Process) -> Result<(), StartError> {
+        if let Some(host) = &self.flags.relay_to {
+            return self.start_relay(host, &process);
+        }
         let app = &self.flags.app;
         let watches = app.app_service.is_some()
             || app.lease.is_some()
@@ -153,8 +162,9 @@ impl Proxy {
             self.start_forwarder(client.clone(), &process)?;
         }
         let tls = self.tls(&process).await?;
-        self.start_hosted(client, tls.clone(), &process)?;
-        self.start_guard(tls, &process).await
+        let replicas = Replicas::new(self.flags.replica_settings(), self.forwarder.clone())?;
+        self.start_hosted(client, &replicas, tls.clone(), &process)?;
+        self.start_guard(replicas, tls, &process).await
     }
 
     fn start_forwarder(&self, client: Option<Client>, process: &Process) -> Result<(), StartError> {
@@ -162,8 +172,7 @@ impl Proxy {
         let address = &app.forwarder_listen_address;
         let listener = listen("forwarder", address, app.forwarder_port)?;
         let stopping = process.stopping();
-        let timeout = positive(self.flags.drain_timeout);
-        let lifetime = ConnectionLifetime::until_stopped(stopping.clone(), timeout);
+        let lifetime = self.until_stopped(process);
         let serving = self.forwarder.clone().serve(listener, lifetime);
         spawn(process, "forwarder", serving);
         let checking = self.forwarder.clone().check(stopping.clone());
@@ -217,6 +226,7 @@ impl Proxy {
 
     async fn start_guard(
         &self,
+        replicas: Arc<Replicas>,
         tls: Option<TlsAcceptor>,
         process: &Process,
     ) -> Result<(), StartError> {
@@ -226,8 +236,7 @@ impl Proxy {
             tokens.read().await;
             spawn(process, "api-tokens", tokens.follow(process.stopping()));
         }
-        let connect = positive(self.flags.app.connect_timeout);
-        let guard = Guard::new(settings, connect, self.metrics.clone());
+        let guard = Guard::new(settings, replicas, self.metrics.clone());
         let ports = [
             ("http-guard", flags.http_port, flags.daprd_http_port),
             ("grpc-guard", flags.grpc_port, flags.daprd_grpc_port),
@@ -253,6 +262,10 @@ impl Proxy {
         let tls = certificate.server(&[b"h2", b"http/1.1"])?;
         process.spawn_until_stopping("certificate", certificate.follow());
         Ok(Some(tls.into()))
+    }
+
+    fn until_stopped(&self, process: &Process) -> ConnectionLifetime {
+        ConnectionLifetime::until_stopped(process.stopping(), positive(self.flags.drain_timeout))
     }
 
     fn lifetime(&self, process: &Process) -> ConnectionLifetime {

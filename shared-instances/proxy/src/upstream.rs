@@ -10,7 +10,7 @@ use std::{
 };
 
 use http::{
-    HeaderValue, Request, Response, Uri, Version,
+    HeaderValue, Method, Request, Response, Uri, Version,
     header::{ACCEPT_ENCODING, HOST, TRANSFER_ENCODING},
     request::Parts,
     uri::{Authority, PathAndQuery, Scheme},
@@ -55,7 +55,9 @@ pub(crate) struct Upstream {
     /// header.
     authority: Option<Authority>,
     /// The token that all requests carry, except those in a tunnel.
-    app_token: Option<HeaderValue>,
+    token: Option<HeaderValue>,
+    /// Timeout for idle HTTP/2 connections. `None` keeps them until the server closes them.
+    http2_idle_timeout: Option<Duration>,
     http1: Clients,
     http2: Clients,
     tunnels: Arc<Mutex<HashMap<SocketAddr, TunnelSender>>>,
@@ -94,24 +96,20 @@ struct Connector {
 impl Upstream {
     /// Creates the clients, with `connect_timeout` for new connections.
     pub(crate) fn new(connect_timeout: Duration, authority: Option<Authority>) -> Self {
-        let mut tcp = HttpConnector::new();
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(connect_timeout));
-        tcp.set_keepalive(Some(TCP_TIMEOUT / 2));
-        tcp.set_tcp_user_timeout(Some(TCP_TIMEOUT));
         Self {
-            tcp,
+            tcp: connector(connect_timeout),
             authority,
-            app_token: None,
+            token: None,
+            http2_idle_timeout: Some(IDLE_TIMEOUT),
             http1: Clients::default(),
             http2: Clients::default(),
             tunnels: Arc::default(),
         }
     }
 
-    /// Returns clients that authenticate to the app with `app_token`.
-    pub(crate) fn with_app_token(self, app_token: Option<HeaderValue>) -> Self {
-        Self { app_token, ..self }
+    /// Returns clients that authenticate with `token`.
+    pub(crate) fn with_token(self, token: Option<HeaderValue>) -> Self {
+        Self { token, ..self }
     }
 
     /// Adds or removes the connection of the tunnel with this address.
@@ -129,6 +127,15 @@ impl Upstream {
         Self {
             http2: Clients::default(),
             ..self.clone()
+        }
+    }
+
+    /// Like [`Self::with_own_http2`], but keeps using a connection until the server closes it. The pool
+    /// counts a connection as idle even while it has an open stream.
+    pub(crate) fn with_lasting_http2(&self) -> Self {
+        Self {
+            http2_idle_timeout: None,
+            ..self.with_own_http2()
         }
     }
 
@@ -153,7 +160,7 @@ impl Upstream {
             // The client derives the header from the authority.
             request.headers_mut().remove(HOST);
         }
-        if let Some(token) = &self.app_token {
+        if let Some(token) = &self.token {
             request.headers_mut().insert(TOKEN, token.clone());
         }
         let sent = self.start(to, request, http2).await;
@@ -193,7 +200,17 @@ impl Upstream {
         }
         let client = clients.entry(address).or_insert_with(|| {
             let tcp = self.tcp.clone();
-            client(Connector { tcp, address }, http2)
+            let idle_timeout = if http2 {
+                self.http2_idle_timeout
+            } else {
+                Some(IDLE_TIMEOUT)
+            };
+            windows(MAX_STREAMS)
+                .client()
+                .pool_idle_timeout(idle_timeout)
+                .pool_max_idle_per_host(MAX_IDLE_CONNECTIONS)
+                .http2_only(http2)
+                .build(Connector { tcp, address })
         });
         client.request(request)
     }
@@ -202,7 +219,7 @@ impl Upstream {
 // === impl SendError ===
 
 impl SendError {
-    fn new(endpoint: SocketAddr, error: legacy::Error) -> Self {
+    pub(crate) fn new(endpoint: SocketAddr, error: legacy::Error) -> Self {
         if !error.is_connect() {
             return Self::Broken(error.into());
         }
@@ -231,7 +248,7 @@ impl Service<Uri> for Connector {
     fn call(&mut self, requested: Uri) -> Self::Future {
         let fixed = self
             .address
-            .map(|address| uri(authority(address), &requested));
+            .map(|address| uri(Scheme::HTTP, authority(address), &requested));
         self.tcp.call(fixed.unwrap_or(requested))
     }
 }
@@ -242,21 +259,30 @@ pub(crate) const fn windows(streams: u32) -> Windows {
     Windows::streaming(192 << 10, streams)
 }
 
-fn client(connector: Connector, http2: bool) -> Client<Connector, ReplayBody> {
-    windows(MAX_STREAMS)
-        .client()
-        .pool_idle_timeout(IDLE_TIMEOUT)
-        .pool_max_idle_per_host(MAX_IDLE_CONNECTIONS)
-        .http2_only(http2)
-        .build(connector)
+/// Returns the TCP connector of all clients.
+pub(crate) fn connector(connect_timeout: Duration) -> HttpConnector {
+    let mut tcp = HttpConnector::new();
+    tcp.set_nodelay(true);
+    tcp.set_connect_timeout(Some(connect_timeout));
+    tcp.set_keepalive(Some(TCP_TIMEOUT / 2));
+    tcp.set_tcp_user_timeout(Some(TCP_TIMEOUT));
+    tcp
+}
+
+/// Returns the head of a request that the proxy itself makes. An invalid `path` becomes `/`.
+pub(crate) fn own_request(method: Method, path: &str) -> Parts {
+    let (mut request, ()) = Request::new(()).into_parts();
+    request.method = method;
+    request.uri = path.parse().unwrap_or_default();
+    request
 }
 
 /// Converts an address to an authority. The conversion succeeds for every address.
-fn authority(address: SocketAddr) -> Option<Authority> {
+pub(crate) fn authority(address: SocketAddr) -> Option<Authority> {
     Authority::from_maybe_shared(address.to_string()).ok()
 }
 
-fn request(
+pub(crate) fn request(
     authority: Option<Authority>,
     parts: &Parts,
     body: ReplayBody,
@@ -264,7 +290,7 @@ fn request(
 ) -> Request<ReplayBody> {
     let mut request = Request::new(body);
     *request.method_mut() = parts.method.clone();
-    *request.uri_mut() = uri(authority, &parts.uri);
+    *request.uri_mut() = uri(Scheme::HTTP, authority, &parts.uri);
     *request.version_mut() = if http2 {
         Version::HTTP_2
     } else {
@@ -280,9 +306,9 @@ fn request(
     request
 }
 
-fn uri(authority: Option<Authority>, original: &Uri) -> Uri {
+pub(crate) fn uri(scheme: Scheme, authority: Option<Authority>, original: &Uri) -> Uri {
     let mut parts = http::uri::Parts::default();
-    parts.scheme = Some(Scheme::HTTP);
+    parts.scheme = Some(scheme);
     parts.authority = authority;
     let path = original.path_and_query().cloned();
     parts.path_and_query = path.or(Some(PathAndQuery::from_static("/")));

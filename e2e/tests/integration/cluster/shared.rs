@@ -9,6 +9,8 @@ mod functions;
 mod guard;
 mod jobs;
 mod nodes;
+mod relay;
+mod replicas;
 mod rollout;
 mod scaling;
 mod tokens;

@@ -1,6 +1,7 @@
 //! Compares the proxy's table of daprd's API with the source of the pinned Dapr release.
 
 mod page;
+mod routing_page;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

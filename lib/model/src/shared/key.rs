@@ -1,11 +1,16 @@
 //! The tokens of API keys, and the usage reports that shared instances write.
 
-use std::{collections::BTreeMap, fmt::Write as _};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use trilby_crds::shared_instance::Client;
+
+use super::Problem;
 
 /// Name of the variable that holds the URL of the Dapr HTTP API. Dapr's SDKs read it.
 pub const HTTP_ENDPOINT: &str = "DAPR_HTTP_ENDPOINT";
@@ -35,6 +40,8 @@ pub struct UsageReport {
     pub last_used: BTreeMap<String, Timestamp>,
     /// The clients that are connected to the pod.
     pub clients: Vec<Client>,
+    /// What the app does that works differently than with a sidecar.
+    pub problems: BTreeSet<Problem>,
 }
 
 /// Returns the token `trilby_<namespace>_<app ID>_<64 hexadecimal digits>`.

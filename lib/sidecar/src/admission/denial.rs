@@ -38,6 +38,12 @@ pub enum Denial {
         origin_suffix(*.0)
     )]
     SharedInstancesOff(SettingOrigin),
+    /// The pod requests a relay for an instance that serves its API over TLS.
+    #[error(
+        "trilby.dev/relay: the relay cannot connect to an instance with trilby.dev/api-tls-secret; \
+         remove one of the two annotations"
+    )]
+    RelayWithTls,
     /// The pod requests pluggable components, but does not prove that it belongs to the namespace.
     #[error("dapr.io/inject-pluggable-components: {0}")]
     Owner(#[from] OwnerError),

@@ -24,6 +24,8 @@ pub(crate) struct Container {
     /// Name of the TLS Secret that a shared instance uses for connections from apps. Empty if these
     /// connections are not encrypted.
     pub(crate) api_tls_secret: String,
+    /// True if a pod that is bound to a shared instance gets a relay.
+    pub(crate) relay: bool,
     pub(crate) resources: ResourceRequirements,
     pub(crate) liveness: Probe,
     pub(crate) readiness: Probe,
@@ -75,6 +77,7 @@ impl Container {
             api_token_secret: reader.text("dapr.io/api-token-secret", ""),
             app_token_secret: reader.text("dapr.io/app-token-secret", ""),
             api_tls_secret: reader.text(API_TLS_SECRET, ""),
+            relay: reader.flag("trilby.dev/relay", false),
             resources: resources(reader),
             liveness: liveness(reader),
             readiness: readiness(reader),

@@ -1,16 +1,17 @@
 //! Binds a pod to a shared instance. Instead of a daprd container, a bound pod gets environment
-//! variables that point to its app's shared instance.
+//! variables that point to its app's shared instance, or a relay.
 
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::EnvVar;
 use trilby_model::{
     APP_ID,
-    shared::{APP_TOKEN, BOUND_TO, GRPC_PORT, HTTP_PORT, Mode, Names, TOKEN},
+    shared::{APP_TOKEN, BOUND_TO, GRPC_PORT, HTTP_PORT, Mode, Names, RELAY, TOKEN},
 };
 
+use super::relay::Relay;
 use crate::{
     Defaults, Injection, SidecarConfig, Warning,
-    app::add_variables,
+    app::{self, add_variables},
     defaults::SettingSources,
     operations::Operations,
     options::{Options, PROTOCOL, SHORT_DELAY, from_secret, plain},
@@ -63,6 +64,11 @@ impl Binding {
         }
     }
 
+    /// Returns true if the pod requests a relay, but its instance serves the Dapr API over TLS.
+    pub(crate) const fn has_relay_with_tls(&self) -> bool {
+        self.options.container.relay && !self.options.container.api_tls_secret.is_empty()
+    }
+
     /// Returns the mode of the shared instance.
     pub const fn mode(&self) -> Mode {
         self.mode
@@ -74,8 +80,8 @@ impl Binding {
     }
 
     /// Builds the patch that binds the pod to its shared instance. The patch adds environment
-    /// variables, labels and the shutdown delay. The patch is empty if the pod is already bound,
-    /// unless another webhook has added a container since then.
+    /// variables, labels, the shutdown delay and an optional relay. The patch is empty if the pod is
+    /// already bound, unless another webhook has added a container since then.
     ///
     /// # Errors
     /// Fails if the patch would be too large or cannot be serialized as JSON.
@@ -89,11 +95,21 @@ impl Binding {
             ("containers", &spec.containers),
         ];
         for (list, containers) in lists {
-            for (index, container) in containers.iter().enumerate() {
+            let containers = containers.iter().enumerate();
+            for (index, container) in containers.filter(|(_, container)| container.name != RELAY) {
                 add_variables(&mut operations, (list, index), container, &variables)?;
             }
         }
         self.add_shutdown_delay(&mut operations);
+        if self.options.container.relay {
+            let relay = Relay {
+                names: &self.names,
+                app_token: app_token(&self.names, &self.options.container.app_token_secret),
+                host: self.names.host(&self.namespace, &config.domain),
+                options: &self.options,
+            };
+            relay.add_to(&self.pod, config, &mut operations)?;
+        }
         Ok(Injection {
             patch: Patch(operations.list),
             warnings: self.warnings,
@@ -134,12 +150,15 @@ impl Binding {
     }
 
     fn variables(&self, config: &SidecarConfig) -> Vec<EnvVar> {
+        let container = &self.options.container;
+        let app_token = app_token(&self.names, &container.app_token_secret);
+        if container.relay {
+            return [app::variables(&self.options), vec![app_token]].concat();
+        }
         let host = self.names.host(&self.namespace, &config.domain);
         let secret = self.names.token_secret();
-        let container = &self.options.container;
         let tls = !container.api_tls_secret.is_empty();
         let [http, grpc] = self.names.endpoints(&self.namespace, &config.domain, tls);
-        let app_token = app_token(&self.names, &container.app_token_secret);
         let mut variables = vec![
             plain("DAPR_HTTP_ENDPOINT", http),
             plain("DAPR_GRPC_ENDPOINT", grpc),

@@ -71,6 +71,7 @@ impl Instance {
         };
         let (mut options, mut warnings) = Options::read(sources, config);
         warnings.extend(daprd::without_effect(&self.annotations));
+        warnings.extend(options.app.max_concurrency.and_then(concurrency_warning));
         if matches!(self.app, App::Knative(_)) && options.app.health.take().is_some() {
             warnings.push(knative_health_check_warning());
         }
@@ -92,6 +93,17 @@ impl Instance {
     fn app_id(&self) -> &str {
         self.names.app_id()
     }
+}
+
+/// daprd enforces only a positive limit.
+fn concurrency_warning(limit: i64) -> Option<Warning> {
+    (limit > 0).then(|| {
+        Warning::new(format!(
+            "dapr.io/app-max-concurrency: the limit of {limit} applies to each replica of the \
+             instance, and not to each pod of the app; adjust it, or set trilby.dev/mode to \
+             \"sidecar\""
+        ))
+    })
 }
 
 fn knative_health_check_warning() -> Warning {

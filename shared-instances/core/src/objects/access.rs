@@ -1,8 +1,8 @@
 //! Builds the service account and RBAC objects of a shared instance.
 //!
-//! The proxy watches the app's endpoints. It also watches and updates the instance's Lease, but has
-//! no access to other Leases. It watches the namespace's API keys, which hold no secrets, and reports
-//! their use in one `ConfigMap`.
+//! The proxy watches the endpoints of the app and of the instance. It also watches and updates the
+//! instance's Lease, but has no access to other Leases. It watches the namespace's API keys, which hold
+//! no secrets, and reports their use in one `ConfigMap`.
 //!
 //! daprd needs no permissions of its own. However, its built-in secret store reads Secrets with the
 //! pod's service account. In a sidecar, this would be the app's account. The instance must not get
@@ -15,7 +15,6 @@
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject};
 use trilby_crds::shared_instance;
-use trilby_sidecar::shared::App;
 
 use super::inputs::TemplateInputs;
 use super::metadata::metadata;
@@ -41,11 +40,8 @@ pub(super) fn role(plan: &Plan, inputs: &TemplateInputs) -> Role {
             resource_names: Some(vec![plan.names.usage()]),
             ..rule("", "configmaps", &["patch"])
         },
+        rule("discovery.k8s.io", "endpointslices", &["list", "watch"]),
     ];
-    if plan.app_port().is_some() || plan.app() == App::Clients {
-        let verbs = ["get", "list", "watch"];
-        rules.push(rule("discovery.k8s.io", "endpointslices", &verbs));
-    }
     if plan.has_app() {
         let verbs = ["get", "list", "watch", "update"];
         rules.push(PolicyRule {

@@ -30,6 +30,8 @@ pub struct TemplateInputs {
     /// The exclusive input bindings. Only one pod of the shared instance delivers the events of
     /// these bindings.
     pub exclusive: ExclusiveBindings,
+    /// One warning for each Component with a setting that no longer differs for each pod.
+    pub per_pod_warnings: Vec<String>,
     /// Additional clients that may connect to the shared instance. The app's pods that use the
     /// instance may always connect. If `None`, no `NetworkPolicy` is created.
     pub peers: Option<Peers>,
@@ -66,6 +68,10 @@ impl TemplateInputs {
             revision: lease.and_then(|lease| lease.revision.clone()),
             daprd_token: None,
             exclusive: ExclusiveBindings::of(components, app.id(), plan.exclusive_bindings()),
+            per_pod_warnings: registry
+                .components(namespace)
+                .filter_map(|component| component.per_pod_warning(app.id()))
+                .collect(),
             peers: registry.settings.peers.clone(),
             required_resources: registry.required_resources(namespace),
             tls: None,

@@ -11,7 +11,7 @@ use trilby_crds::shared_instance::Strategy;
 use trilby_model::mesh::{AMBIENT_PROBE_SOURCES, AMBIENT_TUNNEL_PORT};
 use trilby_model::pod::PUBLIC_PORT;
 use trilby_model::shared::{
-    BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT,
+    BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_PORT, PROXY_HEALTH_PORT, PROXY_METRICS_PORT, REPLICA_PORT,
 };
 
 use super::metadata::{metadata, selector};
@@ -37,6 +37,7 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
     ];
     let rules = [
         rule(&[bound(plan)], &[HTTP_PORT.into(), GRPC_PORT.into()]),
+        rule(&[replicas(plan)], &[REPLICA_PORT.into()]),
         rule(key_clients(plan, peers), &[KEY_PORT.into()]),
         rule(&peers.callers, &[INTERNAL_PORT]),
         rule(&peers.monitoring, &monitoring),
@@ -59,7 +60,7 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
 /// policy cannot restrict a peer to its own ports. The Dapr API still requires a token.
 fn ambient_rules(plan: &Plan, peers: &Peers) -> [Option<NetworkPolicyIngressRule>; 2] {
     let all = [
-        &[bound(plan)][..],
+        &[bound(plan), replicas(plan)][..],
         key_clients(plan, peers),
         &peers.callers,
         &peers.monitoring,
@@ -104,6 +105,14 @@ fn bound(plan: &Plan) -> NetworkPolicyPeer {
             match_labels: Some(labels.into()),
             ..LabelSelector::default()
         }),
+        ..NetworkPolicyPeer::default()
+    }
+}
+
+/// Returns a network policy peer for the pods of the instance.
+fn replicas(plan: &Plan) -> NetworkPolicyPeer {
+    NetworkPolicyPeer {
+        pod_selector: Some(selector(plan)),
         ..NetworkPolicyPeer::default()
     }
 }

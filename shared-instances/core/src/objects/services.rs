@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trilby_crds::shared_instance::{ServiceType, Strategy};
 use trilby_model::{
     service::{self, WorkloadSpec},
-    shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT},
+    shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT, RELAY, RELAY_PORT},
 };
 
 use super::inputs::TemplateInputs;
@@ -109,12 +109,19 @@ fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
 fn to_app(plan: &Plan) -> Option<Service> {
     let bound = || [(BOUND_TO.to_owned(), plan.names.app_id().to_owned())].into();
     let number = plan.app_port()?;
+    // Only the pods with a relay declare this port.
+    let relay = ServicePort {
+        target_port: Some(IntOrString::String(RELAY.to_owned())),
+        ..port(RELAY, RELAY_PORT.into(), protocol(plan))
+    };
+    let mut ports = vec![port("app", number, protocol(plan))];
+    ports.extend((number != relay.port).then_some(relay));
     Some(Service {
         metadata: metadata(plan, plan.names.app_service()),
         spec: Some(ServiceSpec {
             cluster_ip: Some("None".to_owned()),
             selector: Some(plan.app_selector().cloned().unwrap_or_else(bound)),
-            ports: Some(vec![port("app", number, protocol(plan))]),
+            ports: Some(ports),
             ..ServiceSpec::default()
         }),
         status: None,

@@ -18,6 +18,7 @@ fn inputs() -> TemplateInputs {
         configuration: None,
         revision: None,
         exclusive: ExclusiveBindings::default(),
+        per_pod_warnings: Vec::new(),
         tls: None,
         required_resources: crate::ResourceFields::default(),
         peers: Some(peers()),
@@ -252,7 +253,7 @@ fn creates_app_service_and_allows_watching_its_endpoints(
                 .iter()
                 .any(|rule| rule["resources"][0] == "endpointslices")
         });
-    assert_eq!(may_watch, expected.is_some());
+    assert!(may_watch, "each instance watches its own replicas");
 }
 
 #[test]
@@ -348,6 +349,10 @@ fn network_policy_ignores_port_annotations() {
     let bound = json!([{"podSelector": {"matchLabels": {"trilby.dev/bound-to": "checkout"}}}]);
     let expected = [
         (vec![3500, 50001], bound),
+        (
+            vec![3523],
+            json!([{"podSelector": {"matchLabels": labels()}}]),
+        ),
         (vec![50002], json!([{"namespaceSelector": {}}])),
         (vec![9090, 9091, 3511], json!([{"podSelector": {}}])),
     ];
@@ -363,12 +368,12 @@ fn ambient_mode_opens_the_tunnel_to_all_peers_and_admits_probes() {
     let all = build(&json!({}), &TemplateInputs { peers, ..inputs() });
     let policy = get(&all, ObjectKind::NetworkPolicy);
     let rules = &policy["spec"]["ingress"];
-    let peers = [0, 1, 2].map(|rule| rules[rule]["from"][0].clone());
+    let peers = [0, 1, 2, 3].map(|rule| rules[rule]["from"][0].clone());
     assert_eq!(
-        rules[3],
+        rules[4],
         json!({"from": peers, "ports": [{"port": 15008, "protocol": "TCP"}]})
     );
-    assert_eq!(rules[4]["from"][0]["ipBlock"]["cidr"], "169.254.7.127/32");
+    assert_eq!(rules[5]["from"][0]["ipBlock"]["cidr"], "169.254.7.127/32");
 }
 
 #[test]
@@ -379,7 +384,7 @@ fn empty_peer_lists_add_no_rules_and_unset_peers_disable_policy() {
         find(&all, ObjectKind::NetworkPolicy, "checkout-shared").cloned()
     };
     let closed = policy(Some(Peers::default())).unwrap();
-    assert_eq!(ingress_rules(&closed).len(), 1, "{closed}");
+    assert_eq!(ingress_rules(&closed).len(), 2, "{closed}");
     assert_eq!(policy(None), None);
 }
 

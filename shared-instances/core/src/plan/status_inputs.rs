@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceStatus};
-use trilby_model::shared::Names;
+use trilby_model::shared::{Names, Problem};
 
+use super::usage::Usage;
 use crate::app::App;
 use crate::condition::Conflict;
 use crate::kind::ObjectKind;
@@ -29,6 +30,8 @@ pub(crate) struct StatusInputs {
     /// Pod counts of the instance's Deployment or DaemonSet, or `None` if it does not exist yet.
     pub(crate) counts: Option<Counts>,
     pub(crate) missing_pods: Option<MissingPods>,
+    /// The problems that the instance's pods report.
+    pub(crate) problems: BTreeSet<Problem>,
     pub(crate) previous: SharedInstanceStatus,
 }
 
@@ -58,6 +61,7 @@ impl StatusInputs {
             endpoints: app.registry.ready(app.name, &names.app_service()),
             counts: workload.map(|workload| workload.counts),
             missing_pods: workload.and_then(|workload| workload.missing_pods.clone()),
+            problems: Usage::new(app, names).problems(),
             previous: instance.status.clone().unwrap_or_default(),
         }
     }

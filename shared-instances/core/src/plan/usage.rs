@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::jiff::Timestamp;
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::Client;
-use trilby_model::shared::{Names, key::UsageReport};
+use trilby_model::shared::{Names, Problem, key::UsageReport};
 
 use crate::app::App;
 use crate::kind::ObjectKind;
@@ -35,11 +35,15 @@ impl<'a> Usage<'a> {
     /// Returns the clients of the pods that still exist. A client with several tunnels is listed
     /// once.
     pub(crate) fn clients(&self) -> Vec<Client> {
-        let current = self
-            .reports()
-            .filter(|(pod, _)| self.pods.contains(pod.as_str()));
-        let clients: BTreeSet<&Client> = current.flat_map(|(_, report)| &report.clients).collect();
+        let clients: BTreeSet<&Client> =
+            self.current().flat_map(|report| &report.clients).collect();
         clients.into_iter().take(MAX_CLIENTS).cloned().collect()
+    }
+
+    /// Returns the problems that the existing pods report.
+    pub(crate) fn problems(&self) -> BTreeSet<Problem> {
+        let problems = self.current().flat_map(|report| &report.problems);
+        problems.copied().collect()
     }
 
     pub(crate) fn last_used(&self, key: &ApiKey) -> Option<Timestamp> {
@@ -56,6 +60,13 @@ impl<'a> Usage<'a> {
         pods.filter(|pod| !self.pods.contains(pod.as_str()))
             .cloned()
             .collect()
+    }
+
+    fn current(&self) -> impl Iterator<Item = &UsageReport> {
+        let existing = self
+            .reports()
+            .filter(|(pod, _)| self.pods.contains(pod.as_str()));
+        existing.map(|(_, report)| report)
     }
 
     fn reports(&self) -> impl Iterator<Item = (&String, &UsageReport)> {

@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use trilby_model::is_in_scope;
 
+use super::per_pod;
+
 /// Binding types that send every event to every daprd, because each daprd runs its own timer or
 /// watch (Dapr: `components-contrib/bindings`).
 const BROADCAST_TYPES: [&str; 3] = ["cron", "kubernetes", "rethinkdb.statechange"];
@@ -41,12 +43,14 @@ const SINGLE_READER_TYPES: [&str; 15] = [
     "zeebe.jobworker",
 ];
 
-/// A binding Component, which may or may not be an input binding.
+/// A Component that is a binding, or that has a setting for each daprd.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Component {
     name: Box<str>,
-    /// The Component's type without the `bindings.` prefix.
-    type_: Box<str>,
+    /// The Component's type without the `bindings.` prefix. `None` if it is not a binding.
+    type_: Option<Box<str>>,
+    /// The warning about a setting that differs for each daprd.
+    per_pod: Option<Box<str>>,
     route: Box<str>,
     /// App IDs that may use the Component. An empty list allows all apps.
     scopes: Vec<Box<str>>,
@@ -65,17 +69,26 @@ pub struct ExclusiveBindings {
 // === impl Component ===
 
 impl Component {
-    /// Parses a Component. Returns `None` if it is not a binding.
+    /// Parses a Component. Returns `None` if it does not concern a shared instance.
     pub(crate) fn read(object: &Value) -> Option<Self> {
         let name = object["metadata"]["name"].as_str()?;
         let spec = &object["spec"];
         let scopes = object["scopes"].as_array().into_iter().flatten();
-        Some(Self {
+        let type_ = spec["type"].as_str()?.strip_prefix("bindings.");
+        let per_pod = per_pod::warning(object);
+        (type_.is_some() || per_pod.is_some()).then(|| Self {
             name: name.into(),
-            type_: spec["type"].as_str()?.strip_prefix("bindings.")?.into(),
+            type_: type_.map(Box::from),
+            per_pod,
             route: route(name, spec).into(),
             scopes: scopes.filter_map(Value::as_str).map(Box::from).collect(),
         })
+    }
+
+    /// Returns the warning about a setting that differs for each daprd, if the app loads the Component.
+    pub(crate) fn per_pod_warning(&self, app_id: &str) -> Option<String> {
+        let warning = self.per_pod.as_deref()?;
+        is_in_scope(&self.scopes, app_id).then(|| warning.to_owned())
     }
 }
 
@@ -98,7 +111,9 @@ impl ExclusiveBindings {
 
     fn add(&mut self, component: &Component, requested: &[String]) {
         let name = &component.name;
-        let type_ = &component.type_;
+        let Some(type_) = &component.type_ else {
+            return;
+        };
         let is_requested = requested
             .iter()
             .any(|requested_name| **requested_name == **name);

@@ -44,6 +44,18 @@ pub enum Turn {
     Deactivation,
 }
 
+/// What a replica knows about an actor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// The replica's daprd is waiting for a response from the actor, so it is the actor's host.
+    InTurn,
+    /// The replica's daprd has called the actor, and has not deactivated it. That daprd may have
+    /// restarted since.
+    Idle,
+    /// The replica knows nothing about the actor.
+    Absent,
+}
+
 /// The next step for an actor call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallStep {
@@ -110,6 +122,15 @@ impl Actors {
         if let Some(known) = self.actors.get_mut(&actor) {
             known.moving = false;
             known.at = to.unwrap_or(known.at);
+        }
+    }
+
+    /// Returns what this replica knows about `actor`.
+    pub fn presence(&self, actor: u64) -> Presence {
+        match self.actors.get(&actor) {
+            Some(known) if known.is_busy() => Presence::InTurn,
+            Some(_) => Presence::Idle,
+            None => Presence::Absent,
         }
     }
 

@@ -118,6 +118,10 @@ impl HoldQueue {
                 timer.refused_since = None;
                 before(deadline, now, HoldError::NoEndpoint)
             }
+            Reason::Unavailable(Unavailable::Starting { until }) => {
+                timer.refused_since = None;
+                before(deadline, now, HoldError::NoEndpoint).map(|deadline| deadline.min(until))
+            }
             Reason::Unavailable(Unavailable::Refusing { until }) => {
                 let since = *timer.refused_since.get_or_insert(now);
                 let deadline = if timer.once {
@@ -148,7 +152,9 @@ fn before(deadline: Instant, now: Instant, otherwise: HoldError) -> Result<Insta
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Unavailable(Unavailable::Empty) => "no ready endpoint can take the call",
+            Self::Unavailable(Unavailable::Empty | Unavailable::Starting { .. }) => {
+                "no ready endpoint can take the call"
+            }
             Self::Unavailable(Unavailable::Refusing { .. }) => "the endpoints refuse connections",
             Self::ActorBusy => "the actor has calls in flight at its previous endpoint",
         })

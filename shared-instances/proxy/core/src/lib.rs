@@ -18,6 +18,8 @@
 //!
 //! Calls from apps to daprd:
 //!
+//! - [`affinity`] decides which replica must handle a call.
+//! - [`subscriptions`] tracks which pod has subscribed to a configuration store.
 //! - [`limits`] restricts the load of each client.
 //! - [`token`] validates API tokens.
 //! - [`route`] recognizes requests that must not reach daprd.
@@ -32,6 +34,7 @@
 
 pub mod access;
 pub mod actors;
+pub mod affinity;
 pub mod age;
 pub mod api;
 pub mod app_config_drift;
@@ -47,5 +50,6 @@ pub mod rendezvous;
 pub mod route;
 pub mod slices;
 pub mod streams;
+pub mod subscriptions;
 pub mod token;
 pub mod tunnels;

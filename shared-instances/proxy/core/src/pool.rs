@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Reverse,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -35,6 +35,11 @@ pub struct Locality {
 pub enum Unavailable {
     /// No endpoint is ready.
     Empty,
+    /// No endpoint is ready, and those that are starting do not accept connections yet.
+    Starting {
+        /// The earliest time at which one of the endpoints may be tried again.
+        until: Instant,
+    },
     /// All ready endpoints have recently refused a connection.
     Refusing {
         /// The earliest time at which one of the endpoints may be tried again.
@@ -175,12 +180,35 @@ impl Pool {
         until.map_or(Unavailable::Empty, |until| Unavailable::Refusing { until })
     }
 
-    /// Returns the endpoint that owns `key`, by rendezvous hashing over the ready endpoints that
-    /// `may_host` accepts.
-    /// Distance and load are ignored, so that every proxy chooses the same owner.
+    /// Returns the pods that are not ready, unless an endpoint is ready.
+    pub fn starting(&self) -> Vec<IpAddr> {
+        if self.members.iter().any(Member::is_ready) {
+            return Vec::new();
+        }
+        let starting = self.members.iter().filter(|member| member.is_starting());
+        starting
+            .map(|member| member.endpoint.address.ip())
+            .collect()
+    }
+
+    /// Like [`Self::choose`], but chooses the endpoint with this IP address, in any state.
     ///
     /// # Errors
-    /// Fails if no endpoint is ready, or the owner recently refused a connection. A refused
+    /// Fails if there is no such endpoint, or if it recently refused a connection.
+    pub fn choose_pod(&mut self, ip: IpAddr, now: Instant) -> Result<SocketAddr, Unavailable> {
+        let address = self.address_of(ip).ok_or(Unavailable::Empty)?;
+        self.is_open(address, now)?;
+        self.begin(address);
+        Ok(address)
+    }
+
+    /// Returns the endpoint that owns `key`, by rendezvous hashing over the ready endpoints that
+    /// `may_host` accepts. If there are none, the endpoints that are not ready count, because an app's
+    /// readiness probe may call one of its actors. Distance and load are ignored, so that every proxy
+    /// chooses the same owner.
+    ///
+    /// # Errors
+    /// Fails if there is no endpoint, or the owner recently refused a connection. A refused
     /// connection does not move the key to another endpoint.
     pub fn owner(
         &self,
@@ -188,19 +216,32 @@ impl Pool {
         may_host: impl Fn(SocketAddr) -> bool,
         now: Instant,
     ) -> Result<SocketAddr, Unavailable> {
-        let ready = self
-            .members
-            .iter()
-            .filter(|member| member.is_ready() && may_host(member.endpoint.address));
+        let members = self.members.iter();
+        let hosts = members.filter(|member| {
+            (member.is_ready() || member.is_starting()) && may_host(member.endpoint.address)
+        });
         // Only tunnels can have the same name. The oldest of them has the lowest address.
-        let owner = ready.max_by_key(|member| {
+        let owner = hosts.max_by_key(|member| {
             (
+                member.is_ready(),
                 rendezvous::weight(key, member.hash),
                 Reverse(member.endpoint.address),
             )
         });
         let address = owner.ok_or(Unavailable::Empty)?.endpoint.address;
         self.is_open(address, now).map(|()| address)
+    }
+
+    /// Returns the address of the endpoint with this IP address, in any state.
+    pub fn address_of(&self, ip: IpAddr) -> Option<SocketAddr> {
+        let mut addresses = self.members.iter().map(|member| member.endpoint.address);
+        addresses.find(|address| address.ip() == ip)
+    }
+
+    /// Returns true if there are ready endpoints, and all of them have just refused a connection.
+    pub fn is_refusing(&self, now: Instant) -> bool {
+        let ready = || self.members.iter().filter(|member| member.is_ready());
+        ready().next().is_some() && ready().all(|member| !member.takes_calls(now))
     }
 
     /// Checks whether the proxy is allowed to connect to `address`. This check ignores the
@@ -212,8 +253,11 @@ impl Pool {
         let member = self
             .index(address)
             .and_then(|index| self.members.get(index));
-        match member.and_then(|member| member.refused_until) {
-            Some(until) if until > now => Err(Unavailable::Refusing { until }),
+        match (member, member.and_then(|member| member.refused_until)) {
+            (Some(member), Some(until)) if until > now && member.is_starting() => {
+                Err(Unavailable::Starting { until })
+            }
+            (_, Some(until)) if until > now => Err(Unavailable::Refusing { until }),
             _ => Ok(()),
         }
     }
@@ -256,6 +300,17 @@ impl Pool {
         let ready = |member: &&Member| member.endpoint.state == State::Ready;
         let members = self.members.iter().filter(ready);
         members.map(|member| member.endpoint.address).collect()
+    }
+
+    /// Returns the endpoints that need health checks: those that are ready, and pods that are starting.
+    pub fn to_check(&self) -> Vec<SocketAddr> {
+        let endpoints = self.members.iter().map(|member| &member.endpoint);
+        let running = endpoints.filter(|endpoint| match endpoint.state {
+            State::Ready => true,
+            State::Unready => !is_tunnel(endpoint.address),
+            State::Terminating => false,
+        });
+        running.map(|endpoint| endpoint.address).collect()
     }
 
     /// Returns true if a tunnel can receive calls.
@@ -302,18 +357,28 @@ impl Member {
         let hash = rendezvous::hash(&[&endpoint.name]);
         // An endpoint with the same address but a different name is a different pod.
         let known = known.filter(|known| known.endpoint.name == endpoint.name);
+        // A pod that has become ready no longer refuses connections.
+        let refused_until = known
+            .as_ref()
+            .filter(|known| known.endpoint.state == endpoint.state)
+            .and_then(|known| known.refused_until);
         Self {
             endpoint,
             hash,
             distance,
             outstanding: known.as_ref().map_or(0, |known| known.outstanding),
             healthy: known.as_ref().map_or(healthy, |known| known.healthy),
-            refused_until: known.and_then(|known| known.refused_until),
+            refused_until,
         }
     }
 
     fn is_ready(&self) -> bool {
         self.endpoint.state == State::Ready && self.healthy
+    }
+
+    /// Returns true for a pod that is not ready, but would get calls from a sidecar.
+    fn is_starting(&self) -> bool {
+        self.endpoint.state == State::Unready && self.healthy && !is_tunnel(self.endpoint.address)
     }
 
     fn takes_calls(&self, now: Instant) -> bool {

@@ -1,6 +1,6 @@
 //! Classifies requests by their method, path and headers.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, net::IpAddr};
 
 use http::HeaderMap;
 use percent_encoding::percent_decode_str;
@@ -82,6 +82,11 @@ pub enum AppCall<'a> {
     Startup(Route<'a>),
     /// daprd delivers a message, a job or the event of a binding. Any endpoint can handle it.
     Event,
+    /// daprd delivers an update of a configuration store, which belongs to the pod that has subscribed.
+    ConfigurationUpdate,
+    /// Another replica asks which replica hosts an actor. The proxy responds to this request instead of
+    /// forwarding it.
+    Locate,
     /// Any other request, such as a service invocation or an actor call.
     Other(Route<'a>),
 }
@@ -93,6 +98,8 @@ pub enum Route<'a> {
     Any,
     /// Any endpoint. The request may wait longer, because daprd sends it only once after it starts.
     Once,
+    /// The pod with this address, whether or not it is ready.
+    Pod(IpAddr),
     /// The endpoint that hosts the actor.
     Actor(ActorCall<'a>),
 }
@@ -111,6 +118,9 @@ pub struct ActorCall<'a> {
 
 /// Path at which daprd reads the actor types of an HTTP app.
 pub const CONFIG: &str = "/dapr/config";
+/// The actor method with which a replica finds the host of an actor.
+pub const LOCATE: &str = "trilby-locate";
+const CONFIGURATION: &str = "/configuration/";
 const SUBSCRIBE: &str = "/dapr/subscribe";
 const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
 /// gRPC method for app health checks (`dapr/proto/runtime/v1/appcallback.proto`).
@@ -133,7 +143,17 @@ pub fn app_call<'a>(
     // An invocation can have any method and path, so only its headers identify it.
     let is_invoked = is_invoked(headers);
     let route = match actor_call(method, path, headers.contains_key(REENTRANCY)) {
+        Some(_)
+            if path
+                .rsplit_once(METHOD)
+                .is_some_and(|(_, name)| name == LOCATE) =>
+        {
+            return AppCall::Locate;
+        }
         Some(call) => Route::Actor(call),
+        None if !is_invoked && is_configuration_update(method, path) => {
+            return AppCall::ConfigurationUpdate;
+        }
         None if is_health_check(method, path, health) => return AppCall::Health,
         None if !is_invoked && is_sent_once(method, path) => Route::Once,
         None => Route::Any,
@@ -151,6 +171,11 @@ pub fn app_call<'a>(
 
 fn is_health_check(method: &str, path: &str, health: Option<&str>) -> bool {
     health.is_some_and(|health| path == GRPC_HEALTH || (method == "GET" && path == health))
+}
+
+fn is_configuration_update(method: &str, path: &str) -> bool {
+    let store_and_key = path.strip_prefix(CONFIGURATION);
+    method == "POST" && store_and_key.is_some_and(|rest| rest.contains('/'))
 }
 
 fn is_sent_once(method: &str, path: &str) -> bool {
@@ -173,7 +198,7 @@ fn actor_call<'a>(method: &str, path: &'a str, reentrant: bool) -> Option<ActorC
         (None, _) => return None,
     };
     let path = &rest[..kind.len() + "/".len() + id.len()];
-    let actor = rendezvous::hash(&[kind, id]);
+    let actor = rendezvous::hash(&[&decoded(kind), &decoded(id)]);
     (!kind.is_empty() && !id.is_empty()).then_some(ActorCall { path, actor, turn })
 }
 
@@ -237,7 +262,7 @@ fn any_reading(path: &str, matches: impl Fn(&[&str]) -> bool) -> bool {
     matches(&decoded_last) || matches(&resolved(&decoded(path)))
 }
 
-fn decoded(text: &str) -> Cow<'_, str> {
+pub(crate) fn decoded(text: &str) -> Cow<'_, str> {
     percent_decode_str(text).decode_utf8_lossy()
 }
 

@@ -9,6 +9,7 @@ use std::{
 use k8s_openapi::api::discovery::v1::{
     Endpoint as Listed, EndpointConditions, EndpointPort, EndpointSlice,
 };
+use trilby_model::shared::RELAY;
 
 use crate::endpoint::{Endpoint, State};
 
@@ -23,6 +24,7 @@ pub struct Slices {
 
 impl Slices {
     /// Creates an empty set. Endpoints use `port`, or their slice's first port if `port` is `None`.
+    /// A pod with a relay is called on the relay's port.
     pub fn new(port: Option<u16>) -> Self {
         Self {
             port,
@@ -74,6 +76,11 @@ fn name(slice: &EndpointSlice) -> String {
 
 fn endpoints(slice: &EndpointSlice, port: Option<u16>) -> Vec<Endpoint> {
     let ports = slice.ports.as_deref().unwrap_or_default();
+    // Kubernetes puts the pods that have the relay's named port into slices of their own.
+    let relay = ports
+        .iter()
+        .find(|port| port.name.as_deref() == Some(RELAY));
+    let port = relay.and_then(number).or(port);
     let Some(port) = port.or_else(|| ports.iter().find_map(number)) else {
         return Vec::new();
     };

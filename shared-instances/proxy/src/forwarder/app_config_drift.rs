@@ -15,6 +15,7 @@ use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     access::ActorTypes,
     app_config_drift::{AppConfigDrift, Digest, deciding},
@@ -43,6 +44,8 @@ const MAX_REQUESTS: usize = 1_024;
 pub(super) struct AppConfig {
     balancer: Arc<Balancer>,
     upstream: Upstream,
+    /// False if the endpoints cannot keep an actor in one pod.
+    may_host_actors: bool,
     requests: Mutex<BTreeMap<String, Parts>>,
     drift: Mutex<AppConfigDrift<String>>,
 }
@@ -88,10 +91,11 @@ impl FullResponse {
 // === impl AppConfig ===
 
 impl AppConfig {
-    pub(super) fn new(balancer: Arc<Balancer>, upstream: Upstream) -> Self {
+    pub(super) fn new(balancer: Arc<Balancer>, upstream: Upstream, may_host_actors: bool) -> Self {
         Self {
             balancer,
             upstream,
+            may_host_actors,
             requests: Mutex::default(),
             drift: Mutex::default(),
         }
@@ -137,12 +141,18 @@ impl AppConfig {
         response: Response<Incoming>,
     ) -> Result<FullResponse, BoxError> {
         let mut response = FullResponse::read(response).await?;
-        let actor_types = self.balancer.lock().tunnels.actor_types(endpoint);
+        let actor_types = if self.may_host_actors {
+            self.balancer.lock().tunnels.actor_types(endpoint)
+        } else {
+            ActorTypes::Only(Arc::default())
+        };
         if request.uri.path() != route::CONFIG || actor_types == ActorTypes::All {
             return Ok(response);
         }
         let (config, removed) = actor_types.restrict_config(&response.bytes);
-        if removed > 0 {
+        if removed > 0 && !self.may_host_actors {
+            self.balancer.problems.add(Problem::ActorsOnKnative);
+        } else if removed > 0 {
             tracing::warn!(
                 removed,
                 "ignored actor types of a client; to let it host them, add them to spec.actorTypes of its ApiKey"

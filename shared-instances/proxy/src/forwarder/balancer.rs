@@ -8,6 +8,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 use trilby_crds::shared_instance::Client;
+use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     actors::Actors,
     endpoint::Endpoint,
@@ -17,7 +18,7 @@ use trilby_proxy_core::{
     tunnels::Tunnels,
 };
 
-use crate::metrics::Metrics;
+use crate::{metrics::Metrics, problems::Problems};
 
 /// Time for which daprd keeps the configuration of a client that replaced the app's pods and left.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,6 +30,7 @@ pub(super) struct Balancer {
     changes: watch::Sender<()>,
     clients: watch::Sender<Vec<Client>>,
     pub(super) metrics: Metrics,
+    pub(super) problems: Problems,
 }
 
 /// The parts of the core that must change together.
@@ -62,6 +64,7 @@ impl Balancer {
             changes: watch::Sender::new(()),
             clients: watch::Sender::default(),
             metrics,
+            problems: Problems::default(),
         })
     }
 
@@ -120,6 +123,9 @@ impl Balancer {
         actors.retain(|address| pool.knows(address));
         let counts = pool.counts();
         self.metrics.endpoints(counts);
+        if !pool.is_refusing(std::time::Instant::now()) {
+            self.problems.remove(Problem::AppPortClosed);
+        }
         drop(state);
         let Counts {
             ready,

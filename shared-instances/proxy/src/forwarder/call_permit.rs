@@ -10,7 +10,7 @@ use trilby_proxy_core::{
     route::{ActorCall, Route},
 };
 
-use super::balancer::Balancer;
+use super::balancer::{Balancer, State};
 use crate::metrics::{GaugeGuard, Side};
 
 /// The next step for a call.
@@ -58,13 +58,23 @@ impl<'a> Step<'a> {
     pub(super) fn next(balancer: &Arc<Balancer>, route: &'a Route<'a>) -> Result<Self, Reason> {
         let mut state = balancer.lock();
         let now = Instant::now();
-        let Route::Actor(call) = route else {
-            let address = state.pool.choose(now).map_err(Reason::Unavailable)?;
-            let connection = state.streams.begin(address);
-            return Ok(Self::Send(CallPermit::new(
-                balancer, address, connection, None,
-            )));
+        let chosen = match route {
+            Route::Any | Route::Once => state.pool.choose(now),
+            Route::Pod(ip) => state.pool.choose_pod(*ip, now),
+            Route::Actor(call) => return Self::for_actor(balancer, &mut state, call, now),
         };
+        let address = chosen.map_err(Reason::Unavailable)?;
+        let connection = state.streams.begin(address);
+        let permit = CallPermit::new(balancer, address, connection, None);
+        Ok(Self::Send(permit))
+    }
+
+    fn for_actor(
+        balancer: &Arc<Balancer>,
+        state: &mut State,
+        call: &'a ActorCall<'a>,
+        now: Instant,
+    ) -> Result<Self, Reason> {
         let actor_type = call.actor_type();
         let may_host = |address| state.tunnels.actor_types(address).contains(&actor_type);
         let owner = state

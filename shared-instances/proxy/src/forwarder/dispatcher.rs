@@ -1,15 +1,16 @@
 //! Sends a call to an endpoint, and retries the call if the connection cannot be established.
 
 use std::{
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use http::{Method, Request, Response, StatusCode, header::CONTENT_TYPE, request::Parts};
+use http::{Method, Response, StatusCode, header::CONTENT_TYPE, request::Parts};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio::time::timeout;
+use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     actors::Turn,
     hold_queue::HoldError,
@@ -27,7 +28,7 @@ use crate::{
     body::{Body, GuardedBody, ReplayBody},
     headers,
     response::GRPC_STATUS,
-    upstream::{SendError, Upstream},
+    upstream::{SendError, Upstream, own_request},
 };
 
 /// Timeout for deactivating a moving actor at its old endpoint.
@@ -108,7 +109,10 @@ impl Dispatcher {
                 (Ok(Step::Send(permit)), _) => {
                     let upstream = self.connection(permit.connection);
                     match upstream.send(permit.address, parts, body.clone()).await {
-                        Ok(response) => return Ok(Delivered { response, permit }),
+                        Ok(response) => {
+                            self.balancer.problems.remove(Problem::AppPortClosed);
+                            return Ok(Delivered { response, permit });
+                        }
                         Err(SendError::NotSent) => self.refused(&permit)?,
                         Err(SendError::Broken(error)) => return Err(broken(permit.address, error)),
                     }
@@ -127,6 +131,21 @@ impl Dispatcher {
         }
     }
 
+    /// Sends a request to the pod with this address, without waiting or retrying.
+    pub(super) async fn try_pod(
+        &self,
+        ip: IpAddr,
+        parts: &Parts,
+        body: ReplayBody,
+    ) -> Option<Delivered> {
+        let Ok(Step::Send(permit)) = Step::next(&self.balancer, &Route::Pod(ip)) else {
+            return None;
+        };
+        let upstream = self.connection(permit.connection);
+        let response = upstream.send(permit.address, parts, body).await.ok()?;
+        Some(Delivered { response, permit })
+    }
+
     fn connection(&self, number: usize) -> Upstream {
         let mut connections = self.connections.lock();
         if connections.len() <= number {
@@ -143,7 +162,11 @@ impl Dispatcher {
     fn refused(&self, permit: &CallPermit) -> Result<(), HoldError> {
         self.balancer.metrics.retries.inc();
         let mut state = self.balancer.lock();
-        state.pool.refused(permit.address, Instant::now());
+        let now = Instant::now();
+        state.pool.refused(permit.address, now);
+        if state.pool.is_refusing(now) {
+            self.balancer.problems.add(Problem::AppPortClosed);
+        }
         let is_bound = permit.actor.is_some_and(|(_, turn)| turn != Turn::New);
         if is_bound && !state.pool.knows(permit.address) {
             return Err(HoldError::ActorGone);
@@ -215,11 +238,8 @@ fn broken(endpoint: SocketAddr, error: BoxError) -> Failure {
 
 /// Builds the deactivation request that daprd would send, including the app's API token.
 fn deactivation(parts: &Parts, call: &ActorCall<'_>) -> Parts {
-    let (mut request, ()) = Request::new(()).into_parts();
-    request.method = Method::DELETE;
+    let mut request = own_request(Method::DELETE, &call.deactivation());
     request.version = parts.version;
-    // Parsing cannot fail, because this is a prefix of a path that was already parsed.
-    request.uri = call.deactivation().parse().unwrap_or_default();
     for name in [TOKEN, CONTENT_TYPE.as_str()] {
         if let (Some(value), Ok(name)) = (parts.headers.get(name), name.parse::<http::HeaderName>())
         {

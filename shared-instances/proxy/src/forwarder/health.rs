@@ -77,7 +77,7 @@ impl Checks {
         let mut known = Vec::new();
         let mut next = Instant::now();
         loop {
-            let endpoints = balancer.lock().pool.ready();
+            let endpoints = balancer.lock().pool.to_check();
             // Check new endpoints immediately, because they receive no calls until their first
             // check.
             if endpoints.iter().any(|endpoint| !known.contains(endpoint)) || Instant::now() >= next

@@ -19,6 +19,7 @@ use crate::{
     body::{Body, ReplayBody},
     daprd,
     metrics::Side,
+    replicas::Caller,
     request_protocol::RequestProtocol,
     response,
     upstream::Upstream,
@@ -45,7 +46,7 @@ pub(super) async fn dispatch_port_forward(hosted: Arc<Hosted>, request: ClientRe
         return Ok(response::done(protocol == RequestProtocol::Grpc));
     }
     hosted
-        .forward(&hosted.upstream, protocol, http.map(Body::new))
+        .forward(hosted.replicas.upstream(), protocol, http.map(Body::new))
         .await
 }
 
@@ -56,17 +57,25 @@ impl Hosted {
         protocol: RequestProtocol,
         request: Request<Body>,
     ) -> Outcome {
-        let to = match protocol {
-            RequestProtocol::Grpc => self.settings.daprd_grpc,
-            _ => self.settings.daprd_http,
+        let settings = self.replicas.settings();
+        let daprd = match protocol {
+            RequestProtocol::Grpc => settings.daprd_grpc,
+            _ => settings.daprd_http,
         };
         let (mut parts, body) = request.into_parts();
         // Without a token of its own, daprd would pass the client's on to the apps that it calls.
         parts.headers.remove(route::TOKEN);
-        daprd::prepare(&mut parts, &self.settings.daprd_token);
-        let sent = upstream.send(to, &parts, ReplayBody::new(body)).await;
-        match sent.inspect(daprd::log_error) {
-            Ok(response) => Ok(response.map(Body::new)),
+        let caller = Caller {
+            ip: None,
+            upstream,
+            daprd,
+        };
+        match self
+            .replicas
+            .send(caller, parts, ReplayBody::new(body))
+            .await
+        {
+            Ok(response) => Ok(response),
             Err(error) if error.is_caused_by::<LengthLimitError>() => {
                 Err(Rejected::too_large(self.settings.max_body))
             }

@@ -1,9 +1,5 @@
 //! Settings of the listeners for clients that are not pods of the app.
 
-use std::{net::SocketAddr, time::Duration};
-
-use crate::daprd::DaprdToken;
-
 /// Settings of the listeners.
 #[derive(Debug)]
 pub struct Settings {
@@ -13,16 +9,8 @@ pub struct Settings {
     pub namespace: String,
     /// Name of this pod.
     pub pod: String,
-    /// Address of daprd's HTTP API.
-    pub daprd_http: SocketAddr,
-    /// Address of daprd's gRPC API.
-    pub daprd_grpc: SocketAddr,
-    /// The API token that is sent to daprd.
-    pub daprd_token: DaprdToken,
     /// Maximum size of a request body, in bytes. daprd itself limits the messages of gRPC streams.
     pub max_body: usize,
-    /// Timeout for connecting to daprd.
-    pub connect: Duration,
     /// The app, which determines whether clients can receive its calls.
     pub app: HostedApp,
 }

@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc};
 use trilby_net::Quota;
 
 use super::{keys::Keys, peers::Peers, settings::Settings};
-use crate::{forwarder::Forwarder, metrics::Metrics, upstream::Upstream};
+use crate::{forwarder::Forwarder, metrics::Metrics, replicas::Replicas};
 
 /// Maximum number of connections from one client address. It is high, because all clients behind a
 /// Gateway share its address. The limits of each key apply in addition.
@@ -25,22 +25,21 @@ pub struct Hosted {
     pub(super) connections: Quota<IpAddr>,
     /// Bytes of the messages that are held for a check, by the name of their key.
     pub(super) buffers: Quota<Arc<str>>,
-    pub(super) upstream: Upstream,
+    pub(super) replicas: Arc<Replicas>,
     pub(super) metrics: Metrics,
 }
 
 impl Hosted {
     /// Creates the server. It rejects all keys until [`Self::keys`] has been loaded.
-    pub fn new(settings: Settings, forwarder: Arc<Forwarder>, metrics: Metrics) -> Arc<Self> {
-        let upstream = Upstream::new(settings.connect, None);
+    pub fn new(settings: Settings, replicas: Arc<Replicas>, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self {
-            keys: Keys::new(upstream.clone(), metrics.keys.clone()),
+            keys: Keys::new(replicas.upstream().clone(), metrics.keys.clone()),
             peers: Arc::default(),
             connections: Quota::new(MAX_CONNECTIONS),
             buffers: Quota::new(settings.max_body.min(1 << 30) * 2),
             settings,
-            forwarder,
-            upstream,
+            forwarder: replicas.forwarder().clone(),
+            replicas,
             metrics,
         })
     }

@@ -1,4 +1,4 @@
-//! Reports the use of API keys and the connected clients to the controller.
+//! Reports the use of API keys, the connected clients and the problems to the controller.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,6 +22,7 @@ const MAX_BACKOFF: Duration = Duration::from_mins(5);
 pub async fn report_usage(hosted: Arc<Hosted>, api: Api<ConfigMap>, name: String) {
     let mut last_used = hosted.keys.last_used();
     let mut clients = hosted.forwarder.clients();
+    let mut problems = hosted.forwarder.problems().subscribe();
     let mut backoff = Backoff::new(MIN_INTERVAL, MAX_BACKOFF);
     // The first write removes a report from before a restart of this container.
     let mut written = None;
@@ -34,15 +35,12 @@ pub async fn report_usage(hosted: Arc<Hosted>, api: Api<ConfigMap>, name: String
                 .take(MAX_KEYS)
                 .cloned()
                 .collect(),
+            problems: problems.borrow_and_update().clone(),
         };
         if written.as_ref() != Some(&report) {
             if let Err(error) = write(&api, &name, &hosted.settings.pod, &report).await {
                 let error = chain(&*error);
-                tracing::warn!(
-                    error,
-                    name,
-                    "failed to report the use of API keys; retrying"
-                );
+                tracing::warn!(error, name, "failed to write the usage report; retrying");
                 backoff.wait().await;
                 continue;
             }
@@ -50,10 +48,11 @@ pub async fn report_usage(hosted: Arc<Hosted>, api: Api<ConfigMap>, name: String
             written = Some(report);
             sleep(MIN_INTERVAL).await;
         }
-        // Neither channel can fail, because `hosted` owns both senders.
+        // No channel can fail, because `hosted` owns the senders.
         tokio::select! {
             _ = last_used.changed() => {}
             _ = clients.changed() => {}
+            _ = problems.changed() => {}
         }
     }
 }

@@ -1,20 +1,26 @@
-//! Starts the listeners for clients that use API keys or port forwarding.
+//! Starts the listeners for the other replicas, and for clients that use API keys or port forwarding.
 
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc};
 
+use futures::StreamExt;
 use kube::{Api, Client};
 use tokio_rustls::TlsAcceptor;
 use trilby_model::shared::Names;
 use trilby_runtime::Process;
 
 use super::{Proxy, StartError, listen, spawn};
-use crate::hosted::{Authorization, Hosted, report_usage};
+use crate::{
+    endpoints::service_endpoints,
+    hosted::{Authorization, Hosted, report_usage},
+    replicas::Replicas,
+};
 
 impl Proxy {
     /// Starts the listeners, and the watches that they need. Does nothing without `--instance`.
     pub(super) fn start_hosted(
         &self,
         client: Option<Client>,
+        replicas: &Arc<Replicas>,
         tls: Option<TlsAcceptor>,
         process: &Process,
     ) -> Result<(), StartError> {
@@ -23,7 +29,7 @@ impl Proxy {
             return Ok(());
         };
         let settings = self.flags.hosted_settings(names.app_id());
-        let hosted = Hosted::new(settings, self.forwarder.clone(), self.metrics.clone());
+        let hosted = Hosted::new(settings, replicas.clone(), self.metrics.clone());
         let pod_ip = self.flags.guard.guard_listen_address.as_str();
         let ports = [
             ("keys", pod_ip, flags.key_port, Authorization::Key, tls),
@@ -44,13 +50,32 @@ impl Proxy {
                 hosted.clone().serve(listener, authorization, tls, lifetime),
             );
         }
-        self.follow_cluster(hosted, client, names, process);
+        self.follow_cluster(hosted, replicas.clone(), client, names, process);
+        self.serve_replicas(replicas.clone(), process)
+    }
+
+    fn serve_replicas(&self, replicas: Arc<Replicas>, process: &Process) -> Result<(), StartError> {
+        // Without a token, every client could derive the key of the replicas.
+        if replicas.settings().daprd_token.as_bytes().is_empty() {
+            return Ok(());
+        }
+        let address = &self.flags.guard.guard_listen_address;
+        let listener = listen("replicas", address, self.flags.hosted.replica_port)?;
+        let serving = replicas
+            .clone()
+            .serve(listener, self.until_stopped(process));
+        spawn(process, "replicas", serving);
+        let draining = self.draining.clone();
+        process.spawn_until_stopping("subscriptions", async move {
+            replicas.maintain_subscriptions(draining).await;
+        });
         Ok(())
     }
 
     fn follow_cluster(
         &self,
         hosted: Arc<Hosted>,
+        replicas: Arc<Replicas>,
         client: Client,
         names: &Names,
         process: &Process,
@@ -62,9 +87,14 @@ impl Proxy {
         process.spawn_until_stopping("api-keys", keys.follow(api, names.app_id().to_owned()));
         let api = Api::namespaced(client.clone(), &namespace);
         process.spawn_until_stopping("usage", report_usage(hosted, api, names.usage()));
-        let service = names.instance();
+        let port = Some(self.flags.hosted.replica_port);
+        let updates = service_endpoints(client, &namespace, &names.instance(), port);
         process.spawn_until_stopping("peers", async move {
-            peers.follow(client, &namespace, &service).await;
+            let mut updates = pin!(updates);
+            while let Some(pods) = updates.next().await {
+                peers.set(&pods);
+                replicas.set_pods(pods);
+            }
         });
     }
 }

@@ -74,7 +74,9 @@ async fn connection_of_a_workflow_worker_closes_only_when_the_proxy_drains() {
     let lifetime = aged(Duration::from_millis(500));
     let address = guarding(open_guard(), daprd.address, lifetime.clone()).await;
     let (mut worker, connection) = connect(address).await;
-    let stream = request("/TaskHubSidecarService/GetWorkItems");
+    let mut stream = request("/TaskHubSidecarService/GetWorkItems");
+    let grpc = "application/grpc".parse().unwrap();
+    stream.headers_mut().insert("content-type", grpc);
     worker.send_request(stream).await.unwrap();
     // Two younger connections expire in turn, so the worker's connection is past its maximum age.
     for _ in 0..2 {

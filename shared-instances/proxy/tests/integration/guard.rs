@@ -2,15 +2,12 @@ use std::time::Duration;
 
 use rstest::rstest;
 use tokio_util::sync::CancellationToken;
-use trilby_proxy::{
-    daprd::DaprdToken,
-    guard::{self, TokenFile},
-};
+use trilby_proxy::guard::{self, TokenFile};
 
 use crate::{
     backend::{Backend, unused_address},
     client::{Caller, Http},
-    setup::{guarding, no_max_age, open_guard, until},
+    setup::{guarding, guarding_with_token, no_max_age, open_guard, until},
 };
 
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
@@ -25,11 +22,10 @@ async fn tokens(text: &str, daprd_token: &str) -> (Backend, Caller, tempfile::Na
     tokio::spawn(tokens.clone().follow(CancellationToken::new()));
     let settings = guard::Settings {
         tokens: Some(tokens),
-        daprd_token: DaprdToken::new(daprd_token),
         ..open_guard()
     };
     let daprd = Backend::echo().await;
-    let address = guarding(settings, daprd.address, no_max_age()).await;
+    let address = guarding_with_token(settings, daprd.address, daprd_token);
     let caller = Caller::new(address, Http::Two);
     let first = text.lines().next().unwrap_or_default().to_owned();
     until("the tokens are loaded", async || {
@@ -113,11 +109,7 @@ async fn forwards_client_token_when_authentication_is_disabled() {
 #[tokio::test]
 async fn connection_header_cannot_strip_token(#[case] daprd_token: &str, #[case] seen: &str) {
     let daprd = Backend::echo().await;
-    let settings = guard::Settings {
-        daprd_token: DaprdToken::new(daprd_token),
-        ..open_guard()
-    };
-    let address = guarding(settings, daprd.address, no_max_age()).await;
+    let address = guarding_with_token(open_guard(), daprd.address, daprd_token);
     let headers = [
         ("connection", "dapr-api-token, trilby-invoked"),
         ("dapr-api-token", "x"),

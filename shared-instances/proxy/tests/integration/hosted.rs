@@ -1,6 +1,6 @@
 //! A proxy that serves API keys, for the tests in `keys` and `tunnels`.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc};
 
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -9,13 +9,12 @@ use trilby_crds::api_key::{BuildingBlock, Limits, Targets};
 use trilby_k8s::Event;
 use trilby_model::shared::key::TokenDigest;
 use trilby_proxy::{
-    daprd::DaprdToken,
     hosted::{Authorization, Hosted, HostedApp, Settings},
     metrics::Metrics,
 };
 use trilby_proxy_core::keys::Grant;
 
-use crate::setup::{Forwarding, no_max_age, port};
+use crate::setup::{Forwarding, no_max_age, port, replicas};
 
 /// Maximum size of a request body in these tests, in bytes.
 pub(crate) const MAX_BODY: usize = 1_000;
@@ -61,17 +60,14 @@ impl HostedProxy {
             app_id: "orders".to_owned(),
             namespace: "shop".to_owned(),
             pod: pod.to_owned(),
-            daprd_http: daprd,
-            daprd_grpc: daprd,
-            daprd_token: DaprdToken::default(),
             max_body: MAX_BODY,
-            connect: Duration::from_secs(1),
             app,
         };
         let metrics = Metrics::default();
         let mut registry = Registry::default();
         metrics.register(&mut registry);
-        let hosted = Hosted::new(settings, forwarding.forwarder.clone(), metrics);
+        let replicas = replicas(daprd, "", None, forwarding.forwarder.clone());
+        let hosted = Hosted::new(settings, replicas, metrics);
         let listener = port(100);
         let (events, received) = unbounded_channel();
         let address = listener.address().unwrap();

@@ -1,6 +1,7 @@
 use std::{collections::VecDeque, sync::Mutex};
 
 use rstest::rstest;
+use trilby_model::shared::Problem;
 use trilby_proxy::forwarder::AppKind;
 
 use crate::{
@@ -59,4 +60,24 @@ async fn startup_request_waits_for_a_route_and_for_the_app(
     let request = &*format!("{method} {path}");
     assert_eq!(ingress.paths(), [probe, probe, request, probe, request]);
     assert_eq!(ingress.requests()[0].headers["k-network-probe"], "probe");
+}
+
+#[tokio::test]
+async fn daprd_gets_no_actor_types() {
+    let config = r#"{"entities": ["cart"]}"#;
+    let ingress = Backend::start(move |_| std::future::ready(reply(200, config))).await;
+    let options = ForwarderOptions {
+        endpoints: bare(&[ingress.address]),
+        kind: AppKind::Knative {
+            startup_timeout: DEADLINE,
+        },
+        ..ForwarderOptions::default()
+    };
+    let proxy = forwarding(options).await;
+    let response = Caller::new(proxy.address, Http::One)
+        .get("/dapr/config")
+        .await;
+    assert!(!String::from_utf8_lossy(&response.body).contains("cart"));
+    let problems = proxy.forwarder.problems().subscribe();
+    assert!(problems.borrow().contains(&Problem::ActorsOnKnative));
 }

@@ -118,7 +118,6 @@ async fn explains_a_refusal_of_a_pod(#[case] token: Option<&str>, #[case] reason
             connections: 1,
             requests: 0,
         },
-        ..open_guard()
     };
     let address = guarding(settings, unused_address().await, no_max_age()).await;
     let mut headers = vec![("content-type", "application/grpc")];

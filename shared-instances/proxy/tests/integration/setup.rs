@@ -1,7 +1,11 @@
 //! Helpers that start one side of the proxy on a free port: the forwarder (calls to the app) or the
 //! guard (calls to daprd).
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -13,6 +17,7 @@ use trilby_proxy::{
     forwarder::{AppKind, Checks, Forwarder, Settings},
     guard::{self, Guard},
     metrics::Metrics,
+    replicas::{self, Replicas},
     server::ConnectionLifetime,
 };
 use trilby_proxy_core::{endpoint::Endpoint, hold_queue::Bounds, limits, pool::Locality};
@@ -25,6 +30,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 /// timeouts.
 pub(crate) struct ForwarderOptions {
     pub(crate) endpoints: Vec<Endpoint>,
+    pub(crate) own: Option<IpAddr>,
     pub(crate) node: &'static str,
     pub(crate) hold: Duration,
     pub(crate) held: usize,
@@ -39,6 +45,7 @@ impl Default for ForwarderOptions {
     fn default() -> Self {
         Self {
             endpoints: Vec::new(),
+            own: None,
             node: "",
             hold: DEADLINE,
             held: 100,
@@ -72,7 +79,7 @@ pub(crate) async fn forwarder_for(addresses: &[SocketAddr]) -> Forwarding {
     .await
 }
 
-pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
+fn forwarder(options: ForwarderOptions) -> Arc<Forwarder> {
     let settings = Settings {
         locality: Locality {
             node: (!options.node.is_empty()).then(|| options.node.into()),
@@ -86,6 +93,7 @@ pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
         },
         connect: Duration::from_secs(1),
         authority: options.host.as_ref().map(Host::authority),
+        own: options.own,
         kind: options.kind,
         app_token: options.app_token.map(|token| token.parse().unwrap()),
         checks: options.checks,
@@ -93,6 +101,11 @@ pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
     };
     let forwarder = Forwarder::new(settings, Metrics::default());
     forwarder.set_endpoints(options.endpoints);
+    forwarder
+}
+
+pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
+    let forwarder = forwarder(options);
     let listener = port(100);
     let stopping = CancellationToken::new();
     let address = listener.address().unwrap();
@@ -107,6 +120,24 @@ pub(crate) async fn forwarding(options: ForwarderOptions) -> Forwarding {
     }
 }
 
+/// Returns the router of a replica whose daprd serves both of its APIs at `daprd`.
+pub(crate) fn replicas(
+    daprd: SocketAddr,
+    daprd_token: &str,
+    own: Option<IpAddr>,
+    forwarder: Arc<Forwarder>,
+) -> Arc<Replicas> {
+    let settings = replicas::Settings {
+        daprd_http: daprd,
+        daprd_grpc: daprd,
+        daprd_token: DaprdToken::new(daprd_token),
+        own,
+        forwards_actors: true,
+        connect: Duration::from_secs(1),
+    };
+    Replicas::new(settings, forwarder).unwrap()
+}
+
 /// Returns [`guard::Settings`] without access checks. The limits are so high that tests never reach
 /// them.
 pub(crate) fn open_guard() -> guard::Settings {
@@ -116,7 +147,6 @@ pub(crate) fn open_guard() -> guard::Settings {
             requests: 100,
         },
         tokens: None,
-        daprd_token: DaprdToken::default(),
     }
 }
 
@@ -151,9 +181,32 @@ pub(crate) fn guarding_at(
     lifetime: ConnectionLifetime,
     tls: Option<TlsAcceptor>,
 ) -> SocketAddr {
-    let guard = Guard::new(settings, Duration::from_secs(1), Metrics::default());
+    let replicas = replicas(to, "", None, forwarder(ForwarderOptions::default()));
+    let guard = Guard::new(settings, replicas, Metrics::default());
     let address = listener.address().unwrap();
     tokio::spawn(guard.serve(listener, tls, to, lifetime));
+    address
+}
+
+/// Starts the proxy's listener for API calls, which sends `daprd_token` to daprd at `to`.
+pub(crate) fn guarding_with_token(
+    settings: guard::Settings,
+    to: SocketAddr,
+    daprd_token: &str,
+) -> SocketAddr {
+    let forwarder = forwarder(ForwarderOptions::default());
+    guarding_replicas(settings, replicas(to, daprd_token, None, forwarder), to)
+}
+
+pub(crate) fn guarding_replicas(
+    settings: guard::Settings,
+    replicas: Arc<Replicas>,
+    to: SocketAddr,
+) -> SocketAddr {
+    let listener = port(1_000);
+    let address = listener.address().unwrap();
+    let guard = Guard::new(settings, replicas, Metrics::default());
+    tokio::spawn(guard.serve(listener, None, to, no_max_age()));
     address
 }
 

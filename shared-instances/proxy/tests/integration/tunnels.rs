@@ -9,7 +9,7 @@ use tokio::{
 };
 use trilby_connect::{LocalApp, Route, Session};
 use trilby_proxy::{forwarder::AppKind, hosted::HostedApp};
-use trilby_proxy_core::keys::Grant;
+use trilby_proxy_core::{endpoint::Endpoint, keys::Grant};
 use trilby_tunnel::Hello;
 
 use crate::{
@@ -234,10 +234,11 @@ async fn client_opens_one_tunnel_to_each_pod_behind_a_load_balancer() {
     for name in ["a", "b", "c"] {
         let forwarding = forwarder_for(&[]).await;
         let proxy = proxy(name, HTTP_APP, &forwarding).await;
-        proxy
-            .hosted
-            .peers()
-            .set(["a", "b", "c"].map(str::to_owned).into_iter());
+        let ready = ["a", "b", "c"].map(|name| Endpoint {
+            name: name.into(),
+            ..Endpoint::bare(app.address)
+        });
+        proxy.hosted.peers().set(&ready);
         pods.push((forwarding, proxy));
     }
     let balancer = balancer([0, 0, 1, 0, 1, 2].map(|pod| pods[pod].1.address)).await;

@@ -31,6 +31,9 @@ SHUTDOWN_DELAY_SECONDS: {{ .Values.shutdownDelaySeconds | int64 | quote }}
 ACTORS_ENABLED: {{ .Values.global.actors.enabled | quote }}
 {{- $shared := .Values.global.sharedInstances }}
 SHARED_INSTANCES_ENABLED: {{ $shared.enabled | quote }}
+{{- if $shared.enabled }}
+SHARED_PROXY_IMAGE: {{ include "trilby.image" (list . $shared.proxyImage.name) | quote }}
+{{- end }}
 {{- $defaults := .Values.sidecarDefaults }}
 {{- if and $shared.enabled (ne $shared.defaultMode "sidecar") }}
 {{- $defaults = merge (dict "trilby.dev/mode" $shared.defaultMode) $defaults }}

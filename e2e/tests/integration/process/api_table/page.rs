@@ -40,18 +40,23 @@ fn page() -> String {
         write!(page, "\n## {}\n", heading(&section[0])).unwrap();
         for entries in section.chunk_by(|one, other| condition(one.rule) == condition(other.rule)) {
             write!(page, "\n{}\n\n", condition(entries[0].rule)).unwrap();
-            for route in entries.iter().flat_map(|entry| entry.routes) {
-                writeln!(page, "- `{route}`").unwrap();
-            }
-            for entry in entries {
-                let service = entry.service.strip_prefix(DAPR).unwrap_or(entry.service);
-                for method in entry.methods {
-                    writeln!(page, "- `{service}{method}`").unwrap();
-                }
-            }
+            list_calls(&mut page, entries.iter());
         }
     }
     page
+}
+
+/// Appends a list item for each route of `entries`, and then for each of their methods.
+pub(super) fn list_calls<'a>(page: &mut String, entries: impl Iterator<Item = &'a Entry> + Clone) {
+    for route in entries.clone().flat_map(|entry| entry.routes) {
+        writeln!(page, "- `{route}`").unwrap();
+    }
+    for entry in entries {
+        let service = entry.service.strip_prefix(DAPR).unwrap_or(entry.service);
+        for method in entry.methods {
+            writeln!(page, "- `{service}{method}`").unwrap();
+        }
+    }
 }
 
 fn heading(entry: &Entry) -> String {

@@ -1,5 +1,6 @@
 use rstest::rstest;
 use serde_json::{Value, json};
+use trilby_model::shared::RELAY;
 
 use crate::{
     Defaults, InjectionPlan, SidecarConfig,
@@ -333,4 +334,50 @@ fn mesh_proxy_from_a_later_webhook_runs_as_long_as_the_app() {
     let hook = json!({"preStop": {"sleep": {"seconds": 5}}});
     assert_eq!(pod["spec"]["containers"][1]["lifecycle"], hook);
     assert_eq!(bound_in(&config, &pod).0, pod);
+}
+
+const RELAY_ON: (&str, &str) = ("trilby.dev/relay", "true");
+
+fn names_in(list: &Value) -> Vec<&str> {
+    let entries = list.as_array().unwrap().iter();
+    entries
+        .map(|entry| entry["name"].as_str().unwrap())
+        .collect()
+}
+
+#[test]
+fn relay_starts_first_and_the_app_gets_the_variables_of_a_sidecar() {
+    let mut pod = shared(&[RELAY_ON, ("dapr.io/app-port", "3000")]);
+    pod["spec"]["initContainers"] = json!([{"name": "prepare"}]);
+    let (pod, _) = bound(&pod);
+    let init_containers = &pod["spec"]["initContainers"];
+    assert_eq!(names_in(init_containers), [RELAY, "prepare"]);
+    assert_eq!(
+        names_in(&init_containers[0]["env"]),
+        ["APP_API_TOKEN", "DAPR_API_TOKEN"]
+    );
+    let app = &pod["spec"]["containers"][0];
+    let expected = [
+        "DAPR_HTTP_PORT",
+        "DAPR_GRPC_PORT",
+        "APP_PROTOCOL",
+        "APP_API_TOKEN",
+    ];
+    assert_eq!(names_in(&app["env"]), expected);
+    assert_eq!(names_in(&init_containers[1]["env"]), expected);
+    assert_eq!(names_in(&app["ports"]), [RELAY]);
+    assert_eq!(bound(&pod).0, pod, "a second review changes nothing");
+}
+
+#[test]
+fn relay_does_not_replace_the_token_that_the_user_requires() {
+    let (pod, _) = bound(&shared(&[RELAY_ON, ("dapr.io/api-token-secret", "own")]));
+    let relay = &pod["spec"]["initContainers"][0];
+    assert_eq!(names_in(&relay["env"]), ["APP_API_TOKEN"]);
+}
+
+#[test]
+fn rejects_relay_for_an_instance_with_tls() {
+    let pod = shared(&[RELAY_ON, ("trilby.dev/api-tls-secret", "tls")]);
+    assert!(denied(&pod, &Defaults::default()).starts_with("trilby.dev/relay:"));
 }

@@ -2,8 +2,8 @@
 
 use k8s_openapi::{
     api::core::v1::{
-        Capabilities, Container, ContainerPort, EnvVar, ExecAction, HTTPGetAction, Lifecycle,
-        LifecycleHandler, Probe, SeccompProfile, SecurityContext, VolumeMount,
+        Container, ContainerPort, EnvVar, ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler,
+        Probe, VolumeMount,
     },
     apimachinery::pkg::util::intstr::IntOrString,
 };
@@ -19,6 +19,7 @@ use super::{
 use crate::{
     SidecarConfig,
     options::{Options, from_field},
+    shared::proxy_container::{PROGRAM, proxy_container},
     volumes::mount,
 };
 
@@ -35,7 +36,6 @@ const CERTIFICATE_PATH: &str = "/var/run/secrets/trilby.dev/api-tls";
 /// Key of the certificate in a `kubernetes.io/tls` Secret.
 pub(super) const TLS_CERT: &str = "tls.crt";
 pub(super) const TLS_KEY: &str = "tls.key";
-const PROGRAM: &str = "/proxy";
 /// How long the startup probe waits for the proxy to start, in seconds. The proxy normally starts
 /// in under a second, but can take much longer on a busy node.
 const START_SECONDS: i32 = 60;
@@ -46,23 +46,16 @@ const READY_FAILURES: i32 = 3;
 pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container {
     let instance = daprd.instance;
     Container {
-        name: PROXY.into(),
-        image: Some(instance.proxy_image.clone()),
-        image_pull_policy: Some(config.pull_policy.as_str().into()),
-        command: Some(vec![PROGRAM.into()]),
         args: Some(args(daprd)),
         env: Some(env(daprd)),
         ports: Some(ports()),
-        // As a native sidecar, the proxy starts before daprd and stops after it.
-        restart_policy: Some("Always".into()),
         startup_probe: Some(probe(START_SECONDS)),
         readiness_probe: Some(probe(READY_FAILURES)),
         liveness_probe: Some(liveness_probe()),
         lifecycle: Some(drain()),
         resources: instance.proxy_resources.clone(),
-        security_context: Some(security()),
         volume_mounts: Some(mounts(daprd.options)),
-        ..Container::default()
+        ..proxy_container(PROXY, &instance.proxy_image, config)
     }
 }
 
@@ -224,22 +217,5 @@ fn drain() -> Lifecycle {
             ..LifecycleHandler::default()
         }),
         ..Lifecycle::default()
-    }
-}
-
-fn security() -> SecurityContext {
-    SecurityContext {
-        allow_privilege_escalation: Some(false),
-        capabilities: Some(Capabilities {
-            add: None,
-            drop: Some(vec!["ALL".into()]),
-        }),
-        read_only_root_filesystem: Some(true),
-        run_as_non_root: Some(true),
-        seccomp_profile: Some(SeccompProfile {
-            type_: "RuntimeDefault".into(),
-            localhost_profile: None,
-        }),
-        ..SecurityContext::default()
     }
 }

@@ -1,4 +1,5 @@
-//! Every HTTP route and gRPC method of daprd 1.18, and what an API key needs to use it.
+//! Every HTTP route and gRPC method of daprd 1.18, what an API key needs to use it, and which replica
+//! of an instance must handle it.
 //!
 //! A key cannot use anything that is missing here. The test `api_table` compares this table with
 //! Dapr's source, and generates `docs/reference/api-key-permissions.md` from it.
@@ -8,6 +9,9 @@ use trilby_crds::api_key::BuildingBlock::{
     Secrets, State, Workflows,
 };
 use trilby_crds::api_key::Permission;
+use trilby_model::shared::Problem;
+
+use Affinity::{ActiveActor, ActorHost, AllReplicas, Connection, Subscriber};
 
 /// Prefix of the methods of daprd's API.
 pub const DAPR: &str = "/dapr.proto.runtime.v1.Dapr/";
@@ -22,6 +26,10 @@ pub struct Entry {
     pub block: Option<BuildingBlock>,
     /// What else a key needs.
     pub rule: Rule,
+    /// The replica that must handle the call.
+    pub affinity: Affinity,
+    /// How the call differs from the same call to a sidecar.
+    pub problem: Option<Problem>,
     /// HTTP routes as `METHODS PATH`. `|` separates alternatives, `{name}` matches one segment, and
     /// `*` matches any method, or the rest of a path.
     pub routes: &'static [&'static str],
@@ -29,6 +37,27 @@ pub struct Entry {
     pub service: &'static str,
     /// Names of gRPC methods.
     pub methods: &'static [&'static str],
+}
+
+/// The replica that must handle a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Affinity {
+    /// The replica that receives the call.
+    Any,
+    /// The replica that receives the call. The call opens a stream on which later calls depend, so
+    /// the client's connection must stay with that replica.
+    Connection,
+    /// The replica in which the actor is active. Every other daprd rejects the call (Dapr:
+    /// `pkg/actors/state/state.go`).
+    ActiveActor,
+    /// The replica in which the actor is active, or would be activated. A timer that fires in another
+    /// daprd loses its callback (Dapr: `pkg/actors/router/router.go`).
+    ActorHost,
+    /// The replica that receives the call. It sends the updates to the calling pod, and passes the
+    /// subscription to another replica before it terminates.
+    Subscriber,
+    /// Every replica. The call succeeds if it succeeds on one of them.
+    AllReplicas,
 }
 
 /// What a key needs in addition to the building block.
@@ -86,23 +115,27 @@ pub const TABLE: &[Entry] = &[
     Entry::of(Actors, Rule::ActorCall)
         .http(&["GET|POST|PUT|DELETE /v1.0/actors/{type}/{id}/method/{method}"])
         .grpc(DAPR, &["InvokeActor"]),
+    Entry::of(Actors, Rule::HostedActor).on(ActiveActor)
+        .http(&["POST|PUT /v1.0/actors/{type}/{id}/state"])
+        .grpc(DAPR, &["ExecuteActorStateTransaction"]),
+    Entry::of(Actors, Rule::HostedActor).on(ActorHost)
+        .http(&["POST|PUT|DELETE /v1.0/actors/{type}/{id}/timers/{name}"])
+        .grpc(DAPR, &["RegisterActorTimer", "UnregisterActorTimer"]),
     Entry::of(Actors, Rule::HostedActor)
         .http(&[
-            "POST|PUT /v1.0/actors/{type}/{id}/state",
             "GET /v1.0/actors/{type}/{id}/state/{key}",
             "GET|POST|PUT|DELETE /v1.0/actors/{type}/{id}/reminders/{name}",
-            "POST|PUT|DELETE /v1.0/actors/{type}/{id}/timers/{name}",
         ])
-        .grpc(DAPR, &["GetActorState", "ExecuteActorStateTransaction", "RegisterActorTimer", "UnregisterActorTimer", "RegisterActorReminder", "UnregisterActorReminder", "UnregisterActorRemindersByType", "GetActorReminder", "ListActorReminders"]),
-    Entry::of(Actors, Rule::ActorHost).grpc(DAPR, &["SubscribeActorEventsAlpha1"]),
+        .grpc(DAPR, &["GetActorState", "RegisterActorReminder", "UnregisterActorReminder", "UnregisterActorRemindersByType", "GetActorReminder", "ListActorReminders"]),
+    Entry::of(Actors, Rule::ActorHost).on(Connection).reports(Problem::ActorStream).grpc(DAPR, &["SubscribeActorEventsAlpha1"]),
     Entry::of(Bindings, Rule::Allowed).http(&["POST|PUT /v1.0/bindings/{name}"]).grpc(DAPR, &["InvokeBinding"]),
     Entry::of(Configuration, Rule::Allowed)
         .http(&["GET /v1.0|v1.0-alpha1/configuration/{store}"])
-        .grpc(DAPR, &["GetConfiguration", "GetConfigurationAlpha1", "SubscribeConfiguration", "SubscribeConfigurationAlpha1", "UnsubscribeConfiguration", "UnsubscribeConfigurationAlpha1"]),
-    Entry::of(Configuration, Rule::Delivery).http(&[
-        "GET /v1.0|v1.0-alpha1/configuration/{store}/subscribe",
-        "GET /v1.0|v1.0-alpha1/configuration/{store}/{id}/unsubscribe",
-    ]),
+        .grpc(DAPR, &["GetConfiguration", "GetConfigurationAlpha1"]),
+    Entry::of(Configuration, Rule::Allowed).reports(Problem::ConfigurationStream).grpc(DAPR, &["SubscribeConfiguration", "SubscribeConfigurationAlpha1"]),
+    Entry::of(Configuration, Rule::Allowed).on(AllReplicas).grpc(DAPR, &["UnsubscribeConfiguration", "UnsubscribeConfigurationAlpha1"]),
+    Entry::of(Configuration, Rule::Delivery).on(Subscriber).http(&["GET /v1.0|v1.0-alpha1/configuration/{store}/subscribe"]),
+    Entry::of(Configuration, Rule::Delivery).on(AllReplicas).http(&["GET /v1.0|v1.0-alpha1/configuration/{store}/{id}/unsubscribe"]),
     Entry::of(Conversation, Rule::Allowed)
         .http(&["POST /v1.0-alpha1|v1.0-alpha2/conversation/{name}/converse"])
         .grpc(DAPR, &["ConverseAlpha1", "ConverseAlpha2"]),
@@ -156,9 +189,10 @@ pub const TABLE: &[Entry] = &[
     Entry::of(Workflows, Rule::Rerun { last_field: 6 }).grpc(TASK_HUB, &["RerunWorkflowFromEvent"]),
     // Field 10, `enforceUniqueInstanceId`, is new in Dapr 1.19 and names no other app.
     Entry::of(Workflows, Rule::WorkflowStart { last_field: 10 }).grpc(TASK_HUB, &["StartInstance"]),
-    Entry::of(Workflows, Rule::Allowed).grpc(TASK_HUB, &["Hello", "GetWorkItems", "CompleteActivityTask"]),
+    Entry::of(Workflows, Rule::Allowed).on(Connection).grpc(TASK_HUB, &["GetWorkItems"]),
+    Entry::of(Workflows, Rule::Allowed).grpc(TASK_HUB, &["Hello", "CompleteActivityTask"]),
     Entry::of(Workflows, Rule::WorkflowResult).grpc(TASK_HUB, &["CompleteWorkflowTask", "CompleteOrchestratorTask"]),
-    Entry::refused("stores data in daprd's memory without a limit")
+    Entry::refused("stores data in daprd's memory without a limit").on(AllReplicas).reports(Problem::CustomMetadata)
         .http(&["PUT /v1.0/metadata/{key}"])
         .grpc(DAPR, &["SetMetadata"]),
     Entry::refused("stops the daprd that all clients of the app share")
@@ -177,22 +211,30 @@ pub(super) const INVOCATION: Entry = Entry::of(Invoke, Rule::Invocation)
 impl Entry {
     /// Returns the entry of a gRPC path.
     pub fn of_method(path: &str) -> Option<&'static Self> {
-        TABLE.iter().find(|entry| {
-            let method = path.strip_prefix(entry.service);
-            method.is_some_and(|method| entry.methods.contains(&method))
-        })
+        TABLE.iter().find(|entry| entry.has_method(path))
     }
 
     /// Returns the entry of an HTTP request, given the decoded segments of its path.
     pub fn of_route(method: &str, segments: &[&str]) -> Option<&'static Self> {
-        let is_match = |route: &&str| matches(route, method, segments);
-        TABLE.iter().find(|entry| entry.routes.iter().any(is_match))
+        TABLE.iter().find(|entry| entry.has_route(method, segments))
+    }
+
+    pub(crate) fn has_method(&self, path: &str) -> bool {
+        let method = path.strip_prefix(self.service);
+        method.is_some_and(|method| self.methods.contains(&method))
+    }
+
+    pub(crate) fn has_route(&self, method: &str, segments: &[&str]) -> bool {
+        let mut routes = self.routes.iter();
+        routes.any(|route| matches(route, method, segments))
     }
 
     const fn new(block: Option<BuildingBlock>, rule: Rule) -> Self {
         Self {
             block,
             rule,
+            affinity: Affinity::Any,
+            problem: None,
             routes: &[],
             service: "",
             methods: &[],
@@ -209,6 +251,17 @@ impl Entry {
 
     const fn refused(reason: &'static str) -> Self {
         Self::new(None, Rule::Refused(reason))
+    }
+
+    const fn on(self, affinity: Affinity) -> Self {
+        Self { affinity, ..self }
+    }
+
+    const fn reports(self, problem: Problem) -> Self {
+        Self {
+            problem: Some(problem),
+            ..self
+        }
     }
 
     const fn http(self, routes: &'static [&'static str]) -> Self {

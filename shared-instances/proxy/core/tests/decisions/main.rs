@@ -4,6 +4,7 @@
 
 mod access;
 mod actors;
+mod affinity;
 mod app_config_drift;
 mod exclusive;
 mod guard;
@@ -13,4 +14,5 @@ mod pool;
 mod rendezvous;
 mod route;
 mod slices;
+mod subscriptions;
 mod tunnels;

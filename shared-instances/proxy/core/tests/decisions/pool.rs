@@ -80,6 +80,28 @@ fn prefers_nearest_endpoint_until_it_spills_over() {
     assert_eq!((calls_to(3), calls_to(2), calls_to(1)), (9, 5, 1));
 }
 
+#[test]
+fn unready_pod_hosts_actors_only_while_no_pod_is_ready() {
+    let with_state = |last, state| Endpoint {
+        state,
+        ..Endpoint::bare(address(last))
+    };
+    let owners = |states: [State; 2]| {
+        let pool = pool(vec![with_state(1, states[0]), with_state(2, states[1])]);
+        let mut owners: Vec<_> = (0..32)
+            .map(|key| pool.owner(key, |_| true, now()))
+            .collect();
+        owners.dedup();
+        owners
+    };
+    assert_eq!(owners([State::Unready, State::Ready]), [Ok(address(2))]);
+    assert_eq!(
+        owners([State::Unready, State::Terminating]),
+        [Ok(address(1))]
+    );
+    assert_eq!(owners([State::Terminating; 2]), [Err(Unavailable::Empty)]);
+}
+
 #[rstest]
 #[case::unready(State::Unready)]
 #[case::terminating(State::Terminating)]
@@ -89,7 +111,6 @@ fn skips_endpoints_that_are_not_ready(#[case] state: State) {
         ..Endpoint::bare(address(1))
     }]);
     assert_eq!(pool.choose(now()), Err(Unavailable::Empty));
-    assert_eq!(pool.owner(7, |_| true, now()), Err(Unavailable::Empty));
     assert!(
         pool.app_is_healthy(),
         "an app that is scaled to zero is healthy"

@@ -1,0 +1,42 @@
+//! The problems that the proxy of a shared instance reports to the controller.
+
+use serde::{Deserialize, Serialize};
+
+/// Something that the app does, and that works differently than with a sidecar. The message appears
+/// in the status of the `SharedInstance`.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, thiserror::Error,
+)]
+pub enum Problem {
+    /// All ready pods of the app refuse connections.
+    #[error(
+        "the app's pods are ready, but refuse connections to dapr.io/app-port; if the app listens \
+         only on 127.0.0.1, set trilby.dev/relay to \"true\" on its pod template"
+    )]
+    AppPortClosed,
+    /// A Knative Service has asked to host actors.
+    #[error(
+        "the app's actor types are not hosted, because Knative sends each call to any pod, so an \
+         actor would be active in several pods; host the actors in a Deployment"
+    )]
+    ActorsOnKnative,
+    /// The app hosts actors over a gRPC stream.
+    #[error(
+        "the app hosts actors with SubscribeActorEventsAlpha1, and each replica calls only the pod \
+         that subscribed last, without deactivating the actors in other pods; run one pod, host the \
+         actors over HTTP, or set trilby.dev/mode to \"sidecar\""
+    )]
+    ActorStream,
+    /// The app has subscribed to a configuration store over gRPC.
+    #[error(
+        "the app subscribes to a configuration store over gRPC, and that stream closes when a \
+         replica is replaced; subscribe again when the stream closes, or subscribe over HTTP"
+    )]
+    ConfigurationStream,
+    /// The app has set custom metadata.
+    #[error(
+        "the app sets custom metadata, which all of its pods share, and which a new replica lacks; \
+         keep such values in a state store"
+    )]
+    CustomMetadata,
+}

@@ -1,0 +1,218 @@
+//! Sends each call to the daprd that must handle it, which can belong to another replica.
+//!
+//! [`Affinity`] names that replica for each call. `actors` finds the replica of an actor,
+//! `subscriptions` keeps the subscriptions to configuration stores, and `peer_client` and
+//! `peer_port` connect the replicas.
+
+mod actors;
+mod peer_client;
+mod peer_port;
+mod subscriptions;
+mod tls;
+
+use std::{
+    collections::HashMap,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::{join, join_all};
+use http::{Response, Version, request::Parts};
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use trilby_proxy_core::{affinity, api::table::Affinity, endpoint::Endpoint};
+
+use crate::{
+    body::{Body, ReplayBody},
+    daprd::{self, DaprdToken},
+    forwarder::Forwarder,
+    headers,
+    response::GRPC_STATUS,
+    server::KeepConnection,
+    upstream::{SendError, Upstream},
+};
+use peer_client::PeerClient;
+
+pub use tls::TlsError;
+
+/// Maximum size of a request that is sent to every replica, in bytes. It is daprd's default limit.
+const MAX_BROADCAST_BYTES: usize = 4 << 20;
+/// Timeout for a request that asks another replica, or that is also sent to this replica's daprd.
+const PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The addresses and the token of this replica.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Address of daprd's HTTP API.
+    pub daprd_http: SocketAddr,
+    /// Address of daprd's gRPC API.
+    pub daprd_grpc: SocketAddr,
+    /// The token that daprd requires. All replicas have the same one, and derive their TLS key from it.
+    pub daprd_token: DaprdToken,
+    /// IP address of this pod, if it is known.
+    pub own: Option<IpAddr>,
+    /// True if daprd calls the app's actors through the forwarder, which it does for HTTP apps.
+    pub forwards_actors: bool,
+    /// Timeout for connecting to daprd or to another replica.
+    pub connect: Duration,
+}
+
+/// This replica's daprd, and the other replicas of the instance.
+pub struct Replicas {
+    settings: Settings,
+    forwarder: Arc<Forwarder>,
+    /// The pods of the instance, including this one.
+    pods: Mutex<Vec<Endpoint>>,
+    /// The replica that last had each actor, by the actor's key.
+    last_hosts: Mutex<HashMap<u64, SocketAddr>>,
+    /// Clients for the requests to daprd that do not come directly from the app.
+    upstream: Upstream,
+    peer_client: PeerClient,
+    acceptor: TlsAcceptor,
+}
+
+/// The sender of a call.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Caller<'a> {
+    /// The source address, if the caller can be a pod of the app.
+    pub(crate) ip: Option<IpAddr>,
+    /// The clients that carry this caller's requests to daprd.
+    pub(crate) upstream: &'a Upstream,
+    /// The port of daprd that the caller has addressed.
+    pub(crate) daprd: SocketAddr,
+}
+
+pub(crate) type Sent = Result<Response<Body>, SendError>;
+
+impl Replicas {
+    /// Creates the router of a replica that knows no other replicas yet.
+    ///
+    /// # Errors
+    /// Fails if the TLS configuration cannot be built.
+    pub fn new(settings: Settings, forwarder: Arc<Forwarder>) -> Result<Arc<Self>, TlsError> {
+        let (server, client) = tls::configurations(&settings.daprd_token)?;
+        Ok(Arc::new(Self {
+            upstream: Upstream::new(settings.connect, None),
+            peer_client: PeerClient::new(client, settings.connect),
+            acceptor: Arc::new(server).into(),
+            pods: Mutex::default(),
+            last_hosts: Mutex::default(),
+            settings,
+            forwarder,
+        }))
+    }
+
+    /// Replaces the pods of the instance. Each address must have the port for replicas.
+    pub fn set_pods(&self, pods: Vec<Endpoint>) {
+        *self.pods.lock() = pods;
+    }
+
+    /// Returns the shared clients for requests to this replica's daprd.
+    pub(crate) const fn upstream(&self) -> &Upstream {
+        &self.upstream
+    }
+
+    pub(crate) const fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    pub(crate) const fn forwarder(&self) -> &Arc<Forwarder> {
+        &self.forwarder
+    }
+
+    /// Sends an authenticated call to the replicas that must handle it.
+    ///
+    /// # Errors
+    /// Fails if no response was received.
+    pub(crate) async fn send(&self, caller: Caller<'_>, parts: Parts, body: ReplayBody) -> Sent {
+        let (affinity, problem) = match (headers::is_grpc(&parts.headers), parts.version) {
+            (false, _) => affinity::of(parts.method.as_str(), parts.uri.path(), false),
+            (true, Version::HTTP_2) => affinity::of(parts.method.as_str(), parts.uri.path(), true),
+            // Another replica would get this request over HTTP/2, and take it for a gRPC call.
+            (true, _) => (Affinity::Any, None),
+        };
+        if let Some(problem) = problem {
+            self.forwarder.problems().add(problem);
+        }
+        match (affinity, caller.ip) {
+            (Affinity::Any, _) | (Affinity::Subscriber, None) => {}
+            (Affinity::Connection, _) => KeepConnection::request(&parts),
+            // The rare paths are boxed, so that they do not enlarge the future of every call.
+            (Affinity::ActiveActor | Affinity::ActorHost, _) => {
+                if let Some(peer) = Box::pin(self.actor_host(affinity, &parts, &body)).await? {
+                    return self.peer_client.send(peer, &parts, body).await;
+                }
+            }
+            (Affinity::Subscriber, Some(ip)) => {
+                return Box::pin(self.subscribe(parts, ip, None)).await;
+            }
+            (Affinity::AllReplicas, _) => return Box::pin(self.broadcast(parts, body)).await,
+        }
+        self.send_to_daprd(caller.upstream, caller.daprd, parts, body)
+            .await
+    }
+
+    async fn broadcast(&self, parts: Parts, body: ReplayBody) -> Sent {
+        let read = body.repeatable(MAX_BROADCAST_BYTES).await;
+        let Some(body) = read.map_err(|error| SendError::Broken(error.into()))? else {
+            return self.handle_locally(parts, body).await;
+        };
+        let send = async |peer: SocketAddr| {
+            let sent = self.peer_client.send(peer, &parts, body.clone());
+            timeout(PEER_TIMEOUT, sent).await.ok()?.ok()
+        };
+        let peers = join_all(self.peers().into_iter().map(|peer| send(peer.address)));
+        let (local, peers) = join(self.handle_locally(parts.clone(), body.clone()), peers).await;
+        if local.as_ref().is_ok_and(has_succeeded) {
+            return local;
+        }
+        let success = peers.into_iter().flatten().find(has_succeeded);
+        success.map_or(local, Ok)
+    }
+
+    /// Sends a call to this replica's daprd, on the port and with the HTTP version of its API.
+    async fn handle_locally(&self, mut parts: Parts, body: ReplayBody) -> Sent {
+        let mut to = self.settings.daprd_grpc;
+        if !headers::is_grpc(&parts.headers) {
+            to = self.settings.daprd_http;
+            parts.version = Version::HTTP_11;
+            self.forget_subscription(&mut parts);
+        }
+        self.send_to_daprd(&self.upstream, to, parts, body).await
+    }
+
+    async fn send_to_daprd(
+        &self,
+        upstream: &Upstream,
+        to: SocketAddr,
+        mut parts: Parts,
+        body: ReplayBody,
+    ) -> Sent {
+        daprd::prepare(&mut parts, &self.settings.daprd_token);
+        let response = upstream.send(to, &parts, body).await?;
+        daprd::log_error(&response);
+        Ok(response.map(Body::new))
+    }
+
+    /// Returns the other replicas. A replica that is starting or terminating can host actors too.
+    fn peers(&self) -> Vec<Endpoint> {
+        let mut pods = self.pods.lock().clone();
+        pods.retain(|pod| Some(pod.address.ip()) != self.settings.own);
+        pods
+    }
+}
+
+impl std::fmt::Debug for Replicas {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Replicas").finish_non_exhaustive()
+    }
+}
+
+/// Returns true unless the head of a response shows an error. gRPC reports the error of a unary call
+/// in the head.
+fn has_succeeded(response: &Response<Body>) -> bool {
+    let grpc_status = response.headers().get(GRPC_STATUS);
+    response.status().is_success() && grpc_status.is_none_or(|status| status == "0")
+}

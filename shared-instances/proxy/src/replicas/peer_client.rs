@@ -1,0 +1,86 @@
+//! Sends requests to the other replicas, over HTTP/2 with mutual TLS.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use http::{HeaderValue, Method, Response, StatusCode, header::HOST, request::Parts, uri::Scheme};
+use hyper_rustls::{FixedServerNameResolver, HttpsConnector};
+use hyper_util::client::legacy::{Client, connect::HttpConnector};
+use rustls::ClientConfig;
+use trilby_proxy_core::{actors::Presence, streams::MAX_STREAMS, subscriptions::Subscription};
+
+use super::{Sent, tls};
+use crate::{
+    body::{Body, ReplayBody},
+    headers,
+    upstream::{self, SendError, own_request},
+};
+
+/// Header of a request that asks for the [`Presence`] of the actor with this key.
+pub(super) const ACTOR: &str = "trilby-actor";
+/// Header with the address of the pod whose subscription the request passes on.
+pub(super) const SUBSCRIBER: &str = "trilby-subscriber";
+/// Header with the ID by which that pod knows the subscription.
+pub(super) const SUBSCRIPTION: &str = "trilby-subscription";
+
+/// Pooled connections to the other replicas.
+pub(super) struct PeerClient(Client<HttpsConnector<HttpConnector>, ReplayBody>);
+
+/// Returns the status with which a replica reports the presence of an actor.
+pub(super) const fn status_of(presence: Presence) -> StatusCode {
+    match presence {
+        Presence::InTurn => StatusCode::OK,
+        Presence::Idle => StatusCode::ACCEPTED,
+        Presence::Absent => StatusCode::NOT_FOUND,
+    }
+}
+
+impl PeerClient {
+    pub(super) fn new(tls: ClientConfig, connect_timeout: Duration) -> Self {
+        let mut tcp = upstream::connector(connect_timeout);
+        tcp.enforce_http(false);
+        let name = Arc::new(FixedServerNameResolver::new(tls::server_name()));
+        let connector = HttpsConnector::new(tcp, tls, true, name);
+        let mut builder = upstream::windows(MAX_STREAMS).client();
+        Self(builder.http2_only(true).build(connector))
+    }
+
+    /// Asks a replica whether it has an actor. A replica that cannot be reached has none.
+    pub(super) async fn presence(&self, peer: SocketAddr, actor: u64) -> Presence {
+        let mut request = own_request(Method::HEAD, "/");
+        request.headers.insert(ACTOR, actor.into());
+        let response = self.exchange(peer, &request, ReplayBody::empty()).await;
+        let status = response.ok().as_ref().map(Response::status);
+        let mut present = [Presence::InTurn, Presence::Idle].into_iter();
+        let found = present.find(|presence| Some(status_of(*presence)) == status);
+        found.unwrap_or(Presence::Absent)
+    }
+
+    /// Passes a subscription to a replica.
+    pub(super) async fn subscribe(&self, peer: SocketAddr, subscription: &Subscription) -> Sent {
+        let mut request = own_request(Method::GET, &subscription.request);
+        let subscriber = subscription.subscriber.to_string();
+        for (name, value) in [(SUBSCRIBER, &subscriber), (SUBSCRIPTION, &subscription.id)] {
+            let value = HeaderValue::from_str(value).map_err(|_| SendError::NotSent)?;
+            request.headers.insert(name, value);
+        }
+        self.exchange(peer, &request, ReplayBody::empty()).await
+    }
+
+    /// Sends a client's call to the daprd of a replica.
+    pub(super) async fn send(&self, peer: SocketAddr, parts: &Parts, body: ReplayBody) -> Sent {
+        let mut parts = parts.clone();
+        for name in [ACTOR, SUBSCRIBER, SUBSCRIPTION, HOST.as_str()] {
+            parts.headers.remove(name);
+        }
+        self.exchange(peer, &parts, body).await
+    }
+
+    async fn exchange(&self, peer: SocketAddr, parts: &Parts, body: ReplayBody) -> Sent {
+        let mut request = upstream::request(None, parts, body, true);
+        *request.uri_mut() = upstream::uri(Scheme::HTTPS, upstream::authority(peer), &parts.uri);
+        let sent = self.0.request(request).await;
+        let mut response = sent.map_err(|error| SendError::new(peer, error))?;
+        headers::strip(response.headers_mut());
+        Ok(response.map(Body::new))
+    }
+}

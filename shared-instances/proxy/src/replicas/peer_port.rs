@@ -1,0 +1,66 @@
+//! The listener for the other replicas of the instance. The TLS handshake authenticates them.
+
+use std::{net::IpAddr, str::FromStr, sync::Arc};
+
+use http::{Request, Response, request::Parts};
+use hyper::body::Incoming;
+use trilby_net::Listener;
+use trilby_proxy_core::streams::MAX_STREAMS;
+
+use super::{
+    Replicas,
+    peer_client::{ACTOR, SUBSCRIBER, SUBSCRIPTION, status_of},
+};
+use crate::{
+    body::{Body, ReplayBody},
+    daprd,
+    request_protocol::RequestProtocol,
+    response,
+    server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
+    upstream,
+};
+
+impl Replicas {
+    /// Serves the other replicas on `listener` until shutdown.
+    pub async fn serve(self: Arc<Self>, listener: Listener, lifetime: ConnectionLifetime) {
+        let server = Server {
+            tls: Some(self.acceptor.clone()),
+            app: self,
+            windows: upstream::windows(MAX_STREAMS),
+            first_call: FIRST_CALL_TIMEOUT,
+            lifetime,
+        };
+        server.run(listener).await;
+    }
+}
+
+impl App for Arc<Replicas> {
+    type Connection = ();
+
+    fn accept(&self, _client: IpAddr) -> Option<()> {
+        Some(())
+    }
+
+    async fn call(&self, _connection: Arc<()>, request: Request<Incoming>) -> Response<Body> {
+        let grpc = RequestProtocol::of(&request).expects_grpc_status();
+        let (parts, body) = request.into_parts();
+        if let Some(actor) = header(&parts, ACTOR) {
+            return response::empty(status_of(self.forwarder.presence(actor)));
+        }
+        let sent = match header(&parts, SUBSCRIBER) {
+            Some(subscriber) => {
+                let id = header(&parts, SUBSCRIPTION);
+                self.subscribe(parts, subscriber, id).await
+            }
+            None => self.handle_locally(parts, ReplayBody::new(body)).await,
+        };
+        sent.unwrap_or_else(|error| {
+            let (rejection, message) = daprd::rejection(&error);
+            rejection.response(grpc, message)
+        })
+    }
+}
+
+fn header<T: FromStr>(parts: &Parts, name: &str) -> Option<T> {
+    parts.headers.get(name)?.to_str().ok()?.parse().ok()
+}

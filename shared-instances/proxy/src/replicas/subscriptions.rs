@@ -1,0 +1,110 @@
+//! Keeps a subscription to a configuration store for as long as its pod exists, as a sidecar does.
+
+use std::{net::IpAddr, time::Duration};
+
+use futures::future::join;
+use http::{Method, Response, request::Parts};
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use trilby_proxy_core::{endpoint::State, subscriptions::Subscription};
+
+use super::{PEER_TIMEOUT, Replicas, Sent, has_succeeded};
+use crate::{
+    body::{Body, ReplayBody, read_whole},
+    upstream::{SendError, own_request},
+};
+
+/// Interval between the attempts of a terminating replica to pass on its subscriptions.
+const HANDOVER_INTERVAL: Duration = Duration::from_millis(500);
+
+impl Replicas {
+    /// Subscribes in this replica's daprd. `id` is the ID that the pod knows, if another replica has
+    /// passed the subscription on.
+    pub(super) async fn subscribe(
+        &self,
+        parts: Parts,
+        subscriber: IpAddr,
+        id: Option<String>,
+    ) -> Sent {
+        let request = parts.uri.path_and_query().map(ToString::to_string);
+        let response = self.handle_locally(parts, ReplayBody::empty()).await?;
+        let (head, body) = response.into_parts();
+        let body = read_whole(body).await.map_err(SendError::Broken)?;
+        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if let (Some(daprd_id), Some(request)) = (response["id"].as_str(), request) {
+            let subscription = Subscription {
+                is_pod: id.is_some(),
+                id: id.unwrap_or_else(|| daprd_id.to_owned()),
+                request,
+                subscriber,
+            };
+            let subscriptions = self.forwarder.subscriptions();
+            subscriptions.insert(daprd_id.to_owned(), subscription);
+        }
+        Ok(Response::from_parts(head, Body::from(body)))
+    }
+
+    /// If the request cancels a subscription of this replica, forgets that subscription and puts
+    /// daprd's ID into the request.
+    pub(super) fn forget_subscription(&self, parts: &mut Parts) {
+        let path = parts.uri.path().strip_suffix("/unsubscribe");
+        let id = path.and_then(|path| path.rsplit('/').next());
+        if let Some((daprd_id, known)) = id.and_then(|id| self.forwarder.subscriptions().remove(id))
+            && let Ok(uri) = known.cancellation(&daprd_id).parse()
+        {
+            parts.uri = uri;
+        }
+    }
+
+    /// Cancels the subscriptions of pods that are gone. Once `draining` is canceled, passes the
+    /// others to another replica. Never returns.
+    pub async fn maintain_subscriptions(&self, draining: CancellationToken) {
+        let cancel_orphans = async {
+            loop {
+                for (daprd_id, orphan) in self.forwarder.subscriptions().orphans().await {
+                    self.cancel(&daprd_id, &orphan).await;
+                }
+            }
+        };
+        let hand_over = async {
+            draining.cancelled().await;
+            loop {
+                let all = self.forwarder.subscriptions().all();
+                // A subscription without a known pod would never end.
+                for (daprd_id, subscription) in all.iter().filter(|(_, known)| known.is_pod) {
+                    self.hand_over(daprd_id, subscription).await;
+                }
+                sleep(HANDOVER_INTERVAL).await;
+            }
+        };
+        join(cancel_orphans, hand_over).await;
+    }
+
+    /// Cancels the subscription only after the other replica has its own, so that no update is lost.
+    async fn hand_over(&self, daprd_id: &str, subscription: &Subscription) {
+        let mut peers = self.peers();
+        peers.retain(|peer| peer.state == State::Ready);
+        for peer in peers {
+            let sent = self.peer_client.subscribe(peer.address, subscription);
+            if let Ok(Ok(response)) = timeout(PEER_TIMEOUT, sent).await
+                && has_succeeded(&response)
+            {
+                tracing::debug!(to = %peer.address, "passed on a configuration subscription");
+                self.cancel(daprd_id, subscription).await;
+                self.forwarder.subscriptions().remove(&subscription.id);
+                return;
+            }
+        }
+    }
+
+    async fn cancel(&self, daprd_id: &str, subscription: &Subscription) {
+        let request = own_request(Method::GET, &subscription.cancellation(daprd_id));
+        let to = self.settings.daprd_http;
+        let sent = self.send_to_daprd(&self.upstream, to, request, ReplayBody::empty());
+        if !matches!(timeout(PEER_TIMEOUT, sent).await, Ok(Ok(response)) if has_succeeded(&response))
+        {
+            tracing::debug!("failed to cancel a configuration subscription");
+        }
+    }
+}

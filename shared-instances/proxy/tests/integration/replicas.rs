@@ -1,0 +1,171 @@
+//! Tests of the calls that one replica of an instance sends to another.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use http::Request;
+use hyper::body::Incoming;
+use rstest::rstest;
+use tokio::sync::Notify;
+use trilby_net::Listener;
+use trilby_proxy::replicas::Replicas;
+
+use crate::{
+    backend::{Backend, reply},
+    client::{Caller, Http},
+    setup::{
+        ForwarderOptions, bare, forwarding, guarding_replicas, no_max_age, open_guard, replicas,
+        until,
+    },
+};
+
+const SAVE: &str = "/v1.0/actors/cart/a%20b/state";
+const GRPC_SAVE: &str = "/dapr.proto.runtime.v1.Dapr/ExecuteActorStateTransaction";
+/// A gRPC message with the type `cart` and the ID `a b`.
+const GRPC_ACTOR: &[u8] = b"\0\0\0\0\x0b\x0a\x04cart\x12\x03a b";
+
+struct Replica {
+    daprd: Backend,
+    router: Arc<Replicas>,
+    peer_address: SocketAddr,
+    guard: SocketAddr,
+    /// Calls the app as this replica's daprd does.
+    forwarder: Caller,
+}
+
+/// Starts a replica on 127.0.0.`number`, whose daprd responds to every call with `status`.
+async fn replica(number: u8, token: &str, app: &Backend, status: u16) -> Replica {
+    let own = [127, 0, 0, number].into();
+    let daprd = Backend::start(move |_| std::future::ready(reply(status, ""))).await;
+    let options = ForwarderOptions {
+        endpoints: bare(&[app.address]),
+        own: Some(own),
+        ..ForwarderOptions::default()
+    };
+    let forwarding = forwarding(options).await;
+    let router = replicas(daprd.address, token, Some(own), forwarding.forwarder);
+    let listener = Listener::bind(&[SocketAddr::new(own, 0)], 100).unwrap();
+    let peer_address = listener.address().unwrap();
+    tokio::spawn(router.clone().serve(listener, no_max_age()));
+    Replica {
+        guard: guarding_replicas(open_guard(), router.clone(), daprd.address),
+        forwarder: Caller::new(forwarding.address, Http::One),
+        daprd,
+        router,
+        peer_address,
+    }
+}
+
+fn connect(all: &[&Replica]) {
+    let addresses: Vec<_> = all.iter().map(|replica| replica.peer_address).collect();
+    for replica in all {
+        replica.router.set_pods(bare(&addresses));
+    }
+}
+
+/// Starts an app whose actor method `slow` returns when `go` is notified.
+async fn app(go: &Arc<Notify>) -> Backend {
+    let go = go.clone();
+    Backend::start(move |request: Request<Incoming>| {
+        let go = go.clone();
+        async move {
+            if request.uri().path().ends_with("/slow") {
+                go.notified().await;
+            }
+            reply(200, "")
+        }
+    })
+    .await
+}
+
+/// Runs `work` while the actor has a turn at `host`.
+async fn during_turn(host: &Replica, app: &Backend, go: &Notify, work: impl Future<Output = ()>) {
+    let path = "/actors/cart/a%20b/method/slow";
+    let turn = host.forwarder.call("PUT", path, &[], "");
+    let work = async {
+        let has_turn = async || app.paths().contains(&format!("PUT {path}"));
+        until("the turn has begun", has_turn).await;
+        work.await;
+        go.notify_one();
+    };
+    tokio::join!(turn, work);
+}
+
+#[rstest]
+#[case::http(Http::One, SAVE, "application/json", b"[]")]
+#[case::grpc(Http::Two, GRPC_SAVE, "application/grpc", GRPC_ACTOR)]
+#[tokio::test]
+async fn actor_saves_its_state_in_the_replica_of_its_turn(
+    #[case] http: Http,
+    #[case] path: &str,
+    #[case] kind: &str,
+    #[case] body: &'static [u8],
+) {
+    let go = Arc::default();
+    let app = app(&go).await;
+    let former = replica(1, "token", &app, 400).await;
+    let host = replica(2, "token", &app, 204).await;
+    connect(&[&former, &host]);
+    // The daprd of this replica has hosted the actor, and has restarted without deactivating it.
+    let earlier = "/actors/cart/a%20b/method/add";
+    former.forwarder.call("PUT", earlier, &[], "").await;
+    during_turn(&host, &app, &go, async {
+        let caller = Caller::new(former.guard, http);
+        let headers = [("content-type", kind)];
+        assert_eq!(caller.call("POST", path, &headers, body).await.status, 204);
+    })
+    .await;
+    assert!(former.daprd.requests().is_empty());
+    assert_eq!(host.daprd.paths(), [format!("POST {path}")]);
+    assert_eq!(host.daprd.requests()[0].headers["dapr-api-token"], "token");
+}
+
+/// The hosted API authorizes such a request as a service invocation.
+#[tokio::test]
+async fn http_request_does_not_become_a_grpc_call_in_another_replica() {
+    let app = Backend::echo().await;
+    let first = replica(1, "token", &app, 200).await;
+    let other = replica(2, "token", &app, 200).await;
+    connect(&[&first, &other]);
+    let path = "/dapr.proto.runtime.v1.Dapr/SetMetadata";
+    let headers = [("content-type", "application/grpc")];
+    let caller = Caller::new(first.guard, Http::One);
+    caller.call("POST", path, &headers, "").await;
+    assert!(other.daprd.requests().is_empty());
+}
+
+#[tokio::test]
+async fn replica_of_another_instance_is_not_trusted() {
+    let go = Arc::default();
+    let app = app(&go).await;
+    let stranger = replica(1, "other token", &app, 400).await;
+    let host = replica(2, "token", &app, 204).await;
+    connect(&[&stranger, &host]);
+    during_turn(&host, &app, &go, async {
+        let caller = Caller::new(stranger.guard, Http::One);
+        assert_eq!(caller.call("POST", SAVE, &[], "[]").await.status, 400);
+        caller.call("PUT", "/v1.0/metadata/a", &[], "b").await;
+    })
+    .await;
+    assert!(host.daprd.requests().is_empty());
+}
+
+#[tokio::test]
+async fn cancellation_of_a_subscription_succeeds_on_any_replica() {
+    let app = Backend::echo().await;
+    let other = replica(1, "token", &app, 500).await;
+    let subscribed = replica(2, "token", &app, 200).await;
+    connect(&[&other, &subscribed]);
+    let caller = Caller::new(other.guard, Http::One);
+    let response = caller.get("/v1.0/configuration/store/7/unsubscribe").await;
+    assert_eq!(response.status, 200);
+}
+
+#[tokio::test]
+async fn question_for_the_host_of_an_actor_does_not_reach_the_app() {
+    let app = Backend::echo().await;
+    let host = replica(2, "token", &app, 204).await;
+    let path = "/actors/cart/1/method/trilby-locate";
+    let response = host.forwarder.call("PUT", path, &[], "").await;
+    assert_eq!(response.body, "127.0.0.2");
+    assert!(app.requests().is_empty());
+}
