@@ -18,8 +18,9 @@ use super::{
 
 const STORED_JOB: &str = "/v1.0-alpha1/jobs/stored";
 
+/// A failed call may have stored the job, so its retry must overwrite it.
 fn later() -> Value {
-    json!({"dueTime": "1h", "data": "x"})
+    json!({"dueTime": "1h", "data": "x", "overwrite": true})
 }
 
 /// Waits until `recover` on the first host only lacks the administrator's choice.
