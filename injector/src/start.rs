@@ -256,7 +256,7 @@ async fn serve(
         trilby_net::http::serve(
             listener,
             router,
-            webhook::MAX_BODY_BYTES,
+            webhook::MAX_READ_BYTES,
             stopping.cancelled(),
         )
         .await;

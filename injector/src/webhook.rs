@@ -33,7 +33,10 @@ use crate::{Components, Metrics, kubernetes::PROBE_PATH, metrics::Reason, namesp
 const FUNCTION: &str = "Function";
 /// Maximum size of a request body, in bytes. The API server accepts objects of up to 3 MiB, and a
 /// review is only slightly larger than its object. Dapr's injector has the same limit.
-pub(crate) const MAX_BODY_BYTES: usize = 7 * 1024 * 1024;
+const MAX_BODY_BYTES: usize = 7 * 1024 * 1024;
+/// Maximum size of a body that the server reads, in bytes. A client that slightly exceeds
+/// [`MAX_BODY_BYTES`] can then finish sending, and gets status 413 instead of a broken connection.
+pub(crate) const MAX_READ_BYTES: usize = MAX_BODY_BYTES + 1024 * 1024;
 /// Maximum memory usage of a parsed review, in bytes. The review of a pod with 100 containers uses
 /// less than a third of this limit.
 const MAX_PARSED_BYTES: usize = 3 * MAX_BODY_BYTES;

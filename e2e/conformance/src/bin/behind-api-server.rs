@@ -139,7 +139,7 @@ struct List {
 impl Adapter {
     async fn respond(&self, request: &Request) -> Reaction {
         let list = if request.method == "GET" {
-            list_of(&request.path)
+            list_of(&request.path).map(|(path, name)| (with_phases(path, request), name))
         } else {
             None
         };
@@ -181,10 +181,18 @@ impl Adapter {
         Reaction::Respond(code, if lacks_body { status } else { body })
     }
 
-    /// Returns synthetic pods for an app, one for each Configuration in the app's namespace. An app
-    /// may read only the Configurations that its pods reference. Synthetic pods are needed because
-    /// the suite's sidecars do not run in pods, and only some test cases supply any.
+    /// Returns the pods that the test case supplies for an app. If there are none, returns one
+    /// synthetic pod for each Configuration in the namespace, because an app may read only the
+    /// Configurations that its pods reference, and the suite's sidecars do not run in pods.
     async fn pods(&self, namespace: &str, app_id: &str) -> Vec<Value> {
+        let mut supplied = self.read("/api/v1/pods").await.unwrap_or_default();
+        supplied.retain(|pod| {
+            let metadata = &pod["metadata"];
+            metadata["namespace"] == namespace && metadata["labels"]["dapr.io/app-id"] == app_id
+        });
+        if !supplied.is_empty() {
+            return supplied;
+        }
         let configurations = self.read(CONFIGURATIONS).await.unwrap_or_default();
         let metadata = configurations
             .iter()
@@ -204,8 +212,9 @@ impl Adapter {
     /// Waits for the single event that a watch delivers. The event is 410 Gone if the list changes,
     /// or a bookmark if the list stays unchanged for [`MAX_POLLS`] polls.
     async fn watch(&self, path: &str, known: &str) -> Value {
+        let separator = if path.contains('?') { '&' } else { '?' };
         for _ in 0..MAX_POLLS {
-            while let (200, event) = self.get(&format!("{path}?watch=true")).await
+            while let (200, event) = self.get(&format!("{path}{separator}watch=true")).await
                 && !event.is_null()
             {
                 let object = (event["type"] != "DELETED").then(|| event["object"].clone());
@@ -299,6 +308,16 @@ impl Adapter {
             code,
             serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_default(),
         )
+    }
+}
+
+/// Adds the request's selector for the phases of pods to the path of a list.
+fn with_phases(path: String, request: &Request) -> String {
+    match request.query.get("fieldSelector") {
+        Some(fields) if fields.starts_with("status.phase") => {
+            format!("{path}?fieldSelector={fields}")
+        }
+        _ => path,
     }
 }
 
