@@ -1,7 +1,7 @@
 //! Answers questions about the pods of an app: how many exist, and which Configurations they use.
 //!
-//! The pod watch answers almost all of them. A watch can lag behind a new pod, so the app's pods are
-//! listed before a sidecar is denied its Configuration.
+//! The pod watch answers almost all of them. A watch can lag behind a new pod, so the pods of an
+//! unknown app are listed before a sidecar is denied its Configuration.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use trilby_identity_core::Workload;
 use trilby_model::NamespacedName;
 use trilby_operator_core::pods::PodIndex;
@@ -57,8 +57,9 @@ impl AppPods {
 
     /// Returns true if a pod of the app references the Configuration.
     ///
-    /// Before returning false, this method waits for a list of the app's pods that started at most
-    /// [`LIST_INTERVAL`] before this call. Each app has at most one list in flight.
+    /// Before returning false, this method gives the watch [`LIST_INTERVAL`] to report a new pod. If
+    /// the watch knows no pod of the app, it waits for a list of the app's pods instead, which started
+    /// at most [`LIST_INTERVAL`] before this call. Each app has at most one list in flight.
     ///
     /// # Errors
     ///
@@ -69,7 +70,12 @@ impl AppPods {
         name: &str,
     ) -> Result<bool, Arc<PodsError>> {
         let app = key(app);
-        if self.watch.refer_to(&app, name) || self.recent_list(&app).await?.refers_to(&app, name) {
+        if self.watch.refer_to(&app, name) {
+            return Ok(true);
+        }
+        if self.watch.count(&app) > 0 {
+            sleep(LIST_INTERVAL).await;
+        } else if self.recent_list(&app).await?.refers_to(&app, name) {
             return Ok(true);
         }
         // A pod with a hand-written sidecar lacks the label by which the list selects.

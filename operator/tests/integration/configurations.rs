@@ -77,7 +77,6 @@ async fn hand_written_sidecar_gets_its_configuration_from_a_new_operator() {
 #[tokio::test(start_paused = true)]
 async fn denied_requests_cause_one_list_of_the_apps_pods_per_second() {
     let server = ApiServer::new();
-    server.put(PODS, injected_pod("other", "Running"));
     let api = start(&server);
     sleep(Duration::from_mins(1)).await;
     server.take_requests();
@@ -93,4 +92,17 @@ async fn denied_requests_cause_one_list_of_the_apps_pods_per_second() {
         assert_eq!(list.path, "/api/v1/namespaces/shop/pods");
         assert_eq!(list.query["labelSelector"], "dapr.io/app-id=app");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn denied_request_of_a_known_app_causes_no_list() {
+    let server = ApiServer::new();
+    server.put(PODS, injected_pod("other", "Running"));
+    let api = start(&server);
+    sleep(Duration::from_mins(1)).await;
+    server.take_requests();
+    assert_eq!(get(&api).await, Code::PermissionDenied);
+    let mut lists = server.take_requests();
+    lists.retain(|request| !request.is_watch());
+    assert!(lists.is_empty(), "{lists:?}");
 }
