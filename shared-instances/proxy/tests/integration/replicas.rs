@@ -137,11 +137,11 @@ async fn http_request_does_not_become_a_grpc_call_in_another_replica() {
 async fn replica_of_another_instance_is_not_trusted() {
     let go = Arc::default();
     let app = app(&go).await;
-    let stranger = replica(1, "other token", &app, 400).await;
+    let untrusted = replica(1, "other token", &app, 400).await;
     let host = replica(2, "token", &app, 204).await;
-    connect(&[&stranger, &host]);
+    connect(&[&untrusted, &host]);
     during_turn(&host, &app, &go, async {
-        let caller = Caller::new(stranger.guard, Http::One);
+        let caller = Caller::new(untrusted.guard, Http::One);
         assert_eq!(caller.call("POST", SAVE, &[], "[]").await.status, 400);
         caller.call("PUT", "/v1.0/metadata/a", &[], "b").await;
     })
