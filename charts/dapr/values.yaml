@@ -227,10 +227,12 @@ global:
   sharedInstances:
     # Enable shared instances, where the pods of an app share daprd instead of each running a
     # sidecar. Apps opt in with the `trilby.dev/mode` annotation. If false, pods that request a
-    # shared mode are rejected. The controller needs broad permissions: any user who can use its
-    # service account can run pods in every namespace. See `dapr_shared` and
-    # docs/concepts/shared-instances.md.
-    enabled: false
+    # shared mode are rejected. Admission policies confine the controller to the objects of
+    # instances. See `dapr_shared` and docs/concepts/shared-instances.md.
+    enabled: true
+    # Enable API keys, with which clients outside an app's pods use its shared instance. The
+    # controller may then also create a Secret of any name. If false, ApiKeys are rejected.
+    apiKeys: false
     # Mode to use if neither a pod nor its namespace has the `trilby.dev/mode` annotation:
     # `sidecar`, `shared-deployment` or `shared-daemonset`.
     defaultMode: sidecar
@@ -279,7 +281,7 @@ dapr_rbac:
     namespace: default
   # Create ValidatingAdmissionPolicies that limit the patches of the injector, the operator and sentry
   # to the fields that they need. Without them, sentry sets no pod condition, and the injector does
-  # not end the back-off of workloads after an outage.
+  # not end the back-off of workloads after an outage. Shared instances require the policies.
   admissionPolicies: {enabled: true}
   serviceAccount:
     # Annotations for the injector's service account.
@@ -506,6 +508,16 @@ dapr_shared:
   # Image of the shared instances controller. A name without a slash uses `global.registry` and
   # `global.tag`.
   image: {name: shared-instances}
+  confinement:
+    # Image repositories, without a tag, that instances may run in addition to those of the sidecar
+    # and the proxy. List the repositories that bound apps name in `dapr.io/sidecar-image`.
+    extraImages: []
+    # Prefixes of the annotations that the pods of instances may have, in addition to those of Dapr,
+    # Trilby and Prometheus. The annotations of another webhook can add any container to a pod.
+    extraPodAnnotations: []
+    # Allow `spec.serviceAccountName` in a SharedInstance. The controller can then run daprd with the
+    # permissions of any service account outside the system namespaces.
+    allowServiceAccountName: false
   networkPolicy:
     # Create a NetworkPolicy for each shared instance. The policy opens the Dapr API only to the
     # pods that use the instance, and the other ports only to the `callers` and `monitoring` peers.
@@ -564,7 +576,7 @@ dapr_shared:
   extraEnvVars: {}
   # Resource requests and limits of the shared instances controller. Suggested: requests
   # `{cpu: 100m, memory: 32Mi}`, limits `{memory: 256Mi}`. Memory use grows with the number of
-  # workloads that use Dapr.
+  # workloads that use Dapr. If empty, `dapr_operator.resources` applies.
   resources: {}
   # Require the shared instances controller to run as a non-root user.
   runAsNonRoot: true

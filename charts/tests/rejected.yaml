@@ -136,3 +136,7 @@
 - values:
     global: {ipFamilies: [IPv4, IPv6]}
   error: "set the policy to PreferDualStack"
+
+- values:
+    dapr_rbac: {admissionPolicies: {enabled: false}}
+  error: "only admission policies confine the shared instances controller"

@@ -9,6 +9,7 @@ spec:
     annotations:
       dapr.io/app-protocol: http
       dapr.io/config: demo
+      trilby.dev/mode: shared-deployment
     triggers:
       http: {port: 3000}
     outputs:

@@ -18,6 +18,7 @@ spec:
         dapr.io/config: demo
         trilby.dev/mode: ${MODE}
         trilby.dev/relay: "${RELAY}"
+        ${SHUTDOWN_DELAY}
     spec:
       terminationGracePeriodSeconds: ${GRACE_PERIOD}
       securityContext:

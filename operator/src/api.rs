@@ -15,6 +15,7 @@ use std::sync::Arc;
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
+use trilby_k8s::Events;
 use trilby_model::Kind;
 use trilby_net::{Quota, Share};
 
@@ -43,6 +44,7 @@ pub struct Api {
     /// `None` unless canary rollouts are enabled.
     canaries: Option<Arc<Canaries>>,
     restarts: Arc<RollingRestarts>,
+    events: Events,
     /// Size of the list responses that are waiting to be sent, in KiB by namespace.
     unsent: Quota<Box<str>>,
     /// Size of the secrets, single resources and events that are waiting to be sent, in KiB by
@@ -71,6 +73,7 @@ impl Api {
             operators: OperatorReplicas::new(client.clone(), namespace),
             canaries: None,
             restarts: Arc::default(),
+            events: Events::new(client.clone(), "dapr-operator"),
             unsent: Quota::new(MAX_UNSENT_KIB),
             rendered: Quota::new(MAX_UNSENT_KIB),
             streams: Quota::new(usize::from(u16::MAX)),

@@ -1,4 +1,5 @@
-//! Checks the owner of existing objects, and adopts those that were restored from a backup.
+//! Checks the owner of existing objects, and adopts those that were restored from a backup or
+//! that served the app's sidecars.
 
 use kube::api::{ObjectMeta, Patch};
 use trilby_shared_instances_core::{LocalObjectKey, Owner, Ownership};
@@ -45,7 +46,7 @@ impl Reconciler<'_> {
             let patch = Patch::Merge(owner.adoption(metadata));
             let adopted = self.objects(key).patch(&key.name, &params, &patch).await;
             adopted.map_err(|error| failed(format!("adopt {key}"), error))?;
-            tracing::info!(object = %key, "adopted a restored object");
+            tracing::info!(object = %key, "adopted an object");
         }
         Ok(ownership != Ownership::Foreign)
     }

@@ -248,6 +248,7 @@ impl Reconciler<'_> {
             Some(before) => before.clone().step(entropy()?, inputs),
             None => Tokens::new(entropy()?, now),
         };
+        let tokens = tokens.withheld(plan.delays_bound_pods());
         if before.as_ref() != Some(&tokens) {
             let params = PatchParams::apply(FIELD_MANAGER).force();
             let desired = secret(plan, &tokens)?;

@@ -88,21 +88,15 @@ impl Reconciler<'_> {
         ignore_if_gone(patched).map_err(|error| failed("annotate a SharedInstance", error))
     }
 
-    /// Patches Services so that they route to the app's sidecars. A Service that was deleted or
-    /// replaced is skipped, because it no longer routes to the shared instance.
-    pub(crate) async fn hand_over(&self, patches: &[ServicePatch]) -> Result<(), ReconcileError> {
+    /// Patches the Service of an app that moves to sidecars. A Service that was deleted or replaced
+    /// is skipped, because it no longer routes to the shared instance.
+    pub(crate) async fn hand_over(&self, service: &ServicePatch) -> Result<(), ReconcileError> {
+        let ServicePatch { name, patch } = service;
         let params = merge_params();
         let api: Api<Service> = Api::namespaced(self.context.client.clone(), &self.app.namespace);
-        for ServicePatch { name, patch } in patches {
-            let done = api
-                .patch_metadata(name, &params, &Patch::Merge(patch))
-                .await;
-            let done = done
-                .inspect(|_| tracing::debug!(name, "handed a Service over to the app's sidecars"));
-            ignore_if_gone(done)
-                .map_err(|error| failed(format!("hand over Service {name}"), error))?;
-        }
-        Ok(())
+        let patch = Patch::Merge(patch);
+        let patched = api.patch_metadata(name, &params, &patch).await;
+        ignore_if_gone(patched).map_err(|error| failed(format!("hand over Service {name}"), error))
     }
 
     pub(crate) async fn update_status(

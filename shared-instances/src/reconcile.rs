@@ -98,7 +98,7 @@ async fn run(reconciler: &mut Reconciler<'_>, mut job: ReconcileJob) -> Result<(
                 reconciler.set_strategy(&name, strategy).await
             }
             Action::Apply(plan) => reconciler.apply(&plan, &job).await,
-            Action::HandOver(patches) => reconciler.hand_over(&patches).await,
+            Action::HandOver(patch) => reconciler.hand_over(&patch).await,
             Action::UpdateStatus { name, status } => reconciler.update_status(&name, &status).await,
             Action::Issue(plan) => reconciler.issue(&plan).await,
             Action::RemoveReports { name, pods } => reconciler.remove_reports(&name, pods).await,

@@ -6,7 +6,10 @@ use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use trilby_test_tools::{Group, Progress, Tools, debian};
 
-use crate::build::{self, Profile};
+use crate::{
+    build::{self, Profile},
+    local,
+};
 
 /// Arguments of `cargo xtask bench`.
 #[derive(Debug, Args)]
@@ -31,6 +34,8 @@ pub(crate) struct Bench {
 /// Measurements that run instead of the default benchmarks.
 #[derive(Debug, Subcommand)]
 enum Mode {
+    /// Compare the memory, start time and latency of the deployment models. Requires root
+    Models,
     /// Restore a PostgreSQL database to ten points in time, and fail if a workflow stalls
     Recovery,
     /// Measure restarts, backups and a recovery of a scheduler with many jobs. Requires root
@@ -42,9 +47,17 @@ enum Mode {
     },
 }
 
+impl Bench {
+    /// Returns true if the benchmark starts the local cluster.
+    pub(crate) const fn needs_cluster(&self) -> bool {
+        matches!(self.mode, Some(Mode::Models))
+    }
+}
+
 /// Builds the binaries and runs the benchmark.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     let arguments = match &bench.mode {
+        Some(Mode::Models) => return models(workspace),
         Some(Mode::Recovery) => vec!["recovery".into()],
         Some(Mode::Scale { options }) => return scale(workspace, options),
         None => {
@@ -82,6 +95,10 @@ fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
     )?;
     build::services(workspace, Profile::Release, Progress)?;
     build_and_run(workspace, Profile::Release, &["bench"], arguments)
+}
+
+fn models(workspace: &Path) -> Result<()> {
+    local::run_on_new_cluster(workspace, "bench", "models", false)
 }
 
 /// Runs the scale benchmark (docs/testing/scale.md), which needs no Kubernetes.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use trilby_cluster::{Cluster, Lock};
+use trilby_cluster::{Cluster, Lock, MAX_NODES};
 use trilby_e2e::{Kube, disks};
 use trilby_test_tools::Progress;
 
@@ -19,8 +19,8 @@ pub(crate) struct Command {
 enum Action {
     /// Start the local cluster if it is not running. Builds and installs missing tools
     Up {
-        /// Number of nodes, 1 or 2
-        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
+        /// Number of nodes
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_NODES)))]
         nodes: u8,
     },
     /// Stop the local cluster and remove its mounts, network and cgroups

@@ -63,6 +63,9 @@ pub(crate) struct Conformance {
     /// Run Dapr's end-to-end suites on the local cluster, instead of its integration suite
     #[arg(long, conflicts_with_all = ["originals", "all_in_one", "postgres", "parallel"])]
     e2e: bool,
+    /// Run the apps of the end-to-end suites in this deployment model
+    #[arg(long, value_enum, default_value_t, requires = "e2e")]
+    model: e2e::Model,
     /// Test Dapr's binaries instead of Trilby's, for comparison
     #[arg(long)]
     originals: bool,
@@ -98,7 +101,11 @@ impl Conformance {
 /// at once. Returns an error unless the cases that failed twice are those in `expected-failures.txt`.
 pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     if args.e2e {
-        return e2e::all(workspace, args.focus.as_deref().unwrap_or_default());
+        return e2e::all(
+            workspace,
+            args.model,
+            args.focus.as_deref().unwrap_or_default(),
+        );
     }
     let groups = [Group::Daprd, Group::Suite, Group::Helm, Group::Etcd];
     let tools = Tools::ensure(workspace, &groups, Progress)?;

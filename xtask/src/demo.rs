@@ -7,7 +7,7 @@ use clap::{Args, builder::NonEmptyStringValueParser};
 use trilby_cluster::{Cluster, Lock, images};
 use trilby_e2e::{
     Apps, Images, Install, Kube, hosted, rollout,
-    steps::{SLOW_STEPS, STEPS},
+    steps::{SHARED_STEPS, SLOW_STEPS, STEPS, compare_models},
 };
 use trilby_packaging::image::PROGRAMS;
 use trilby_test_tools::{Group, Progress, Tools};
@@ -40,12 +40,14 @@ pub(crate) struct Demo {
 }
 
 /// The programs that the demo needs without `--all`.
-const CORE_PROGRAMS: [&str; 6] = [
+const CORE_PROGRAMS: [&str; 8] = [
     "operator",
     "injector",
     "sentry",
     "placement",
     "scheduler",
+    "shared-instances",
+    "proxy",
     "testapp",
 ];
 /// Sidecar image for clusters that pull their images.
@@ -133,17 +135,21 @@ struct Environment<'a> {
 impl Environment<'_> {
     fn show(&self, next: &str) -> Result<()> {
         let start = Instant::now();
-        let optional = format!("global.sharedInstances.enabled={}", self.all);
+        let optional = format!("global.sharedInstances.apiKeys={}", self.all);
         Progress.step("install the chart", || self.install().up_with(&[&optional]))?;
         Progress.step("start the sample apps", || self.apps().up())?;
         println!("\nResults\n");
         let failed = self.run_steps();
+        let models = Progress.step("compare the deployment models", || {
+            compare_models(&self.apps())
+        })?;
         println!(
             "\nPods after {} s\n\n{}\n{}",
             start.elapsed().as_secs(),
             self.kube.control_plane().pod_table(),
             self.kube.pod_table()
         );
+        println!("Deployment models, with one pod of the same app\n\n{models}");
         println!("Next steps\n\n{next}");
         ensure!(
             failed == 0,
@@ -164,7 +170,7 @@ impl Environment<'_> {
             }
         };
         let slow: &[_] = if self.all { &SLOW_STEPS } else { &[] };
-        for (title, step) in STEPS.iter().chain(slow) {
+        for (title, step) in STEPS.iter().chain(&SHARED_STEPS).chain(slow) {
             report(title, step(&apps));
         }
         // The demo builds the CLI only for the local cluster. On other clusters, an upgraded

@@ -10,12 +10,13 @@ use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
     build::{self, Profile},
-    helpers::concurrently,
+    cluster::while_running,
+    helpers::{concurrently, run_command},
     images::base,
     nextest,
 };
 
-/// Starts the local cluster with 1 or 2 nodes. Builds `programs`, and loads their images into it.
+/// Starts the local cluster with at least `nodes` nodes. Builds `programs`, and loads their images into it.
 pub(crate) fn prepare(
     workspace: &Path,
     profile: Profile,
@@ -63,4 +64,22 @@ pub(crate) fn nextest(
     nextest.envs(images.environment());
     nextest.env("KUBECONFIG", cluster.kubeconfig());
     Ok(nextest)
+}
+
+/// Runs a test program of the workspace on a new cluster with the release images. Stops the cluster
+/// afterward, unless `keep` is true.
+pub(crate) fn run_on_new_cluster(
+    workspace: &Path,
+    program: &str,
+    argument: &str,
+    keep: bool,
+) -> Result<()> {
+    build::programs(workspace, Profile::Dev, program, &[program], Progress)?;
+    while_running(workspace, keep, || {
+        Cluster::new(workspace)?.down(Progress)?;
+        let (_, images) = prepare(workspace, Profile::Release, &PROGRAMS, 1)?;
+        let mut command = Command::new(Profile::Dev.folder(workspace).join(program));
+        command.arg("--workspace").arg(workspace).arg(argument);
+        run_command(command.envs(images.environment()), "see the output above")
+    })
 }

@@ -97,6 +97,7 @@ impl Command {
                 [&BUILD[..], &[Prerequisite::OptionalCluster]].concat()
             }
             Self::Conformance(args) if args.needs_cluster() => on_cluster(),
+            Self::Bench(args) if args.needs_cluster() => on_cluster(),
             Self::Parity(args) if args.needs_cluster() => on_cluster(),
             Self::Cluster(command) if command.is_start() => on_cluster(),
             Self::Soak(_) | Self::Rehearse => on_cluster(),

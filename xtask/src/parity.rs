@@ -85,6 +85,7 @@ fn large_cluster(workspace: &Path, flags: &[String]) -> Result<()> {
         "placement",
         "scheduler",
         "sentry",
+        "shared-instances",
     ];
     build::programs(
         workspace,

@@ -331,6 +331,10 @@ dapr_sentry:
 dapr_shared:
   affinity: ["object",{}]
   component: ["other","shared-instances"]
+  confinement:
+    allowServiceAccountName: ["boolean",false]
+    extraImages: ["array",[]]
+    extraPodAnnotations: ["array",[]]
   deploymentAnnotations: ["object",{}]
   extraEnvVars: ["object",{}]
   gateway:
@@ -546,8 +550,9 @@ global:
     ambient: ["boolean",false]
     excludeControlPlane: ["boolean",true]
   sharedInstances:
+    apiKeys: ["boolean",false]
     defaultMode: ["other","sidecar"]
-    enabled: ["boolean",false]
+    enabled: ["boolean",true]
     proxyImage:
       name: ["other","proxy"]
   sidecarRollouts:

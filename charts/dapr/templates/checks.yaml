@@ -90,9 +90,12 @@ checks read the cluster, so `helm template` skips them. */}}
 {{- fail "dapr_sidecar_injector.sidecarDefaults contains dapr.io/sidecar-image, which would override every sidecar rollout: set dapr_sidecar_injector.image.name instead" }}
 {{- end }}
 {{- end }}
+{{- if and (include "trilby.runsSharedInstances" .) (not .Values.dapr_rbac.admissionPolicies.enabled) }}
+{{- fail "only admission policies confine the shared instances controller: set dapr_rbac.admissionPolicies.enabled to true, or global.sharedInstances.enabled to false" }}
+{{- end }}
 {{- $shared := .Values.dapr_shared }}
-{{- if and (or $shared.gateway.name $shared.managedMode.enabled) (not .Values.global.sharedInstances.enabled) }}
-{{- fail "dapr_shared.gateway and dapr_shared.managedMode need shared instances, which serve API keys: set global.sharedInstances.enabled to true" }}
+{{- if and (or $shared.gateway.name $shared.managedMode.enabled) (not (and .Values.global.sharedInstances.enabled .Values.global.sharedInstances.apiKeys)) }}
+{{- fail "dapr_shared.gateway and dapr_shared.managedMode need API keys: set global.sharedInstances.enabled and global.sharedInstances.apiKeys to true" }}
 {{- end }}
 {{- if $shared.gateway.name }}
 {{- if not $shared.gateway.namespace }}

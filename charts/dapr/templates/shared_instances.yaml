@@ -21,5 +21,10 @@
 {{- $gateway := pick . "name" "namespace" "sectionName" "hostname" "port" }}
 {{- if .name }}{{ $_ := set $env "API_KEY_GATEWAY" (toJson $gateway) }}{{ end }}
 {{- end }}
+{{- /* Dapr's values do not know this controller, but a ResourceQuota may require its resources. */}}
+{{- $controller := .Subcharts.dapr_shared.Values }}
+{{- $_ := set $controller "resources" ($controller.resources | default .Values.dapr_operator.resources) }}
 {{ include "shared.deployment" (dict "root" .Subcharts.dapr_shared "env" $env) }}
+{{- $sidecars := list $env.SIDECAR_IMAGE $env.SIDECAR_ROLLOUTS_INITIAL_IMAGE (get $injector.Values.sidecarDefaults "dapr.io/sidecar-image") }}
+{{ include "shared.confinement" (dict "root" .Subcharts.dapr_shared "images" (append $sidecars $env.SHARED_PROXY_IMAGE | compact)) }}
 {{- end }}

@@ -1,6 +1,5 @@
 # NetworkPolicies with every kind of rule.
 global:
-  sharedInstances: {enabled: true}
   networkPolicy:
     enabled: true
     apiServer: [{ipBlock: {cidr: 10.0.0.0/28}}]

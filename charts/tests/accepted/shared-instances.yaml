@@ -1,5 +1,5 @@
 # Shared instances enabled, with shared-deployment as the default mode, a Gateway and managed mode.
-global: {sharedInstances: {enabled: true, defaultMode: shared-deployment}}
+global: {sharedInstances: {apiKeys: true, defaultMode: shared-deployment}}
 dapr_sidecar_injector: {sidecarDefaults: {dapr.io/log-level: debug}}
 dapr_shared:
   gateway: {name: public, namespace: gateways, hostname: "{appId}--{namespace}.dapr.example.com"}

@@ -84,6 +84,19 @@ metadata:
     app.kubernetes.io/part-of: dapr
     app.kubernetes.io/version: '1.18.12-trilby.1'
 ---
+# Source: dapr/charts/dapr_rbac/templates/shared.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: dapr-shared-instances
+  namespace: dapr-system
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+---
 # Source: dapr/charts/dapr_sentry/templates/dapr_sentry_trust_bundle.yaml
 apiVersion: v1
 kind: Secret
@@ -237,6 +250,9 @@ rules:
     resources: [validatingwebhookconfigurations]
     resourceNames: [dapr-resource-validation]
     verbs: [list, watch, patch]
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [list, watch]
 ---
 # Source: dapr/charts/dapr_rbac/templates/placement.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -297,6 +313,98 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
+---
+# Source: dapr/charts/dapr_rbac/templates/shared.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: dapr-shared-instances
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+rules:
+  - apiGroups: [trilby.dev]
+    resources: [sharedinstances]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [trilby.dev]
+    resources: [sharedinstances/status]
+    verbs: [patch]
+  # Required to set blockOwnerDeletion on the objects that a SharedInstance owns.
+  - apiGroups: [trilby.dev]
+    resources: [sharedinstances/finalizers]
+    verbs: [update]
+  - apiGroups: [dapr.io]
+    resources: [configurations, components]
+    verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
+  # The proxy gets resources only if a quota requires them and no LimitRange provides them.
+  - apiGroups: [""]
+    resources: [resourcequotas, limitranges]
+    verbs: [list, watch]
+  # Only an Event reports why the pods of a DaemonSet are rejected.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [list]
+  - apiGroups: [apps]
+    resources: [statefulsets, replicasets]
+    verbs: [list, watch]
+  - apiGroups: [batch]
+    resources: [jobs, cronjobs]
+    verbs: [list, watch]
+  - apiGroups: [argoproj.io]
+    resources: [rollouts]
+    verbs: [list, watch]
+  - apiGroups: [serving.knative.dev]
+    resources: [services]
+    verbs: [list, watch]
+  - apiGroups: [core.openfunction.io]
+    resources: [functions]
+    verbs: [list, watch]
+  - apiGroups: [apps]
+    resources: [deployments, daemonsets]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [""]
+    resources: [serviceaccounts, services, configmaps]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [autoscaling]
+    resources: [horizontalpodautoscalers]
+    verbs: [get, list, watch, create, patch, delete]
+  # Each instance gets permission to update its own Lease.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, list, watch, create, update, patch, delete]
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [get, list, watch, create, patch, delete]
+  # No `delete`: Roles and RoleBindings are garbage collected with their instance.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [roles, rolebindings]
+    verbs: [get, list, watch, create, patch]
+  # The controller accesses Secrets by name and never lists them.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [get, create, patch]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [get, list, watch]
+  # Report problems with users' workloads as Events.
+  - apiGroups: [events.k8s.io]
+    resources: [events]
+    verbs: [create, patch]
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [list, watch]
+  - apiGroups: [authorization.k8s.io]
+    resources: [subjectaccessreviews]
+    verbs: [create]
 ---
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -398,6 +506,26 @@ roleRef:
   kind: ClusterRole
   name: dapr-sentry
 ---
+# Source: dapr/charts/dapr_rbac/templates/shared.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: dapr-shared-instances
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+subjects:
+  - kind: ServiceAccount
+    name: dapr-shared-instances
+    namespace: dapr-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: dapr-shared-instances
+---
 # Source: dapr/charts/dapr_rbac/templates/injector.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -492,6 +620,27 @@ rules:
   # Recreate the trust bundle if it is deleted. RBAC cannot restrict `create` to a resource name.
   - apiGroups: [""]
     resources: [secrets, configmaps]
+    verbs: [create]
+---
+# Source: dapr/charts/dapr_rbac/templates/shared.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: dapr-shared-instances
+  namespace: dapr-system
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [shared-instances.trilby.dev]
+    verbs: [get, list, watch, update, patch]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
     verbs: [create]
 ---
 # Source: dapr/charts/dapr_scheduler/templates/dapr_scheduler_role.yaml
@@ -602,6 +751,27 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: dapr-sentry
+---
+# Source: dapr/charts/dapr_rbac/templates/shared.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: dapr-shared-instances
+  namespace: dapr-system
+  labels:
+    app.kubernetes.io/component: 'rbac'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+subjects:
+  - kind: ServiceAccount
+    name: dapr-shared-instances
+    namespace: dapr-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: dapr-shared-instances
 ---
 # Source: dapr/charts/dapr_scheduler/templates/dapr_scheduler_role.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -974,6 +1144,8 @@ spec:
             - --metrics-port
             - "9090"
             - --shutdown-delay-duration=3s
+            - --default-mode
+            - "sidecar"
           env:
             - name: NAMESPACE
               valueFrom:
@@ -1233,7 +1405,9 @@ spec:
             - name: NATIVE_SIDECAR_IN_JOBS
               value: "true"
             - name: SHARED_INSTANCES_ENABLED
-              value: "false"
+              value: "true"
+            - name: SHARED_PROXY_IMAGE
+              value: "ghcr.io/trilby-dev/proxy:1.18.12-trilby.1"
             - name: SIDECAR_DROP_ALL_CAPABILITIES
               value: "true"
             - name: SIDECAR_IMAGE
@@ -1297,6 +1471,146 @@ spec:
                 path: token
                 expirationSeconds: 600
                 audience: "spiffe://cluster.local/ns/dapr-system/dapr-sentry"
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: dapr-shared-instances
+  namespace: dapr-system
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app: dapr-shared-instances
+  template:
+    metadata:
+      labels:
+        app: dapr-shared-instances
+        app.kubernetes.io/component: 'shared-instances'
+        app.kubernetes.io/managed-by: 'Helm'
+        app.kubernetes.io/name: 'dapr'
+        app.kubernetes.io/part-of: dapr
+        app.kubernetes.io/version: '1.18.12-trilby.1'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
+      annotations:
+        "dapr.io/control-plane": "shared-instances"
+        "linkerd.io/inject": "disabled"
+        "prometheus.io/path": "/"
+        "prometheus.io/port": "9090"
+        "prometheus.io/scrape": "true"
+    spec:
+      serviceAccountName: dapr-shared-instances
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: kubernetes.io/os
+                operator: In
+                values: ["linux"]
+      containers:
+        - name: dapr-shared-instances
+          image: "ghcr.io/trilby-dev/shared-instances:1.18.12-trilby.1"
+          command: ["/shared-instances"]
+          args:
+            - --log-level
+            - "info"
+            - --enable-metrics
+            - --metrics-port
+            - "9090"
+            - --scheduler-enabled=true
+          env:
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: ACTORS_ENABLED
+              value: "true"
+            - name: ACTORS_SERVICE_ADDRESS
+              value: "dapr-placement:50005"
+            - name: ACTORS_SERVICE_NAME
+              value: "placement"
+            - name: DAPR_CONTROL_PLANE_TRUST_DOMAIN
+              value: "cluster.local"
+            - name: DAPR_SENTRY_ADDRESS
+              value: "dapr-sentry.dapr-system.svc.cluster.local:443"
+            - name: DAPR_TRUST_ANCHORS_FILE
+              value: "/var/run/secrets/dapr.io/tls/ca.crt"
+            - name: ENABLE_K8S_DOWNWARD_APIS
+              value: "false"
+            - name: IGNORE_ENTRYPOINT_TOLERATIONS
+              value: "[{\"effect\":\"NoSchedule\",\"key\":\"alibabacloud.com/eci\"},{\"effect\":\"NoSchedule\",\"key\":\"azure.com/aci\"},{\"effect\":\"NoSchedule\",\"key\":\"aws\"},{\"effect\":\"NoSchedule\",\"key\":\"huawei.com/cci\"}]"
+            - name: KUBE_CLUSTER_DOMAIN
+              value: "cluster.local"
+            - name: NATIVE_SIDECAR_ENABLED
+              value: "false"
+            - name: NATIVE_SIDECAR_IN_JOBS
+              value: "true"
+            - name: NETWORK_POLICY_PEERS
+              value: "{\"callers\":[{\"podSelector\":{\"matchExpressions\":[{\"key\":\"dapr.io/app-id\",\"operator\":\"Exists\"}]}}],\"keyClients\":[{\"podSelector\":{}}],\"monitoring\":[]}"
+            - name: SHARED_INSTANCES_ENABLED
+              value: "true"
+            - name: SHARED_PROXY_IMAGE
+              value: "ghcr.io/trilby-dev/proxy:1.18.12-trilby.1"
+            - name: SIDECAR_DROP_ALL_CAPABILITIES
+              value: "true"
+            - name: SIDECAR_IMAGE
+              value: "ghcr.io/dapr/daprd:1.18.12"
+            - name: SIDECAR_IMAGE_PULL_POLICY
+              value: "IfNotPresent"
+            - name: SIDECAR_READ_ONLY_ROOT_FILESYSTEM
+              value: "true"
+            - name: SIDECAR_RUN_AS_NON_ROOT
+              value: "true"
+            - name: SIDECAR_TERMINATION_MESSAGE_POLICY
+              value: "FallbackToLogsOnError"
+          ports:
+            - name: metrics
+              containerPort: 9090
+              protocol: TCP
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
+            readOnlyRootFilesystem: true
+            runAsNonRoot: true
+            seccompProfile:
+              type: RuntimeDefault
+          livenessProbe:
+            httpGet:
+              path: /livez
+              port: 8080
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
+            terminationGracePeriodSeconds: 2
+            timeoutSeconds: 10
+          readinessProbe:
+            httpGet:
+              path: /healthz
+              port: 8080
+            failureThreshold: 3
+            initialDelaySeconds: 1
+            periodSeconds: 1
+          volumeMounts:
+            - name: dapr-trust-bundle
+              mountPath: /var/run/secrets/dapr.io/tls
+              readOnly: true
+      volumes:
+        - name: dapr-trust-bundle
+          configMap:
+            name: dapr-trust-bundle
 ---
 # Source: dapr/charts/dapr_placement/templates/dapr_placement_statefulset.yaml
 apiVersion: apps/v1
@@ -1663,11 +1977,18 @@ webhooks:
         apiVersions: [v1]
         resources: [pods]
         operations: [CREATE]
+      # The injector annotates the Functions that select a mode, so that OpenFunction does not run
+      # its own Dapr proxy for them.
+      - apiGroups: [core.openfunction.io]
+        apiVersions: [v1beta2]
+        resources: [functions]
+        operations: [CREATE, UPDATE]
     matchConditions:
       - name: asks-for-dapr
         expression: >-
           request.resource.group == 'core.openfunction.io'
-          || has(object.metadata.annotations)
+          ? 'trilby.dev/mode' in object.?spec.?serving.?annotations.orValue({})
+          : has(object.metadata.annotations)
           && (('dapr.io/enabled' in object.metadata.annotations
           && object.metadata.annotations['dapr.io/enabled'].lowerAscii() != 'false')
           || 'trilby.dev/mode' in object.metadata.annotations
@@ -1864,6 +2185,443 @@ spec:
       message: the injector may change only the annotation trilby.dev/pod-creation-retried-at of a workload
       reason: Forbidden
 ---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-shared-instances
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [trilby.dev]
+        apiVersions: [v1alpha1]
+        resources: [sharedinstances]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    # Exempt the instances that the controller creates for annotated workloads. A user who can
+    # create such a workload can already run pods.
+    - name: not-made-for-annotations
+      expression: >-
+        request.userInfo.username != 'system:serviceaccount:dapr-system:dapr-shared-instances'
+    # Another policy confines the rollout controller to one annotation.
+    - name: not-a-rollout
+      expression: >-
+        request.userInfo.username != 'system:serviceaccount:dapr-system:dapr-sidecar-rollouts'
+    # Skip metadata-only updates, such as finalizers and labels, which do not affect pods. The
+    # annotation is an exception, because it selects daprd's Configuration.
+    - name: changes-spec
+      expression: >-
+        request.operation == 'CREATE' || has(object.spec) != has(oldObject.spec)
+        || has(object.spec) && object.spec != oldObject.spec
+        || object.metadata.?annotations[?'trilby.dev/workload-configuration'].orValue('')
+        != oldObject.metadata.?annotations[?'trilby.dev/workload-configuration'].orValue('')
+  validations:
+    - expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+      message: a SharedInstance runs pods, so creating or changing one requires permission to create pods in its namespace
+      reason: Forbidden
+    - expression: >-
+        object.?spec.?service.?type.orValue('ClusterIP') == 'ClusterIP'
+        || authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+      message: spec.service.type exposes a Service, which requires permission to create Services in this namespace; remove the field or request that permission
+      reason: Forbidden
+    - expression: "!object.?spec.?serviceAccountName.hasValue()"
+      message: spec.serviceAccountName is disabled in this cluster; remove the field, or enable it with the Helm value dapr_shared.confinement.allowServiceAccountName
+      reason: Forbidden
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_key_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-api-keys
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [trilby.dev]
+        apiVersions: [v1alpha1]
+        resources: [apikeys]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    - name: changes-spec
+      expression: request.operation == 'CREATE' || object.spec != oldObject.spec
+  validations:
+    - expression: "false"
+      message: API keys are disabled in this cluster; enable them with the Helm value global.sharedInstances.apiKeys
+      reason: Forbidden
+    - expression: >-
+        object.spec.?allow.orValue([]).size() == 0
+        || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+      message: spec.allow lets the key reach what a pod can reach, which requires permission to create pods in this namespace; remove the field or request that permission
+      reason: Forbidden
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_secret_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-token-secrets
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [secrets]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    # Running pods read the tokens of an instance by the Secret's name, whatever its metadata is.
+    - name: holds-tokens
+      expression: >-
+        object.metadata.name.endsWith('-shared-token')
+        || has(object.metadata.labels)
+        && ('trilby.dev/instance' in object.metadata.labels || 'trilby.dev/api-key-of' in object.metadata.labels)
+        || has(object.metadata.ownerReferences)
+        && object.metadata.ownerReferences.exists(owner, owner.apiVersion.startsWith('trilby.dev/'))
+    # Skip updates that cannot plant a token, such as the removal of a finalizer or an owner.
+    - name: may-plant-tokens
+      expression: >-
+        request.operation == 'CREATE'
+        || object.?data.orValue({}) != oldObject.?data.orValue({})
+        || object.metadata.?labels.orValue({}) != oldObject.metadata.?labels.orValue({})
+        || object.metadata.?ownerReferences.orValue([]).exists(owner,
+        !(owner in oldObject.metadata.?ownerReferences.orValue([])))
+  validations:
+    - expression: authorizer.group('').resource('secrets').namespace(request.namespace).name(object.metadata.name).check('get').allowed()
+      message: Trilby would accept the tokens in this Secret, so writing it requires permission to read it; remove its trilby.dev labels and owner references and use a name that does not end in -shared-token, or request that permission
+      reason: Forbidden
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-shared-instances-objects
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: ["*"], resources: [serviceaccounts, services, configmaps, secrets], operations: [CREATE, UPDATE, DELETE]}
+      - {apiGroups: ["apps"], apiVersions: ["*"], resources: [deployments, daemonsets], operations: [CREATE, UPDATE, DELETE]}
+      - {apiGroups: ["autoscaling"], apiVersions: ["*"], resources: [horizontalpodautoscalers], operations: [CREATE, UPDATE, DELETE]}
+      - {apiGroups: ["coordination.k8s.io"], apiVersions: ["*"], resources: [leases], operations: [CREATE, UPDATE, DELETE]}
+      - {apiGroups: ["gateway.networking.k8s.io"], apiVersions: ["*"], resources: [httproutes, backendtlspolicies], operations: [CREATE, UPDATE, DELETE]}
+      - {apiGroups: ["networking.k8s.io"], apiVersions: ["*"], resources: [networkpolicies], operations: [CREATE, UPDATE, DELETE]}
+      - {apiGroups: ["policy"], apiVersions: ["*"], resources: [poddisruptionbudgets], operations: [CREATE, UPDATE, DELETE]}
+      - {apiGroups: ["rbac.authorization.k8s.io"], apiVersions: ["*"], resources: [roles, rolebindings], operations: [CREATE, UPDATE, DELETE]}
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-shared-instances']
+  variables:
+    - {name: resource, expression: request.resource.resource}
+    - name: versions
+      expression: "[dyn(object), dyn(oldObject)].filter(each, each != null).map(each, each.metadata)"
+    - {name: name, expression: "string(variables.versions[0].name)"}
+    - name: isLeaderLease
+      expression: >-
+        variables.resource == 'leases' && request.namespace == 'dapr-system'
+        && variables.name == 'shared-instances.trilby.dev'
+    - name: suffixes
+      expression: >-
+        {'secrets': ['-shared-token'], 'configmaps': ['-shared-usage'],
+        'services': ['-shared', '-shared-app', '-sidecars', '-dapr']}[?variables.resource].orValue(['-shared'])
+    - name: labeled
+      expression: >-
+        variables.versions.filter(each, 'trilby.dev/instance' in each.?labels.orValue({})
+        && variables.suffixes.exists(suffix, variables.name == each.labels['trilby.dev/instance'] + suffix))
+    # An instance takes this Service over from the operator, and hands it back.
+    - name: isHandover
+      expression: >-
+        variables.resource == 'services' && variables.name.endsWith('-dapr') && size(variables.labeled) > 0
+        && variables.versions.all(each, 'dapr.io/enabled' in each.?labels.orValue({}))
+    - name: isKeySecret
+      expression: >-
+        false && variables.resource == 'secrets'
+        && variables.versions.all(each, 'trilby.dev/api-key-of' in each.?labels.orValue({}))
+    - name: newOwners
+      expression: >-
+        object == null ? [] : object.metadata.?ownerReferences.orValue([]).filter(owner,
+        oldObject == null || !(owner in oldObject.metadata.?ownerReferences.orValue([])))
+  validations:
+    - expression: variables.isLeaderLease || !(request.namespace in ["kube-system","kube-public","kube-node-lease","dapr-system"])
+      message: "the shared instances controller may not write to the namespaces kube-system, kube-public, kube-node-lease, dapr-system; set trilby.dev/mode to sidecar there"
+      reason: Forbidden
+    - expression: >-
+        size(variables.labeled) == size(variables.versions)
+        || variables.isLeaderLease || variables.isHandover || variables.isKeySecret
+      message: the shared instances controller may write only objects with the name and the label of an instance
+      reason: Forbidden
+    - expression: >-
+        variables.newOwners.all(owner, owner.apiVersion.startsWith('trilby.dev/'))
+        && (request.operation != 'CREATE' || variables.isLeaderLease || size(variables.newOwners) > 0)
+      message: the shared instances controller may give an object only a SharedInstance or an ApiKey as its owner
+      reason: Forbidden
+    - expression: >-
+        object == null || object.metadata.?finalizers.orValue([])
+        == (oldObject == null ? [] : oldObject.metadata.?finalizers.orValue([]))
+      message: the shared instances controller may not change finalizers
+      reason: Forbidden
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-shared-instances-pods
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, daemonsets], operations: [CREATE, UPDATE]}
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-shared-instances']
+  variables:
+    - {name: pod, expression: dyn(object).spec.template.spec}
+    - {name: containers, expression: "variables.pod.containers + variables.pod.?initContainers.orValue([])"}
+    - {name: old, expression: "oldObject == null ? dyn({}) : dyn(oldObject).spec.template"}
+    - name: oldContainers
+      expression: variables.old.?spec.?containers.orValue([]) + variables.old.?spec.?initContainers.orValue([])
+    - name: unknownImages
+      expression: >-
+        variables.containers.map(each, string(each.image)).filter(image,
+        !variables.oldContainers.exists(old, old.image == image)
+        && !["ghcr.io/dapr/daprd","ghcr.io/trilby-dev/proxy"].exists(repository,
+        image.startsWith(repository) && image.substring(size(repository)).matches('^([:@][^/]+)?$')))
+    - {name: annotations, expression: "dyn(object).spec.template.metadata.?annotations.orValue({})"}
+    - name: unknownAnnotations
+      expression: >-
+        variables.annotations.filter(key, !["dapr.io/","trilby.dev/","prometheus.io/"].exists(prefix, key.startsWith(prefix))
+        && variables.old.?metadata.?annotations[?key] != optional.of(variables.annotations[key]))
+    - name: handlers
+      expression: >-
+        variables.containers.map(each, [each.?startupProbe, each.?readinessProbe, each.?livenessProbe,
+        each.?lifecycle.?postStart, each.?lifecycle.?preStop].map(handler, handler.orValue({})))
+  validations:
+    - expression: size(variables.unknownImages) == 0
+      messageExpression: >-
+        'the shared instances controller may not run the image ' + variables.unknownImages[0]
+        + '; add its repository to the Helm value dapr_shared.confinement.extraImages'
+      reason: Forbidden
+    - expression: size(variables.unknownAnnotations) == 0
+      messageExpression: >-
+        'the shared instances controller may not give pods the annotation ' + variables.unknownAnnotations[0]
+        + '; add its prefix to the Helm value dapr_shared.confinement.extraPodAnnotations'
+      reason: Forbidden
+    - expression: variables.pod.?serviceAccountName.orValue('') == object.metadata.name
+      message: the shared instances controller may run pods only with the service account of their instance; see the Helm value dapr_shared.confinement.allowServiceAccountName
+      reason: Forbidden
+    - expression: >-
+        size(variables.pod.containers) == 1 && variables.pod.containers[0].name == 'daprd'
+        && variables.containers.all(each, (each.?command.orValue([]) + each.?args.orValue([]) + [''])[0]
+        in ['/daprd', '/dlv', '/proxy'])
+        && variables.handlers.all(handlers, handlers.all(each,
+        each.?exec.?command.orValue(['/proxy'])[0] == '/proxy'
+        && each.?httpGet.?host.orValue('') == '' && each.?tcpSocket.?host.orValue('') == ''))
+      message: the shared instances controller may run only daprd and the proxy
+      reason: Forbidden
+    # The modes are 0444 and 0644, so that a Secret cannot supply a program.
+    - expression: >-
+        variables.pod.?volumes.orValue([]).all(volume,
+        has(volume.secret) && volume.secret.defaultMode in [292, 420]
+        && volume.secret.?items.orValue([]).all(item, !has(item.mode))
+        || has(volume.projected) && volume.projected.sources.all(source, has(source.serviceAccountToken)))
+      message: the shared instances controller may mount only Secrets that are not executable, and the pod's token
+      reason: Forbidden
+    - expression: >-
+        ['hostNetwork', 'hostPID', 'hostIPC', 'nodeName', 'runtimeClassName', 'resourceClaims'].all(field,
+        !(field in variables.pod))
+        && variables.pod.securityContext.all(field, field in ['runAsNonRoot', 'seccompProfile'])
+        && variables.containers.all(each, each.?ports.orValue([]).all(port, !has(port.hostPort))
+        && each.?securityContext.orValue({}).all(field, field in ['allowPrivilegeEscalation', 'capabilities',
+        'readOnlyRootFilesystem', 'runAsGroup', 'runAsNonRoot', 'runAsUser', 'seccompProfile'])
+        && !each.?securityContext.?allowPrivilegeEscalation.orValue(true)
+        && each.?securityContext.?runAsNonRoot.orValue(false)
+        && each.?securityContext.?seccompProfile.?type.orValue('') == 'RuntimeDefault'
+        && 'ALL' in each.?securityContext.?capabilities.?drop.orValue([])
+        && !each.?securityContext.?capabilities.?add.hasValue())
+      message: the shared instances controller may run only pods that pass the restricted Pod Security Standard
+      reason: Forbidden
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-shared-instances-access
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [rbac.authorization.k8s.io], apiVersions: [v1], resources: [roles, rolebindings], operations: [CREATE, UPDATE]}
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-shared-instances']
+  variables:
+    - name: verbs
+      expression: >-
+        {'trilby.dev/apikeys': ['list', 'watch'], 'discovery.k8s.io/endpointslices': ['list', 'watch'],
+        '/secrets': ['get'], '/configmaps': ['patch'],
+        'coordination.k8s.io/leases': ['get', 'list', 'watch', 'update']}
+    - name: names
+      expression: "{'configmaps': [object.metadata.name + '-usage'], 'leases': [string(object.metadata.name)]}"
+    - name: rules
+      expression: "dyn(object).?rules.orValue(null) == null ? [] : dyn(object).rules"
+  validations:
+    - expression: >-
+        variables.rules.all(rule, rule.apiGroups.all(group, rule.resources.all(resource,
+        rule.verbs.all(verb, verb in variables.verbs[?(group + '/' + resource)].orValue([]))
+        && rule.?resourceNames.orValue([]) == variables.names[?resource].orValue([]))))
+      message: the shared instances controller may grant only the permissions of an instance
+      reason: Forbidden
+    - expression: >-
+        request.resource.resource != 'rolebindings'
+        || dyn(object).roleRef.kind == 'Role' && dyn(object).roleRef.name == object.metadata.name
+        && dyn(object).?subjects.orValue([]).all(subject, subject.kind == 'ServiceAccount'
+        && subject.?namespace.orValue('') == request.namespace && subject.name == object.metadata.name)
+      message: the shared instances controller may bind only the Role of an instance, and only to its service account
+      reason: Forbidden
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-shared-instances-network
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [services], operations: [CREATE, UPDATE]}
+      - {apiGroups: [networking.k8s.io], apiVersions: [v1], resources: [networkpolicies], operations: [CREATE, UPDATE]}
+      - {apiGroups: [policy], apiVersions: [v1], resources: [poddisruptionbudgets], operations: [CREATE, UPDATE]}
+      - {apiGroups: [autoscaling], apiVersions: [v2], resources: [horizontalpodautoscalers], operations: [CREATE, UPDATE]}
+      - {apiGroups: [gateway.networking.k8s.io], apiVersions: ["*"], resources: [httproutes, backendtlspolicies], operations: [CREATE, UPDATE]}
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-shared-instances']
+  variables:
+    - {name: resource, expression: request.resource.resource}
+    - {name: spec, expression: dyn(object).spec}
+    - name: appId
+      expression: "object.metadata.?labels[?'trilby.dev/instance'].orValue('')"
+    - {name: own, expression: "dyn({'trilby.dev/instance': variables.appId})"}
+    - name: isUnchanged
+      expression: oldObject != null && dyn(object).spec == dyn(oldObject).spec
+  validations:
+    - expression: >-
+        variables.resource != 'services' || variables.isUnchanged || !has(variables.spec.externalIPs)
+        && (variables.spec.?clusterIP.orValue('') == 'None' && variables.spec.type == 'ClusterIP'
+        || variables.spec.?selector.orValue({}) == variables.own && variables.spec.type != 'ExternalName')
+      message: the shared instances controller may create only headless Services and Services for the pods of an instance
+      reason: Forbidden
+    - expression: >-
+        !(variables.resource in ['networkpolicies', 'poddisruptionbudgets'])
+        || variables.spec.?podSelector.or(variables.spec.?selector).?matchLabels.orValue({}) == variables.own
+        && !('Egress' in variables.spec.?policyTypes.orValue([]))
+      message: the shared instances controller may select only the pods of an instance, and may not allow egress
+      reason: Forbidden
+    - expression: >-
+        variables.resource != 'horizontalpodautoscalers'
+        || variables.spec.scaleTargetRef.kind == 'SharedInstance'
+      message: the shared instances controller may scale only a SharedInstance
+      reason: Forbidden
+    - expression: >-
+        variables.resource != 'backendtlspolicies'
+        || variables.spec.targetRefs.all(target, target.name == object.metadata.name)
+      message: the shared instances controller may set TLS only for the Service of an instance
+      reason: Forbidden
+    - expression: >-
+        variables.resource != 'httproutes' || variables.isUnchanged
+        || variables.spec.?hostnames.orValue([]) == [""
+        .replace('{appId}', variables.appId).replace('{namespace}', request.namespace)]
+        && variables.spec.parentRefs.all(parent, parent.name == "")
+        && variables.spec.rules.all(rule, !has(rule.filters) && rule.backendRefs.all(backend,
+        backend.name == object.metadata.name && !has(backend.filters) && !backend[?'namespace'].hasValue()))
+      message: the shared instances controller may route only the host name of an app to its instance
+      reason: Forbidden
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-shared-instances-data
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [secrets, configmaps], operations: [CREATE, UPDATE]}
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-shared-instances']
+  variables:
+    - {name: data, expression: "dyn(object).?data.orValue({})"}
+    - {name: old, expression: "oldObject == null ? dyn({}) : dyn(oldObject).?data.orValue({})"}
+    - name: written
+      expression: variables.data.filter(key, !(key in variables.old) || variables.old[key] != variables.data[key])
+  validations:
+    - expression: >-
+        request.resource.resource != 'secrets' || dyn(object).type == 'Opaque'
+        && variables.written.all(key, key in ['token', 'token-withheld-until-instance-is-ready', 'accepted',
+        'app-token', 'daprd-token', 'DAPR_API_TOKEN', 'DAPR_HTTP_ENDPOINT', 'DAPR_GRPC_ENDPOINT'])
+      message: the shared instances controller may write only tokens and endpoints, to opaque Secrets
+      reason: Forbidden
+    - expression: >-
+        request.resource.resource != 'configmaps' || size(variables.written) == 0 && !has(dyn(object).binaryData)
+      message: the shared instances controller may not write data to a ConfigMap
+      reason: Forbidden
+---
 # Source: dapr/charts/dapr_rbac/templates/policies.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1907,4 +2665,127 @@ metadata:
     app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   policyName: dapr-workload-status
+  validationActions: [Deny]
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances
+  validationActions: [Deny]
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_key_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-api-keys
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-api-keys
+  validationActions: [Deny]
+---
+# Source: dapr/charts/dapr_shared/templates/dapr_shared_secret_admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-token-secrets
+  labels:
+    app: dapr-shared-instances
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-token-secrets
+  validationActions: [Deny]
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances-objects
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances-objects
+  validationActions: [Deny]
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances-pods
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances-pods
+  validationActions: [Deny]
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances-access
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances-access
+  validationActions: [Deny]
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances-network
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances-network
+  validationActions: [Deny]
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances-data
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances-data
   validationActions: [Deny]

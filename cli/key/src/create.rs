@@ -15,8 +15,8 @@ use trilby_diagnostics::Reason::{RoutePending, SecretNameTaken, Starting};
 use crate::{error::failed, flags::Create};
 
 /// Explains why a key has no status.
-pub(crate) const NO_STATUS: &str = "no controller has processed the key; set the Helm value \
-     global.sharedInstances.enabled=true, and check that dapr-shared-instances is running";
+pub(crate) const NO_STATUS: &str = "no controller has processed the key; set the Helm values \
+     global.sharedInstances.enabled=true and global.sharedInstances.apiKeys=true, and check that dapr-shared-instances is running";
 
 /// Timeout for the key's shared instance to become ready. Its images may have to be pulled.
 const READY_TIMEOUT: Duration = Duration::from_mins(3);

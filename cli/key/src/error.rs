@@ -9,7 +9,8 @@ pub(crate) fn failed(operation: &str, error: kube::Error) -> anyhow::Error {
     match &error {
         kube::Error::Api(status) if is_not_installed(&status.message) => anyhow!(
             "failed to {operation}: the cluster has no ApiKey CRD; install or upgrade Trilby with \
-             the Helm value global.sharedInstances.enabled=true"
+             the Helm values global.sharedInstances.enabled=true and \
+             global.sharedInstances.apiKeys=true"
         ),
         kube::Error::Api(status) => anyhow!("failed to {operation}: {}", status.message),
         _ => anyhow!(error).context(format!("failed to {operation}")),

@@ -36,6 +36,8 @@ pub(crate) struct Load {
 pub(crate) struct Outcome {
     calls: usize,
     failed: usize,
+    /// Median duration of all calls, in microseconds.
+    median_us: u128,
     slowest_ms: u128,
     /// Start time and URL of the slowest call.
     slowest: String,
@@ -68,6 +70,9 @@ pub(crate) async fn run(sidecar: &Sidecar, load: Load) -> Outcome {
     }
     let mut outcome = Outcome::default();
     completed.extend(calls.join_all().await);
+    completed.sort_unstable_by_key(|call| call.latency);
+    let median = completed.get(completed.len() / 2);
+    outcome.median_us = median.map_or(0, |call| call.latency.as_micros());
     completed.sort_unstable_by_key(|call| call.planned.number);
     for call in completed {
         outcome.add(call, load.keep);

@@ -25,11 +25,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The timeout and the retry interval of `--wait-for`.
+const MAX_WAIT: Duration = Duration::from_mins(1);
+const WAIT_INTERVAL: Duration = Duration::from_millis(10);
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let flags = Flags::parse();
     if let Some(url) = &flags.get {
         return get(&flags, url).await;
+    }
+    if let Some(url) = &flags.wait_for {
+        tokio::time::timeout(MAX_WAIT, wait_for(&flags, url)).await?;
     }
     let app = Arc::new(App::new(&flags));
     if !flags.host_workflows {
@@ -63,6 +70,13 @@ async fn get(flags: &Flags, url: &str) -> anyhow::Result<()> {
         succeed(&sidecar, Method::POST, "/v1.0/shutdown").await?;
     }
     Ok(())
+}
+
+async fn wait_for(flags: &Flags, url: &str) {
+    let sidecar = Sidecar::new(flags);
+    while succeed(&sidecar, Method::GET, url).await.is_err() {
+        tokio::time::sleep(WAIT_INTERVAL).await;
+    }
 }
 
 async fn succeed(sidecar: &Sidecar, method: Method, url: &str) -> anyhow::Result<String> {

@@ -45,6 +45,8 @@ pub(crate) struct Flags {
 pub(crate) enum Mode {
     /// Compare the responses of Trilby's and Dapr's injectors to the same pods
     Compare,
+    /// Compare the deployment models on the running local cluster
+    Models,
     /// Restore a PostgreSQL database with workflow state and jobs to ten points in time, and fail
     /// if a workflow stalls
     Recovery,

@@ -20,6 +20,7 @@ mod kubelet;
 mod layout;
 mod objects;
 mod phases;
+mod program;
 mod retry;
 mod seed;
 mod sidecar;

@@ -7,6 +7,7 @@
 //! Report: a table, a chart and JSON; with --check, a comparison with limits.yaml
 //!
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
+//! models: one app in each deployment model, on the local cluster -> two tables and a plot
 //! recovery: Trilby on PostgreSQL, restored to points in time -> the workflows that stall
 //! scale: restarts, backups and recovery of a scheduler with a million jobs, on the testbed
 //! large-cluster: both charts in a large cluster with simulated sidecars, for `cargo xtask parity`
@@ -26,6 +27,7 @@ mod limits;
 mod load;
 mod manifests;
 mod measure;
+mod models;
 mod poll;
 mod report;
 mod scale;
@@ -52,6 +54,7 @@ async fn main() -> Result<ExitCode> {
     let flags = flags::Flags::parse();
     match &flags.mode {
         Some(Mode::Compare) => interruptible(compare::run(&flags.workspace)).await,
+        Some(Mode::Models) => models::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
         Some(Mode::Recovery) => interruptible(workloads::recovery::run(&flags)).await,
         Some(Mode::Scale(args)) => sandboxed(scale::run(args)).await,
         Some(Mode::LargeCluster(args)) => {

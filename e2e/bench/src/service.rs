@@ -62,6 +62,16 @@ impl Implementation {
             Self::Dapr => "Dapr",
         }
     }
+
+    /// Returns the folder of the binaries, relative to the workspace.
+    pub(crate) fn folder(self) -> PathBuf {
+        match self {
+            // The tests of this crate run the binaries of the other tests.
+            Self::Trilby if cfg!(test) => programs_folder(),
+            Self::Trilby => "target/release".into(),
+            Self::Dapr => ".cache/bin/original".into(),
+        }
+    }
 }
 
 // === impl Site ===
@@ -118,13 +128,7 @@ impl Service {
     /// Returns the paths of the service's binaries, relative to the workspace. Dapr's scheduler
     /// embeds etcd, while Trilby's scheduler needs a separate etcd binary.
     pub(crate) fn programs(self, implementation: Implementation) -> Vec<PathBuf> {
-        let folder = match implementation {
-            // The tests of this crate run the binaries of the other tests.
-            Implementation::Trilby if cfg!(test) => programs_folder(),
-            Implementation::Trilby => "target/release".into(),
-            Implementation::Dapr => ".cache/bin/original".into(),
-        };
-        let mut programs = vec![folder.join(self.name())];
+        let mut programs = vec![implementation.folder().join(self.name())];
         if self == Self::Scheduler && implementation == Implementation::Trilby {
             programs.push(".cache/bin/scheduler/etcd".into());
         }

@@ -62,7 +62,7 @@ impl Cluster {
         needs::check()
     }
 
-    /// Starts the cluster with at least `nodes` nodes (1 or 2). If a healthy cluster is running, it
+    /// Starts the cluster with at least `nodes` nodes. If a healthy cluster is running, it
     /// is reused. If the running cluster is unhealthy or belongs to another checkout, it is stopped
     /// first.
     ///
@@ -72,7 +72,7 @@ impl Cluster {
     pub fn up(&self, nodes: u8, progress: Progress) -> Result<()> {
         ensure!(
             (1..=MAX_NODES).contains(&nodes),
-            "the cluster must have 1 or {MAX_NODES} nodes, got {nodes}"
+            "the cluster must have 1 to {MAX_NODES} nodes, got {nodes}"
         );
         needs::check()?;
         let _lock = Lock::start_or_stop()?;

@@ -101,6 +101,9 @@ fn api_server_arguments(pki: &Pki, first: NodeNetwork) -> Vec<String> {
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local".into(),
         "--authorization-mode=Node,RBAC".into(),
         "--enable-admission-plugins=NodeRestriction".into(),
+        // For e2e/manifests/dapr-e2e-bound.yaml. The API is beta before Kubernetes 1.36.
+        "--feature-gates=MutatingAdmissionPolicy=true".into(),
+        "--runtime-config=admissionregistration.k8s.io/v1beta1=true".into(),
         "--allow-privileged=true".into(),
         "--profiling=false".into(),
     ]

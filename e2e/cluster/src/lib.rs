@@ -25,3 +25,4 @@ mod sweep;
 
 pub use cluster::{Cluster, Status};
 pub use lock::Lock;
+pub use network::{MAX_NODES, REGISTRY};

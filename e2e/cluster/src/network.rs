@@ -13,7 +13,9 @@ pub(crate) const SERVICE_GATEWAY: &str = "10.96.0.1";
 pub(crate) const DNS: &str = "10.96.0.10";
 
 /// Maximum number of nodes for which IP ranges are defined.
-pub(crate) const MAX_NODES: u8 = 2;
+pub const MAX_NODES: u8 = 4;
+/// Address on the first node from which all nodes pull images without TLS, if a test serves them.
+pub const REGISTRY: &str = "10.244.0.1:5005";
 
 /// A node's network, identified by the node's index. The first node uses the host's network. Every
 /// other node has its own network namespace, connected to the host by a veth pair.

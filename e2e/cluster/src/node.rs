@@ -2,7 +2,7 @@ use crate::cgroups;
 use crate::containers::Containers;
 use crate::daemons::{self, Daemon};
 use crate::images::PAUSE;
-use crate::network::{DNS, NodeNetwork};
+use crate::network::{DNS, NodeNetwork, REGISTRY};
 use crate::paths::Paths;
 use crate::pki::Pki;
 use anyhow::Result;
@@ -89,6 +89,8 @@ snapshotter = "overlayfs"
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = "/usr/lib/cni"
 conf_dir = "{cni}"
+[plugins."io.containerd.grpc.v1.cri".registry.mirrors."{REGISTRY}"]
+endpoint = ["http://{REGISTRY}"]
 "#,
             root = self.file("containerd").display(),
             state = containers.state().display(),

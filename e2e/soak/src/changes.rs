@@ -19,6 +19,9 @@ use crate::timeline::{Entry, Impact, Timeline};
 pub(crate) const REPLICAS: u8 = 2;
 /// The app whose only pod stays for the whole test.
 pub(crate) const LASTING_APP: &str = "catalog";
+/// The app that runs on a shared instance with two replicas. It has actors, workflows and a
+/// subscription.
+pub(crate) const BOUND_APP: &str = "orders";
 const CHANGING_APPS: [&str; 2] = ["deployment/storefront", "deployment/orders"];
 
 /// The time after each change in which its effects subside. It covers the default grace period of
@@ -38,7 +41,7 @@ pub(crate) struct Stage<'a> {
 /// A description, the allowed impact, and a function that receives the number of the round.
 type Change = (&'static str, Impact, fn(&Stage<'_>, u32) -> Result<()>);
 
-const CHANGES: [Change; 9] = [
+const CHANGES: [Change; 10] = [
     ("Delete control plane pods", Impact::None, delete_replicas),
     (
         "Stop the API server for 30 s",
@@ -46,6 +49,11 @@ const CHANGES: [Change; 9] = [
         stop_api_server,
     ),
     ("Rotate the root certificate", Impact::None, rotate_root),
+    (
+        "Delete a replica of the shared instance",
+        Impact::None,
+        delete_instance_replica,
+    ),
     ("Add and delete a Component", Impact::None, add_component),
     ("Edit the pub/sub Component", Impact::Failures, edit_pubsub),
     (
@@ -128,6 +136,18 @@ fn delete_replicas(stage: &Stage<'_>, round: u32) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Deletes the newer replica, so that the other one lives long enough to show a leak.
+fn delete_instance_replica(stage: &Stage<'_>, _: u32) -> Result<()> {
+    let kube = stage.install.kube;
+    let pods = kube.pods(&format!("trilby.dev/instance={BOUND_APP}"))?;
+    let newer = pods
+        .iter()
+        .max_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str());
+    let name = newer.and_then(|pod| pod["metadata"]["name"].as_str());
+    kube.run(&["delete", "pod", name.context("the instance has no pod")?])?;
+    kube.wait_for_deployments()
 }
 
 fn stop_api_server(stage: &Stage<'_>, _: u32) -> Result<()> {

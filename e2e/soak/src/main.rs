@@ -1,7 +1,7 @@
 //! The soak test (docs/testing/soak.md). `cargo xtask soak` starts the cluster and this program.
 //!
 //! ```text
-//! customers --> the shop --> sidecars --> a control plane with high availability
+//! customers --> the shop --> sidecars and a shared instance --> a control plane with high availability
 //!   changes, in rounds --> Timeline --+
 //!   samples of each pod --> Samples --+--> problems, tables and plots
 //! ```
@@ -26,12 +26,16 @@ use clap::Parser;
 use trilby_cluster::Cluster;
 use trilby_e2e::{
     Images, Install, Kube,
-    shop::{Customers, Shop},
+    shop::{self, Customers, Shop},
 };
 use trilby_packaging::files;
 use trilby_test_process::summary;
 
-use crate::{changes::Stage, samples::Samples, timeline::Timeline};
+use crate::{
+    changes::{BOUND_APP, Stage},
+    samples::Samples,
+    timeline::Timeline,
+};
 
 const NAMESPACE: &str = "soak";
 const OUTPUT: &str = "target/soak";
@@ -89,10 +93,12 @@ fn deploy(install: &Install<'_>) -> Result<()> {
         "global.ha.enabled=true",
         &format!("global.mtls.workloadCertTTL={CERTIFICATE_MINUTES}m"),
         // Restores the default, which the other tests override.
-        "global.sharedInstances.enabled=false",
+        "global.sharedInstances.apiKeys=false",
     ])?;
     kube.run(&["create", "namespace", NAMESPACE])?;
     shop.deploy(kube)?;
+    shop::change_mode(kube, &[BOUND_APP], "shared-deployment")?;
+    kube.run(&["scale", "sharedinstance", BOUND_APP, "--replicas=2"])?;
     changes::scale(kube, changes::REPLICAS)
 }
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use plotters::{coord::Shift, prelude::*};
-use trilby_e2e::SERVICES;
 
 use crate::{
+    probe::MEASURED,
     resources::Resource,
     samples::{Samples, short_name},
 };
@@ -16,13 +16,15 @@ const SIZE: (u32, u32) = (800, 880);
 /// The rows and the columns of panels. The legend takes the last panel.
 const GRID: (usize, usize) = (4, 2);
 const FONT: &str = "sans-serif";
-/// A color for each of [`SERVICES`], from the Okabe-Ito palette for color-blind readers.
-const COLORS: [RGBColor; SERVICES.len()] = [
+/// A color for each of [`MEASURED`], from the Okabe-Ito palette for color-blind readers.
+const COLORS: [RGBColor; MEASURED.len()] = [
     RGBColor(0, 114, 178),
     RGBColor(230, 159, 0),
     RGBColor(0, 158, 115),
     RGBColor(204, 121, 167),
     RGBColor(0, 0, 0),
+    RGBColor(86, 180, 233),
+    RGBColor(213, 94, 0),
 ];
 
 type Panel<'a> = DrawingArea<SVGBackend<'a>, Shift>;
@@ -61,7 +63,7 @@ fn draw_resource(panel: &Panel<'_>, samples: &Samples, resource: Resource) -> Re
         .x_desc("Minutes")
         .label_style((FONT, 15))
         .draw()?;
-    for ((_, service), color) in SERVICES.into_iter().zip(COLORS) {
+    for (service, color) in MEASURED.into_iter().zip(COLORS) {
         for trend in samples.of_service(service, resource) {
             let points = trend.points().map(|(at, value)| (minutes(at), value));
             chart.draw_series(LineSeries::new(points, color))?;
@@ -71,8 +73,8 @@ fn draw_resource(panel: &Panel<'_>, samples: &Samples, resource: Resource) -> Re
 }
 
 fn draw_legend(panel: &Panel<'_>) -> Result<()> {
-    let entries = SERVICES.into_iter().zip(COLORS);
-    for (((_, service), color), y) in entries.zip((50..).step_by(26)) {
+    let entries = MEASURED.into_iter().zip(COLORS);
+    for ((service, color), y) in entries.zip((30..).step_by(24)) {
         panel.draw(&Rectangle::new([(60, y + 4), (90, y + 8)], color.filled()))?;
         panel.draw(&Text::new(short_name(service), (100, y), (FONT, 17)))?;
     }

@@ -1,4 +1,4 @@
-//! Measures the control plane's pods. They run on this host, so `/proc` shows their processes.
+//! Measures the control plane's pods and the proxies of the shared instance.
 
 use std::{
     collections::BTreeMap,
@@ -8,15 +8,30 @@ use std::{
 
 use anyhow::{Context, Result};
 use serde_json::Value;
-use trilby_e2e::{CONTROL_PLANE, Kube, SERVICES};
+use trilby_e2e::{
+    Kube,
+    processes::{Processes, container_status},
+};
 use trilby_test_process::usage;
 
 use crate::resources::Resource;
 
-/// One run of a control plane container.
+/// The measured containers. A container of the control plane is named after its pod's `app` label.
+pub(crate) const MEASURED: [&str; 7] = [
+    "dapr-operator",
+    "dapr-sentry",
+    "dapr-sidecar-injector",
+    "dapr-placement-server",
+    "dapr-scheduler-server",
+    "dapr-shared-instances",
+    PROXY,
+];
+const PROXY: &str = "proxy";
+
+/// One run of a container.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Container {
-    /// The `app` label of the pod.
+    /// An entry of [`MEASURED`].
     pub(crate) service: &'static str,
     pub(crate) pod: String,
     /// The ID of the container's first process on the host.
@@ -30,10 +45,14 @@ pub(crate) type Usage = BTreeMap<Resource, f64>;
 
 /// Measures all pods. Skips a pod that starts or stops, and all pods while the API server is down.
 pub(crate) fn all(kube: &Kube) -> Vec<(Container, Usage)> {
-    let processes = containers_by_cgroup();
+    let processes = Processes::read();
     let mut measured = Vec::new();
-    for (_, service) in SERVICES {
-        let pods = kube.service_pods(service).unwrap_or_default();
+    for service in MEASURED {
+        let pods = match service {
+            PROXY => kube.pods("trilby.dev/instance"),
+            _ => kube.service_pods(service),
+        };
+        let pods = pods.unwrap_or_default();
         let measure = |pod| one(kube, service, pod, &processes).ok();
         measured.extend(pods.iter().filter_map(measure));
     }
@@ -44,15 +63,16 @@ fn one(
     kube: &Kube,
     service: &'static str,
     pod: &Value,
-    processes: &[(String, u32)],
+    processes: &Processes,
 ) -> Result<(Container, Usage)> {
     let name = pod["metadata"]["name"].as_str().unwrap_or_default();
-    let status = &pod["status"]["containerStatuses"][0];
-    let id = status["containerID"].as_str().context("no container")?;
-    let id = id.trim_start_matches("containerd://");
-    let found = processes.iter().find(|(cgroup, _)| cgroup.contains(id));
-    let pid = found.context("the container is not running")?.1;
-    let uri = format!("/api/v1/namespaces/{CONTROL_PLANE}/pods/{name}:9090/proxy/metrics");
+    let namespace = pod["metadata"]["namespace"].as_str().unwrap_or_default();
+    let status = container_status(pod, service).context("no container")?;
+    let pid = processes
+        .find(status)
+        .context("the container is not running")?;
+    let port = if service == PROXY { 9091 } else { 9090 };
+    let uri = format!("/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy/metrics");
     let metrics = kube.request(&uri, None)?;
     let volumes = writable_volumes(pod, pid);
     let disk: u64 = volumes.iter().map(|volume| usage::disk(volume)).sum();
@@ -77,19 +97,6 @@ fn one(
         restarts: status["restartCount"].as_u64().unwrap_or_default(),
     };
     Ok((container, usage.into()))
-}
-
-/// Returns the cgroups and the ID of each process that is the first of a PID namespace.
-fn containers_by_cgroup() -> Vec<(String, u32)> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let first_processes = entries.filter_map(|entry| {
-        let pid = entry.file_name().to_str()?.parse().ok()?;
-        let status = fs::read_to_string(entry.path().join("status")).ok()?;
-        let mut lines = status.lines();
-        lines.find(|line| line.starts_with("NSpid:") && line.ends_with("\t1"))?;
-        Some((fs::read_to_string(entry.path().join("cgroup")).ok()?, pid))
-    });
-    first_processes.collect()
 }
 
 /// Returns the paths at which the host sees the writable volumes. The root file system is read-only.

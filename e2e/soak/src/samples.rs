@@ -2,10 +2,8 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
-use trilby_e2e::SERVICES;
-
 use crate::{
-    probe::{Container, Usage},
+    probe::{Container, MEASURED, Usage},
     resources::Resource,
     trend::Trend,
 };
@@ -60,17 +58,17 @@ impl Samples {
 
     /// Returns the largest value of a resource in any container.
     pub(crate) fn peak(&self, resource: Resource) -> f64 {
-        let peaks = SERVICES.map(|(_, service)| self.largest(service, resource).peak());
+        let peaks = MEASURED.map(|service| self.largest(service, resource).peak());
         peaks.into_iter().fold(0.0, f64::max)
     }
 
     /// Returns a Markdown table with the two medians of each service and resource.
     pub(crate) fn table(&self) -> String {
-        let names = SERVICES.map(|(_, service)| short_name(service));
+        let names = MEASURED.map(|service| short_name(service));
         let mut table = format!("| Resource | {} |\n", names.join(" | "));
         let _ = writeln!(table, "|---|{}", "--:|".repeat(names.len()));
         for resource in Resource::ALL {
-            let cells = SERVICES.map(|(_, service)| self.cell(service, resource));
+            let cells = MEASURED.map(|service| self.cell(service, resource));
             let _ = writeln!(table, "| {} | {} |", resource.title(), cells.join(" | "));
         }
         table
@@ -89,7 +87,7 @@ impl Samples {
         let restarted = containers.filter(|container| container.restarts > 0);
         let restarted = restarted.map(|container| format!("{} has exited", container.pod));
         let mut problems: Vec<_> = restarted.collect();
-        for (_, service) in SERVICES {
+        for service in MEASURED {
             let mut lifetimes = self.of_service(service, Resource::Memory).map(Trend::span);
             if lifetimes.all(|lifetime| lifetime < self.duration * 3 / 4) {
                 problems.push(format!(
@@ -122,7 +120,7 @@ mod tests {
     fn samples(sentry: impl Fn(u32) -> (u32, u64, f64)) -> Samples {
         let mut samples = Samples::default();
         for minute in 0..=100 {
-            let measured = SERVICES.map(|(_, service)| {
+            let measured = MEASURED.map(|service| {
                 let is_sentry = service == "dapr-sentry";
                 let (pid, restarts, memory) = if is_sentry {
                     sentry(minute)

@@ -3,6 +3,7 @@
 mod alerts;
 mod autoscalers;
 mod compatibility;
+mod confinement;
 mod dashboard;
 mod disruptions;
 mod drift;
@@ -41,7 +42,8 @@ use trilby_test_process::output;
 use trilby_test_tools::ApiServer;
 
 /// Values that enable all workloads and their disruption budgets.
-const ALL_WORKLOADS: &str = "global.ha.enabled=true,global.sharedInstances.enabled=true,\
+const ALL_WORKLOADS: &str = "global.ha.enabled=true,\
+    global.sharedInstances.apiKeys=true,\
     global.sidecarRollouts.enabled=true,dapr_sidecar_injector.shutdownDelaySeconds=25,\
     dapr_scheduler.backups.enabled=true";
 

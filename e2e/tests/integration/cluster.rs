@@ -43,7 +43,7 @@ use std::{
 use anyhow::{Context, Result};
 use trilby_e2e::{
     Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks, hosted, pod,
-    steps::{SLOW_STEPS, STEPS},
+    steps::{SHARED_STEPS, SLOW_STEPS, STEPS, compare_models},
 };
 use trilby_test_process::{output, until};
 
@@ -57,6 +57,17 @@ fn all_demo_steps_pass() {
             println!("{claim}: {proof}");
         }
         println!("{}", hosted::demonstrate(&keys::PROGRAMS, apps).unwrap());
+    });
+}
+
+#[test]
+fn all_demo_steps_with_shared_instances_pass() {
+    with_apps(|_, apps| {
+        for (claim, step) in SHARED_STEPS {
+            let proof = step(apps).unwrap_or_else(|error| panic!("{claim}: {error:#}"));
+            println!("{claim}: {proof}");
+        }
+        println!("{}", compare_models(apps).unwrap());
     });
 }
 

@@ -37,11 +37,19 @@ impl Apps<'_> {
     /// # Errors
     /// Fails if the API server rejects an object, or a workload is not ready within two minutes.
     pub fn up(&self) -> Result<()> {
+        self.resources()?;
+        self.kube.apply(&self.with_image(APPS))?;
+        self.ready()
+    }
+
+    /// Creates the namespace, Redis and the Dapr resources, but no app.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects an object, or if Redis does not start.
+    pub fn resources(&self) -> Result<()> {
         self.namespace()?;
         self.redis()?;
-        self.kube
-            .apply(&[RESOURCES, &self.with_image(APPS)].join("---\n"))?;
-        self.ready()
+        self.kube.apply(RESOURCES).map(drop)
     }
 
     /// Creates the apps' namespace with the `restricted` Pod Security level. The level applies to

@@ -142,7 +142,7 @@ impl Install<'_> {
         helm.args(["--labels", DEMO_LABEL]);
         helm.arg(chart).args(["--wait", "--timeout=4m", "--set"]);
         helm.arg(kube.revision().map_or_else(
-            || "global.sharedInstances.enabled=true".to_owned(),
+            || "global.sharedInstances.apiKeys=true".to_owned(),
             |name| format!("global.revision={name},dapr_scheduler.cluster.storageClassName={name}"),
         ));
         // As in docs/guides/revisions.md. Helm 4 refuses CRDs that kubectl has applied last.

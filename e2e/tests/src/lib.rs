@@ -13,6 +13,7 @@ mod install;
 mod kube;
 pub mod load;
 pub mod modes;
+pub mod processes;
 pub mod recovery;
 pub mod rollout;
 pub mod shop;

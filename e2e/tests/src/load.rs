@@ -2,11 +2,13 @@
 
 use std::{
     fmt,
+    panic::resume_unwind,
+    thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{Apps, pod};
 
@@ -25,6 +27,29 @@ pub fn run(apps: &Apps<'_>, app: &str, load: &Value) -> Result<Value> {
     serde_json::from_str(&outcome).context("failed to parse the load report")
 }
 
+/// Makes `front` call the URLs at this rate per second until `work` returns. Returns the totals of the
+/// calls, and the result of `work`.
+///
+/// # Errors
+/// Fails if [`run`] fails.
+pub fn during<T: Send>(
+    apps: &Apps<'_>,
+    urls: &[String],
+    rate: u32,
+    work: impl FnOnce() -> T + Send,
+) -> Result<(Outcome, T)> {
+    let load = json!({"urls": urls, "rate": rate, "seconds": 2, "keep": true});
+    let mut outcome = Outcome::default();
+    thread::scope(|scope| {
+        let worker = scope.spawn(work);
+        while !worker.is_finished() {
+            outcome.add(Instant::now(), &run(apps, "front", &load)?);
+        }
+        let result = worker.join().unwrap_or_else(|panic| resume_unwind(panic));
+        Ok((outcome, result))
+    })
+}
+
 /// Accumulated results of one or more load runs.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
@@ -36,6 +61,8 @@ pub struct Outcome {
     pub slowest: Duration,
     /// Start time and error message of failed calls. Each run reports only its first few failures.
     pub failures: Vec<(Instant, String)>,
+    /// URL and response body of each successful call, if the load has asked to keep them.
+    pub responses: Vec<(String, String)>,
 }
 
 // === impl Outcome ===
@@ -49,6 +76,8 @@ impl Outcome {
         self.slowest = self
             .slowest
             .max(Duration::from_millis(number("slowest_ms")));
+        let responses = serde_json::from_value::<Vec<_>>(outcome["answers"].clone());
+        self.responses.extend(responses.unwrap_or_default());
         let failures = outcome["failures"].as_array().into_iter().flatten();
         let failures = failures.filter_map(Value::as_str);
         self.failures

@@ -42,6 +42,9 @@ pub struct TestApp<'a> {
     /// Termination grace period, in seconds. A pod gets a shutdown delay only if the delay is
     /// shorter.
     pub grace_period: u8,
+    /// If true, a pod with a sidecar gets the recommended shutdown delay of 25 seconds, which needs a
+    /// longer [`Self::grace_period`].
+    pub delays_sidecar: bool,
 }
 
 // === impl TestApp ===
@@ -61,6 +64,7 @@ impl<'a> TestApp<'a> {
             probe: "/healthz",
             event_delay_ms: 0,
             grace_period: 20,
+            delays_sidecar: false,
         }
     }
 
@@ -89,7 +93,13 @@ impl<'a> TestApp<'a> {
             let request = json!({"path": self.probe, "port": 3000});
             ("::", json!({"httpGet": request, "periodSeconds": 1}))
         };
+        let delay = if self.delays_sidecar && self.mode == Some("sidecar") {
+            r#"trilby.dev/shutdown-delay-seconds: "25""#
+        } else {
+            ""
+        };
         let manifest = MANIFEST
+            .replace("${SHUTDOWN_DELAY}", delay)
             .replace("${RELAY}", &self.relay.to_string())
             .replace("${LISTEN_ADDRESS}", listen_address)
             .replace("${PROBE}", &probe.to_string())
@@ -113,6 +123,16 @@ impl<'a> TestApp<'a> {
             Some(kind) => rolled_out(apps, &format!("{kind}/{}-shared", self.name)),
             None => Ok(()),
         }
+    }
+
+    /// Moves the running app to this mode, and waits until no pod of another mode is left.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects the manifest, or a step takes more than two minutes.
+    pub fn change_mode(&self, apps: &Apps<'_>) -> Result<()> {
+        replacing_pods(apps, &format!("dapr.io/app-id={}", self.name), || {
+            self.up(apps)
+        })
     }
 
     /// Deletes the app and its shared instance without waiting.
@@ -179,6 +199,22 @@ impl<'a> TestApp<'a> {
             total(format!("trilby.dev/instance={}", self.name))?,
         ))
     }
+}
+
+/// Runs `change`, and waits until the pods that `selector` matched before it are gone.
+pub(crate) fn replacing_pods(
+    apps: &Apps<'_>,
+    selector: &str,
+    change: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    let old = pods(apps.kube, selector)?;
+    change()?;
+    let are_gone = || {
+        let current = pods(apps.kube, selector)?;
+        Ok((!old.iter().any(|pod| current.contains(pod))).then_some(()))
+    };
+    let waited = until("the pods of the previous mode are gone", TIMEOUT, are_gone);
+    waited.with_context(|| describe_namespace(apps))
 }
 
 /// Waits until a workload exists and is rolled out.

@@ -5,13 +5,16 @@ mod customers;
 use std::{path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use trilby_config::yaml;
 use trilby_test_process::output;
 use trilby_test_tools::{Progress, debian};
 
-use crate::Kube;
+use crate::{Apps, Kube, modes::replacing_pods};
 pub use customers::{Counts, Customers, Failure};
+
+/// The names of the apps, which are also the names of their Deployments.
+pub const APPS: [&str; 3] = ["storefront", "orders", "catalog"];
 
 /// The Kubernetes objects of an installed shop.
 #[derive(Debug)]
@@ -31,6 +34,25 @@ pub fn install_sdk_toolchains() -> Result<()> {
         ("/usr/share/doc/python3-venv", "python3-venv"),
     ];
     debian::ensure(&packages, Progress)
+}
+
+/// Moves running apps to another `trilby.dev/mode` at the same time, and waits until their previous
+/// pods are gone. Bound pods get a relay, because the apps call `127.0.0.1`.
+///
+/// # Errors
+/// Fails if a new pod does not start, or if an old pod does not terminate.
+pub fn change_mode(kube: &Kube, names: &[&str], mode: &str) -> Result<()> {
+    let annotations = json!({"trilby.dev/mode": mode, "trilby.dev/relay": "true"});
+    let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
+    let patch = format!("--patch={patch}");
+    let selector = format!("dapr.io/app-id+in+({})", names.join(","));
+    let image = String::new();
+    replacing_pods(&Apps { kube, image }, &selector, || {
+        kube.run(&[&["patch", &patch, "deployment"], names].concat())?;
+        let wait = ["rollout", "status", "--timeout=4m", "deployment"];
+        let waited = kube.run(&[&wait, names].concat());
+        waited.with_context(|| kube.pod_table()).map(drop)
+    })
 }
 
 // === impl Shop ===

@@ -17,7 +17,7 @@ use crate::{
 
 pub use certificates::{certificate_chain, roots};
 pub use jobs::{jobs, post, wait_for_event, workflow};
-pub use modes::modes;
+pub use modes::compare_models;
 
 /// Timeout for operations that normally take a second or two.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -45,11 +45,14 @@ pub const STEPS: [Step; 14] = [
     ("deleting an app deletes its Service", service_deletion),
 ];
 
-/// The steps that `cargo xtask demo --all` adds after [`STEPS`].
-pub const SLOW_STEPS: [Step; 2] = [
-    ("a workflow survives pod deletion", workflow),
-    ("cold start time and memory per mode", modes),
+/// The steps that follow [`STEPS`], and that need shared instances.
+pub const SHARED_STEPS: [Step; 2] = [
+    ("a Job runs without a sidecar", modes::job),
+    ("an app changes its model under traffic", modes::change),
 ];
+
+/// The steps that `cargo xtask demo --all` adds.
+pub const SLOW_STEPS: [Step; 1] = [("a workflow survives pod deletion", workflow)];
 
 fn call(apps: &Apps<'_>, app: &str, path: &str) -> Result<String> {
     apps.kube.call(&pod(apps.kube, app)?, path, None)

@@ -292,18 +292,12 @@ async fn leaves_bound_pod_unchanged() {
 async fn binds_function_instead_of_open_function_proxy() {
     let mut review = review(&[]);
     review["request"]["kind"] = json!({"group": "core.openfunction.io", "kind": "Function"});
-    let serving = json!({"annotations": {}, "outputs": [{"dapr": {"name": "store"}}]});
+    let serving = json!({"annotations": {"trilby.dev/mode": "shared-deployment"}, "outputs": [{"dapr": {"name": "store"}}]});
     review["request"]["object"] = json!({"kind": "Function", "spec": {"serving": serving}});
     let reply = mutate(offline_router(), &review).await;
     let function = patched(&review, &reply);
     let annotations = &function["spec"]["serving"]["annotations"];
     assert_eq!(annotations["openfunction.io/dapr-service-mode"], "none");
-    assert_eq!(annotations["trilby.dev/mode"], "shared-deployment");
-    let warning = reply["response"]["warnings"][0].as_str().unwrap();
-    assert!(
-        warning.contains("instead of OpenFunction's proxy"),
-        "{warning}"
-    );
 }
 
 #[tokio::test]

@@ -1007,6 +1007,11 @@ reasons! { findings {
     WaitingForApp Info
         "an app in the resource's `scopes` has no pod yet. After 10 minutes, the reason becomes \
          `AppNotFound`";
+    RotationHeld Warning
+        "a Secret has a new value that daprd reads only when it restarts, and that restart would \
+         interrupt an app's only pod or lose a resource. The sidecars keep the previous value",
+        "run `kubectl rollout restart` for an app with one pod, or correct the resource that has \
+         the Event";
     ChangeHeld Warning
         "canary rollouts are enabled, and a sidecar exited after a resource changed. The app's \
          other sidecars keep the previous version",

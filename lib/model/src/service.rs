@@ -67,17 +67,23 @@ fn annotations(app_id: &str, spec: &WorkloadSpec) -> BTreeMap<String, String> {
     annotations
 }
 
-fn ports(spec: &WorkloadSpec, mtls: bool) -> Vec<ServicePort> {
+/// Returns the ports of the Service that [`build`] returns.
+pub fn ports(spec: &WorkloadSpec, mtls: bool) -> Vec<ServicePort> {
     let grpc = spec.port("dapr.io/grpc-port", GRPC_PORT);
-    let internal = spec.internal_port();
     let metrics = spec.port("dapr.io/metrics-port", METRICS_PORT);
-    let internal_protocol = if mtls { "tls" } else { "grpc" };
     vec![
         port("dapr-http", HTTP_PORT, HTTP_TARGET_PORT, "http"),
         port("dapr-grpc", grpc, grpc, "grpc"),
-        port("dapr-internal", internal, internal, internal_protocol),
+        internal_port(spec, mtls),
         port("dapr-metrics", metrics, metrics, "http"),
     ]
+}
+
+/// Returns the port on which the workload's daprd receives calls from other apps.
+pub fn internal_port(spec: &WorkloadSpec, mtls: bool) -> ServicePort {
+    let number = spec.internal_port();
+    let protocol = if mtls { "tls" } else { "grpc" };
+    port("dapr-internal", number, number, protocol)
 }
 
 fn port(name: &str, port: i32, target: i32, protocol: &str) -> ServicePort {

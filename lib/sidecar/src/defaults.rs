@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use trilby_model::{APP_ID, ENABLED, pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 
-use crate::pod::Metadata;
+use crate::{Warning, pod::Metadata};
 
 /// Prefixes of Dapr's and Trilby's annotations.
 const PREFIXES: [&str; 2] = ["dapr.io/", "trilby.dev/"];
@@ -49,7 +49,11 @@ const FREE_FORM: [&str; 21] = [
 
 /// Default values for annotations that a pod does not set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Defaults(BTreeMap<String, String>);
+pub struct Defaults {
+    values: BTreeMap<String, String>,
+    /// The free-form annotations that a namespace has set in vain.
+    ignored: Vec<&'static str>,
+}
 
 /// The origin of a setting's value. The variants are listed in order of precedence. The first place
 /// that sets the annotation wins, even if the value is invalid.
@@ -93,7 +97,11 @@ impl Defaults {
     pub fn of_namespace(
         annotations: impl IntoIterator<Item = (String, String)>,
     ) -> (Self, Vec<String>) {
-        Self::without(&[&POD_ONLY[..], &FREE_FORM].concat(), annotations)
+        let keys = [&POD_ONLY[..], &FREE_FORM].concat();
+        let (mut defaults, rejected) = Self::without(&keys, annotations);
+        let is_set = |key: &&str| rejected.iter().any(|rejected| rejected == key);
+        defaults.ignored = FREE_FORM.into_iter().filter(is_set).collect();
+        (defaults, rejected)
     }
 
     fn without(
@@ -101,24 +109,28 @@ impl Defaults {
         annotations: impl IntoIterator<Item = (String, String)>,
     ) -> (Self, Vec<String>) {
         let settings = annotations.into_iter().filter(|(key, _)| is_setting(key));
-        let (rejected, accepted): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        let (rejected, values): (BTreeMap<_, _>, BTreeMap<_, _>) =
             settings.partition(|(key, _)| keys.contains(&key.as_str()));
-        (Self(accepted), rejected.into_keys().collect())
+        let defaults = Self {
+            values,
+            ignored: Vec::new(),
+        };
+        (defaults, rejected.into_keys().collect())
     }
 
     /// Returns the keys and values of all defaults.
     pub fn into_annotations(self) -> BTreeMap<String, String> {
-        self.0
+        self.values
     }
 
-    /// Returns true if there are no defaults.
+    /// Returns true if there are no defaults, and no ignored ones to warn about.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.values.is_empty() && self.ignored.is_empty()
     }
 
     /// Returns the default value of annotation `key`, if there is one.
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.0.get(key).map(String::as_str)
+        self.values.get(key).map(String::as_str)
     }
 }
 
@@ -149,6 +161,19 @@ impl<'a> SettingSources<'a> {
         places
             .into_iter()
             .find_map(|(value, source)| Some((value?, source)))
+    }
+
+    /// Returns a warning for each ignored annotation of the namespace that the pod lacks. The pod
+    /// could otherwise run without a token or an access policy, unnoticed.
+    pub(crate) fn ignored_defaults(&self) -> impl Iterator<Item = Warning> {
+        let ignored = self.namespace.ignored.iter();
+        let lacking = ignored.filter(|key| !self.pod.annotations.contains_key(**key));
+        lacking.map(|key| {
+            Warning::new(format!(
+                "{key} on the namespace: a namespace cannot set this annotation, so the pod runs \
+                 without its value; set it on the pod template"
+            ))
+        })
     }
 }
 
@@ -199,6 +224,28 @@ mod tests {
     }
 
     #[test]
+    fn warns_if_a_pod_lacks_the_token_that_its_namespace_names() {
+        let token = [("dapr.io/api-token-secret", "token")];
+        let (namespace, _) = Defaults::of_namespace(pairs(&token));
+        assert!(!namespace.is_empty(), "the injector must keep it");
+        let warnings = |annotations: &[(&str, &str)]| {
+            let pod = Metadata {
+                annotations: pairs(annotations).collect(),
+                ..Metadata::default()
+            };
+            let sources = SettingSources {
+                pod: &pod,
+                namespace: &namespace,
+                cluster: &Defaults::default(),
+            };
+            Options::read(sources, &config()).1
+        };
+        let warning = warnings(&[]).remove(0).to_string();
+        assert!(warning.starts_with("dapr.io/api-token-secret on the namespace"));
+        assert!(warnings(&token).is_empty());
+    }
+
+    #[test]
     fn pod_overrides_namespace_and_namespace_overrides_cluster() {
         let keys = ["dapr.io/a", "dapr.io/b", "dapr.io/c", "dapr.io/d"];
         let having = |number: usize, value: &str| {
@@ -211,8 +258,8 @@ mod tests {
             annotations: having(1, ""),
             ..Metadata::default()
         };
-        let namespace = Defaults(having(2, "n"));
-        let cluster = Defaults(having(3, "c"));
+        let namespace = Defaults::of_namespace(having(2, "n")).0;
+        let cluster = Defaults::of_cluster(having(3, "c")).0;
         let sources = SettingSources {
             pod: &pod,
             namespace: &namespace,

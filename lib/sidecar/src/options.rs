@@ -48,7 +48,9 @@ impl Options {
     ) -> (Self, Vec<Warning>) {
         let mut reader = Reader::new(sources);
         let options = Self::read_with(&mut reader, sources, config);
-        (options, reader.into_warnings())
+        let mut warnings = reader.into_warnings();
+        warnings.extend(sources.ignored_defaults());
+        (options, warnings)
     }
 
     /// Returns the keys of the annotations that [`Self::read`] looks up.

@@ -101,12 +101,12 @@ impl Namespace {
     }
 
     /// Returns true if the sidecar at `address` may load a resource now. A sidecar that is still
-    /// starting may load every resource.
+    /// starting may load every resource, but one that has only failed its probes may not.
     pub fn may_load(&mut self, app_id: &str, address: IpAddr, resource: &Resource) -> bool {
         let (Some(app), Some(written)) = (self.apps.get_mut(app_id), resource.written()) else {
             return true;
         };
-        if app.ready().next().is_none() {
+        if app.running().next().is_none() {
             return true;
         }
         // A dual-stack socket reports IPv4 peers as IPv4-mapped IPv6 addresses.
@@ -114,7 +114,9 @@ impl Namespace {
         // This decision comes first, because it records loaded Components. Otherwise, sidecars
         // behind NAT would cause pod lists forever.
         app.may_load(address, resource, written, self.read)
-            || !app.ready().any(|sidecar| sidecar.address == Some(address))
+            || !app
+                .running()
+                .any(|sidecar| sidecar.address == Some(address))
     }
 
     /// Returns the note for a warning Event if a failed sidecar holds back `resource`.
@@ -135,6 +137,16 @@ impl App {
         self.sidecars
             .iter()
             .filter(|sidecar| sidecar.unready.is_none())
+    }
+
+    /// Returns the sidecars that have completed their startup. On a busy node, such a sidecar can be
+    /// unready for a moment.
+    fn running(&self) -> impl Iterator<Item = &SidecarStatus> {
+        let was_ready = |sidecar: &&SidecarStatus| match (sidecar.unready, sidecar.started) {
+            (None, _) => true,
+            (Some(unready), started) => started.is_some_and(|started| started < unready),
+        };
+        self.sidecars.iter().filter(was_ready)
     }
 
     /// Returns true if a sidecar started after `written` and is now ready. Such a sidecar proves

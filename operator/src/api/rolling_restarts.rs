@@ -1,6 +1,6 @@
 //! Tracks which app replicas are connected to this operator and which replicas may restart.
 
-use std::collections::{HashMap, hash_map::Entry};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +9,10 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use trilby_identity_core::Workload;
-use trilby_model::{Kind, ObjectKey};
 use trilby_operator_core::resource::Resource;
 use trilby_operator_core::rolling_restart::{MAX_ROLLING_RESTART, Replicas};
 
 use super::caller::Caller;
-use crate::resource_log::log_resource;
 
 /// Restart state of all app replicas that have open streams to this operator.
 #[derive(Debug)]
@@ -23,8 +21,6 @@ pub(super) struct RollingRestarts {
     apps: Mutex<HashMap<Workload, Replicas>>,
     /// When each connection last listed the `HTTPEndpoint`s.
     endpoint_lists: Mutex<HashMap<SocketAddr, Timestamp>>,
-    /// When each resource that delays rotations was last logged.
-    obstacles: Mutex<HashMap<ObjectKey<Kind>, Instant>>,
 }
 
 /// Handle for one update stream of an app replica. A stream needs this handle only if its updates
@@ -46,7 +42,6 @@ impl Default for RollingRestarts {
             start: Instant::now(),
             apps: Mutex::default(),
             endpoint_lists: Mutex::default(),
-            obstacles: Mutex::default(),
         }
     }
 }
@@ -60,22 +55,6 @@ impl RollingRestarts {
             lists.retain(|_, listed| *listed >= now - MAX_ROLLING_RESTART);
         }
         lists.insert(address, now);
-    }
-
-    /// Logs that a resource delays rotations, at most once in [`MAX_ROLLING_RESTART`].
-    pub(super) fn report_obstacle(&self, resource: &Resource, reason: &str) {
-        let mut obstacles = self.obstacles.lock();
-        obstacles.retain(|_, logged| logged.elapsed() < MAX_ROLLING_RESTART);
-        let key = ObjectKey::typed(resource.kind(), resource.namespace(), resource.name());
-        if let Entry::Vacant(entry) = obstacles.entry(key) {
-            entry.insert(Instant::now());
-            log_resource!(
-                warn,
-                resource,
-                reason,
-                "rotated Secrets wait until this resource is fixed"
-            );
-        }
     }
 
     /// Registers a stream until the returned handle is dropped.

@@ -9,6 +9,7 @@ use futures::Stream;
 use tokio::time::sleep;
 use tonic::Status;
 use tracing::Level;
+use trilby_diagnostics::Reason;
 use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_operator_core::{
@@ -254,10 +255,10 @@ impl Subscriber {
             self.log_delay(change, "after a restart, a Component would lack its Secret");
         }
         if change.is_rotation()
-            && let Some((obstacle, reason)) = Box::pin(self.obstacle_to_rotation()).await
+            && let Some((obstacle, reason)) = Box::pin(self.obstacle_to_rotation(change)).await
         {
             self.log_delay(change, reason);
-            self.api.restarts.report_obstacle(&obstacle, reason);
+            Box::pin(self.report_obstacle(&obstacle, reason)).await;
             self.unless_stopping(sleep(RESTART_POLL_INTERVAL)).await;
             return false;
         }
@@ -336,7 +337,14 @@ impl Subscriber {
 
     /// Returns a Configuration, `HTTPEndpoint` or `MCPServer` that the app's sidecars would lose or
     /// fail to load after a restart, and the reason. A rotation must not cause that restart.
-    async fn obstacle_to_rotation(&self) -> Option<(Arc<Resource>, &'static str)> {
+    ///
+    /// The rotated resource itself is the obstacle for an app with one pod. With Dapr, a write to a
+    /// Secret never interrupts an app.
+    async fn obstacle_to_rotation(&self, change: &Change) -> Option<(Arc<Resource>, &'static str)> {
+        if self.api.pods.count(&self.app) == Some(1) {
+            let reason = "a restart of its sidecar would interrupt the app's only pod";
+            return Some((change.new.clone()?, reason));
+        }
         let mut resources: Vec<_> = self.api.stores.list(&self.app.namespace).collect();
         resources.retain(|resource| {
             resource.kind() != Kind::Component
@@ -349,6 +357,22 @@ impl Subscriber {
             }
         }
         None
+    }
+
+    async fn report_obstacle(&self, resource: &Resource, reason: &str) {
+        let note = format!(
+            "app {} keeps the previous values of rotated Secrets, because {reason}; correct that, \
+             or restart the app's pods",
+            self.app.app_id
+        );
+        let about = resource.object_ref();
+        let events = &self.api.events;
+        if events
+            .warn_once(&about, "Rotate", Reason::RotationHeld, &note)
+            .await
+        {
+            tracing::warn!("withholding a rotation of {resource:?}: {note}");
+        }
     }
 
     async fn fault_after_restart(&self, resource: &Resource) -> Option<&'static str> {

@@ -21,7 +21,7 @@ use crate::instance::{has_own_settings, idle_after, is_managed};
 use crate::keys::key_plans;
 use crate::kind::LocalObjectKey;
 use crate::manager::{MANAGED_BY, MANAGER};
-use crate::objects::handover::{ADDRESS_CACHE_TIME, hand_over};
+use crate::objects::handover::{TERMINATION_TIME, hand_over};
 use crate::objects::inputs::TemplateInputs;
 use crate::plan::usage::Usage;
 use crate::plan::{CONFIGURATION, Plan};
@@ -146,10 +146,13 @@ fn reconcile(
         decision.actions.push(Action::Apply(Box::new(plan)));
         return "the instance is requested";
     }
-    if is_orphaned && idle_since.is_some() && app.has_switched_to_sidecars() {
-        decision
-            .actions
-            .push(Action::HandOver(hand_over(app, &plan)));
+    if app.has_switched_to_sidecars() && (plan.is_managed || plan.serves_bound_pods()) {
+        let patch = hand_over(app, &plan);
+        decision.actions.extend(patch.map(Action::HandOver));
+        // daprd would keep its share of the actors and messages, with no pod to handle them.
+        if idle_since.is_some() {
+            decision.actions.extend(stop(app, &plan));
+        }
     }
     decision.actions.extend(status_update(&plan, app.now));
     if is_frozen {
@@ -207,7 +210,7 @@ fn has_timed_out(
         return false;
     };
     let timeout = if app.has_switched_to_sidecars() {
-        ADDRESS_CACHE_TIME
+        TERMINATION_TIME
     } else {
         idle_after(instance)
     };

@@ -74,6 +74,18 @@ pub(crate) fn shared(name: &str, age: i64) -> Binding {
     workload(BoundKind::Deployment, name, age, &annotations)
 }
 
+/// Gives a Service of the instance this number of ready endpoints, and this number of others.
+pub(crate) fn add_endpoints(registry: &mut Registry, service: &str, [ready, others]: [usize; 2]) {
+    let endpoint = |ready| json!({"addresses": ["10.0.0.1"], "conditions": {"ready": ready}});
+    let endpoints = [vec![endpoint(true); ready], vec![endpoint(false); others]].concat();
+    let labels = json!({"trilby.dev/instance": "checkout", "kubernetes.io/service-name": service});
+    let slice = json!({
+        "metadata": {"name": service, "namespace": "shop", "labels": labels},
+        "addressType": "IPv4", "endpoints": endpoints,
+    });
+    registry.apply(WatchedKind::EndpointSlices, &slice);
+}
+
 /// Returns a `SharedInstance` named `checkout` with the given spec.
 pub(crate) fn instance(spec: &Value) -> SharedInstance {
     named("checkout", spec)
@@ -103,6 +115,7 @@ pub(crate) fn plan(spec: &Value) -> Plan {
     let mut registry = Registry::default();
     registry.apply_workload(shared("web", 10));
     registry.apply_instance(instance(spec));
+    add_endpoints(&mut registry, "checkout-sidecars", [0, 0]);
     planned(crate::decide(&registry, &key(), at(1_000_000)))
 }
 

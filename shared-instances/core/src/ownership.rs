@@ -3,11 +3,13 @@
 //! A restore from a backup gives each object a new UID and removes its owner references, but keeps
 //! its labels. An object with Trilby's label and without a controller is therefore adopted. An
 //! object with a stale owner reference is not, because the garbage collector is about to delete it.
+//!
+//! An instance also adopts the Service `<app-id>-dapr` that an operator has created for its app.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
-use trilby_model::managed_fields::with_spec_of;
+use trilby_model::{APP_ID, ENABLED, managed_fields::with_spec_of, shared::INSTANCE};
 
 use crate::manager::FIELD_MANAGER;
 
@@ -29,7 +31,8 @@ pub struct Owner {
 pub enum Ownership {
     /// The owner is the object's controller.
     Own,
-    /// Trilby created the object, but the object has lost its owner. It must be adopted.
+    /// Trilby created the object, but the object has lost its owner or its sidecars. It must be
+    /// adopted.
     Orphan,
     /// The object must not be changed or deleted.
     Foreign,
@@ -45,8 +48,20 @@ impl Owner {
         match controller(metadata) {
             Some(controller) if self.is(controller) => Ownership::Own,
             None if is_adoptable => Ownership::Orphan,
+            _ if self.is_service_of_sidecars(metadata) => Ownership::Orphan,
             _ => Ownership::Foreign,
         }
+    }
+
+    fn is_service_of_sidecars(&self, metadata: &ObjectMeta) -> bool {
+        let has_label = |key| metadata.labels.iter().any(|all| all.contains_key(key));
+        let annotations = metadata.annotations.as_ref();
+        self.label == INSTANCE
+            && metadata.name == Some(format!("{}-dapr", self.app_id))
+            && annotations.and_then(|all| all.get(APP_ID)) == Some(&self.app_id)
+            && has_label(ENABLED)
+            && !has_label(INSTANCE)
+            && metadata.deletion_timestamp.is_none()
     }
 
     /// Returns true if `reference` refers to this owner. The UID alone is not enough, because the
@@ -64,6 +79,10 @@ impl Owner {
         let owners: Vec<_> = owners.chain([&self.reference]).collect();
         let mut patch =
             json!({"resourceVersion": metadata.resource_version, "ownerReferences": owners});
+        if self.is_service_of_sidecars(metadata) {
+            patch["labels"] = json!({INSTANCE: self.app_id});
+            patch["ownerReferences"] = json!([self.reference]);
+        }
         let entries = metadata.managed_fields.as_deref().unwrap_or_default();
         if let Some(entries) = with_spec_of(FIELD_MANAGER, entries) {
             patch["managedFields"] = json!(entries);
@@ -81,7 +100,6 @@ pub(crate) fn controller(metadata: &ObjectMeta) -> Option<&OwnerReference> {
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
-    use trilby_model::shared::INSTANCE;
 
     use super::*;
     use crate::fixtures::plan;
@@ -121,5 +139,31 @@ mod tests {
     ) {
         let metadata = serde_json::from_value(metadata).unwrap();
         assert_eq!(plan(&json!({})).owner().ownership(&metadata), expected);
+    }
+
+    #[rstest]
+    #[case::operators("checkout-dapr", json!({ENABLED: "true"}), Ownership::Orphan)]
+    #[case::users("checkout-dapr", json!({}), Ownership::Foreign)]
+    #[case::other_name("checkout-shared", json!({ENABLED: "true"}), Ownership::Foreign)]
+    #[case::former_instances(
+        "checkout-dapr", json!({ENABLED: "true", INSTANCE: "checkout"}), Ownership::Foreign
+    )]
+    fn takes_over_only_the_service_of_the_sidecars(
+        #[case] name: &str,
+        #[case] labels: Value,
+        #[case] expected: Ownership,
+    ) {
+        let metadata = json!({
+            "name": name, "labels": labels, "annotations": {APP_ID: "checkout"},
+            "ownerReferences": controlled_by("workload"),
+        });
+        let metadata = serde_json::from_value(metadata).unwrap();
+        let owner = plan(&json!({})).owner();
+        assert_eq!(owner.ownership(&metadata), expected);
+        if expected == Ownership::Orphan {
+            let patch = owner.adoption(&metadata)["metadata"].take();
+            assert_eq!(patch["ownerReferences"], json!([owner.reference]));
+            assert_eq!(patch["labels"], json!({INSTANCE: "checkout"}));
+        }
     }
 }

@@ -22,9 +22,11 @@ use crate::instance::{duration, is_managed, workload_configuration};
 use crate::kind::ObjectKind;
 use crate::ownership::Owner;
 use crate::registry::binding::DEFAULT_ACCOUNT;
+use crate::registry::item::Endpoints;
 use crate::registry::knative::KnativeService;
 use crate::registry::observed::MissingPods;
 use crate::registry::pods::PodSettings;
+use crate::watched::WatchedKind;
 
 /// Default interval between token rotations.
 const DEFAULT_ROTATE_AFTER: SignedDuration = SignedDuration::from_hours(30 * 24);
@@ -55,6 +57,10 @@ pub struct Plan {
     pods: PodSettings,
     /// The oldest workload, if it is a Knative Service.
     knative: Option<KnativeService>,
+    /// The app's pods that have a sidecar, or `None` until their Service has listed them.
+    pub(crate) sidecars: Option<Endpoints>,
+    /// True if API keys are enabled. Only then does the chart let the controller list them.
+    pub(crate) accepts_keys: bool,
     pub(crate) keys: KeyInputs,
     pub(crate) inputs: StatusInputs,
 }
@@ -93,6 +99,8 @@ impl Plan {
             workload_configuration,
             pods: PodSettings::of(app.shared_workloads().map(|workload| &workload.pods)),
             knative: oldest.and_then(|workload| workload.knative.clone()),
+            sidecars: app.registry.endpoints(app.name, &names.sidecar_service()),
+            accepts_keys: app.registry.is_installed(WatchedKind::ApiKeys),
             keys,
             inputs: StatusInputs::new(app, instance, names, conflict),
         };
@@ -126,7 +134,7 @@ impl Plan {
             pod_labels: spec.pod_labels.clone().unwrap_or_default(),
             app: self.app(),
             proxy_image: proxy_image.to_owned(),
-            proxy_args: Vec::new(),
+            proxy_args: vec![format!("--api-keys={}", self.accepts_keys)],
             service_account: spec.service_account_name.clone(),
             resources: spec.resources.clone(),
             proxy_resources: spec.proxy_resources.clone(),
@@ -154,9 +162,7 @@ impl Plan {
     /// Returns the Knative Service that receives daprd's calls. Returns `None` if the app has no
     /// port, or if the `SharedInstance` names the app's pods or its host.
     fn knative(&self) -> Option<&KnativeService> {
-        let app = self.spec.app.as_ref();
-        let is_named = app.is_some_and(|app| app.host.is_some() || app.selector.is_some());
-        if is_named || !self.has_port() {
+        if !self.serves_bound_pods() || !self.has_port() {
             return None;
         }
         self.knative.as_ref()
@@ -324,6 +330,12 @@ impl Plan {
     /// consists of the pods that use the shared instance.
     pub(crate) fn app_selector(&self) -> Option<&BTreeMap<String, String>> {
         self.spec.app.as_ref().and_then(|app| app.selector.as_ref())
+    }
+
+    /// Returns true unless the `SharedInstance` names another app than the pods that are bound to it.
+    pub(crate) fn serves_bound_pods(&self) -> bool {
+        let app = self.spec.app.as_ref();
+        app.is_none_or(|app| app.host.is_none() && app.selector.is_none())
     }
 
     /// Returns the port from the annotation named `setting`. Returns `None` if the annotation is

@@ -22,7 +22,7 @@ use trilby_sidecar::Defaults;
 
 use self::binding::Binding;
 use self::exclusive::Component;
-use self::item::{BoundPod, Item, read};
+use self::item::{BoundPod, Endpoints, Item, read};
 use self::observed::ObservedObject;
 use self::quota::ResourceFields;
 use crate::kind::{LocalObjectKey, ObjectKind};
@@ -280,13 +280,17 @@ impl Registry {
         pods.collect()
     }
 
-    /// Returns the number of ready endpoints of a Service.
-    pub(crate) fn ready(&self, app: &NamespacedName, service: &str) -> usize {
+    /// Counts the endpoints of a Service. Returns `None` until the Service has an `EndpointSlice`,
+    /// which Kubernetes creates even if no pod is selected.
+    pub(crate) fn endpoints(&self, app: &NamespacedName, service: &str) -> Option<Endpoints> {
         let slices = self.items(app).filter_map(|(_, item)| match item {
-            Item::Slice(slice) if &*slice.service == service => Some(slice.ready),
+            Item::Slice(slice) if &*slice.service == service => Some(slice.endpoints),
             _ => None,
         });
-        slices.sum()
+        slices.reduce(|sum, slice| Endpoints {
+            ready: sum.ready + slice.ready,
+            all: sum.all + slice.all,
+        })
     }
 
     /// Returns the binding Components of a namespace.

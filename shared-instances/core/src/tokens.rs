@@ -36,6 +36,10 @@ use trilby_model::shared::{ACCEPTED, APP_TOKEN, DAPRD_TOKEN, TOKEN, key::TokenDi
 /// has not been issued yet is written as `-` followed by the time it was added.
 pub(crate) const TIMES_ANNOTATION: &str = "trilby.dev/token-times";
 
+/// Key that holds the token for new pods while these pods must not start. A pod waits for the key
+/// [`TOKEN`], because its containers refer to it.
+const WITHHELD_TOKEN: &str = "token-withheld-until-instance-is-ready";
+
 /// Assumed upper limit on how long a changed Secret takes to reach kubelets, pods and proxies.
 pub(crate) const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
@@ -54,6 +58,8 @@ pub struct Tokens {
     app: String,
     /// The token that daprd requires from the proxy.
     daprd: String,
+    /// True if the Secret does not offer the token to new pods.
+    is_withheld: bool,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -96,6 +102,7 @@ impl Tokens {
             }],
             app,
             daprd,
+            is_withheld: false,
         }
     }
 
@@ -104,7 +111,9 @@ impl Tokens {
     /// Manual edits of the Secret never cause an accepted token to be dropped. Missing or invalid
     /// timestamps are treated as `now`.
     pub fn read(secret: &Secret, now: Timestamp) -> Option<Self> {
-        let issued = text(secret, TOKEN)?;
+        let offered = text(secret, TOKEN);
+        let is_withheld = offered.is_none();
+        let issued = offered.or_else(|| text(secret, WITHHELD_TOKEN))?;
         let accepted = text(secret, ACCEPTED).unwrap_or_default();
         let annotations = secret.metadata.annotations.as_ref();
         let times = annotations
@@ -125,6 +134,7 @@ impl Tokens {
                 api: tokens,
                 app,
                 daprd,
+                is_withheld,
             }
             .reconciled(issued, now),
         )
@@ -160,6 +170,15 @@ impl Tokens {
         self
     }
 
+    /// Sets whether the token is withheld, which keeps bound pods from starting.
+    #[must_use]
+    pub fn withheld(self, is_withheld: bool) -> Self {
+        Self {
+            is_withheld,
+            ..self
+        }
+    }
+
     /// Returns the time at which the next token is due to be added or issued. Returns the maximum
     /// timestamp while rotation is paused at the token limit. The result does not cover the removal
     /// of old tokens, which depends on the app's pods.
@@ -179,8 +198,13 @@ impl Tokens {
             .iter()
             .flat_map(|token| [token.text.as_str(), "\n"]);
         let accepted = accepted.collect::<String>();
+        let key = if self.is_withheld {
+            WITHHELD_TOKEN
+        } else {
+            TOKEN
+        };
         [
-            (TOKEN, self.issued()),
+            (key, self.issued()),
             (ACCEPTED, &accepted),
             (APP_TOKEN, &self.app),
             (DAPRD_TOKEN, &self.daprd),

@@ -4,5 +4,4 @@ mod fixed;
 mod kubernetes;
 
 pub use fixed::{Host, HostError, follow as follow_host};
-pub use kubernetes::follow as follow_service;
-pub(crate) use kubernetes::service_endpoints;
+pub use kubernetes::service_endpoints;

@@ -181,6 +181,9 @@ pub struct HostedFlags {
     /// Accept the API keys of this app ID, and the tunnels of `trilby connect`
     #[arg(long, value_name = "APP_ID", value_parser = Names::of)]
     pub instance: Option<Names>,
+    /// Watch the API keys of --instance, and open --key-port
+    #[arg(long, default_value_t = true)]
+    pub api_keys: bool,
     /// Name of this pod
     #[arg(long, env = "POD_NAME", default_value = "proxy")]
     pub pod_name: String,

@@ -14,6 +14,7 @@
 //! - [`relay`] runs in a pod of the app instead, and connects it to the instance through loopback.
 //! - [`hosted`] serves clients outside the app's pods: those with API keys, and `trilby connect`.
 //! - [`endpoints`] discovers the app's endpoints.
+//! - [`handover`] retires daprd when the app has moved to sidecars.
 //! - [`exclusive`] decides which instance delivers an event that all instances receive.
 //!
 //! The decision logic, which performs no I/O, is in `trilby-proxy-core`.
@@ -25,6 +26,7 @@ pub mod exclusive;
 pub mod flags;
 pub mod forwarder;
 pub mod guard;
+pub mod handover;
 mod headers;
 pub mod hosted;
 pub mod metrics;

@@ -18,10 +18,11 @@ use std::{
 };
 
 use futures::future::{join, join_all};
-use http::{Response, Version, request::Parts};
+use http::{Method, Response, Version, request::Parts};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
+use trilby_model::shared::Problem;
 use trilby_proxy_core::{affinity, api::table::Affinity, endpoint::Endpoint};
 
 use crate::{
@@ -31,7 +32,7 @@ use crate::{
     headers,
     response::GRPC_STATUS,
     server::KeepConnection,
-    upstream::{SendError, Upstream},
+    upstream::{SendError, Upstream, own_request},
 };
 use peer_client::PeerClient;
 
@@ -107,6 +108,8 @@ impl Replicas {
     /// Replaces the pods of the instance. Each address must have the port for replicas.
     pub fn set_pods(&self, pods: Vec<Endpoint>) {
         *self.pods.lock() = pods;
+        let problems = self.forwarder.problems();
+        problems.remove(Problem::ReplicaUnreachable);
     }
 
     /// Returns the shared clients for requests to this replica's daprd.
@@ -152,6 +155,16 @@ impl Replicas {
         }
         self.send_to_daprd(caller.upstream, caller.daprd, parts, body)
             .await
+    }
+
+    /// Asks this replica's daprd to finish its calls and exit.
+    pub(crate) async fn stop_daprd(&self) {
+        let request = own_request(Method::POST, "/v1.0/shutdown");
+        let sent = self.handle_locally(request, ReplayBody::empty());
+        if !matches!(timeout(PEER_TIMEOUT, sent).await, Ok(Ok(response)) if has_succeeded(&response))
+        {
+            tracing::warn!("failed to stop daprd");
+        }
     }
 
     async fn broadcast(&self, parts: Parts, body: ReplayBody) -> Sent {

@@ -6,6 +6,7 @@ mod relay;
 use std::{convert::Infallible, io, net::SocketAddr, process::ExitCode, sync::Arc};
 
 use axum::{Json, Router, routing::get};
+use futures::{StreamExt, stream};
 use kube::{Api, Client};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -23,6 +24,7 @@ use crate::{
     flags::Flags,
     forwarder::Forwarder,
     guard::Guard,
+    handover,
     metrics::{Metrics, Side},
     replicas::{Replicas, TlsError},
     server::{ConnectionLifetime, MAX_IDLE_CONNECTIONS},
@@ -158,16 +160,18 @@ impl Proxy {
     ) -> Result<(), StartError> {
         process.metrics(|registry| self.metrics.register(registry));
         self.handle_drain_signal(&process)?;
+        let replicas = Replicas::new(self.flags.replica_settings(), self.forwarder.clone())?;
         if self.flags.app.is_configured() {
-            self.start_forwarder(client.clone(), &process)?;
+            self.start_forwarder(&process)?;
+            self.follow_app(client.clone(), replicas.clone(), &process);
+            self.follow_lease(client.clone(), &process);
         }
         let tls = self.tls(&process).await?;
-        let replicas = Replicas::new(self.flags.replica_settings(), self.forwarder.clone())?;
         self.start_hosted(client, &replicas, tls.clone(), &process)?;
         self.start_guard(replicas, tls, &process).await
     }
 
-    fn start_forwarder(&self, client: Option<Client>, process: &Process) -> Result<(), StartError> {
+    fn start_forwarder(&self, process: &Process) -> Result<(), StartError> {
         let app = &self.flags.app;
         let address = &app.forwarder_listen_address;
         let listener = listen("forwarder", address, app.forwarder_port)?;
@@ -179,8 +183,6 @@ impl Proxy {
         spawn(process, "app-health", checking);
         let watching = self.forwarder.clone().watch_config(stopping);
         spawn(process, "app-config", watching);
-        self.follow_app(client.clone(), process);
-        self.follow_lease(client, process);
         Ok(())
     }
 
@@ -202,22 +204,22 @@ impl Proxy {
         spawn(process, "lease", following);
     }
 
-    fn follow_app(&self, client: Option<Client>, process: &Process) {
+    fn follow_app(&self, client: Option<Client>, replicas: Arc<Replicas>, process: &Process) {
         let app = &self.flags.app;
-        let forwarder = self.forwarder.clone();
-        let stopping = process.stopping();
-        if let (Some(client), Some(service)) = (client, app.app_service.clone()) {
-            let namespace = app.namespace.clone();
-            let following = endpoints::follow_service(
-                forwarder,
-                client,
-                namespace,
-                service,
-                app.port(),
-                stopping,
-            );
-            spawn(process, "endpoints", following);
+        if let (Some(client), Some(service)) = (client, &app.app_service) {
+            let watch = |service: &str, port| {
+                endpoints::service_endpoints(client.clone(), &app.namespace, service, port)
+            };
+            let bound = watch(service, app.port());
+            let names = self.flags.hosted.instance.as_ref();
+            let sidecars = names.map(|names| watch(&names.sidecar_service(), None));
+            let sidecars = stream::iter(sidecars).flatten();
+            process.spawn_until_stopping("endpoints", async move {
+                handover::follow(&replicas, bound, sidecars).await;
+            });
         } else if let Some(host) = app.app_address.clone() {
+            let forwarder = self.forwarder.clone();
+            let stopping = process.stopping();
             let interval = positive(app.app_resolve_interval);
             let following = endpoints::follow_host(forwarder, host, interval, stopping);
             spawn(process, "endpoints", following);

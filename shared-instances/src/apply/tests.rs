@@ -63,6 +63,7 @@ async fn applies_dependencies_before_pods() {
         "Service",
         "Service",
         "Service",
+        "Service",
         "NetworkPolicy",
         "PodDisruptionBudget",
         "Deployment",
@@ -103,11 +104,11 @@ async fn adopts_restored_objects() {
     let restored = json!({"metadata": {"name": "x", "uid": "u", "labels": labels}});
     let script = scripted_api(move |_, _| (200, restored.clone()));
     apply(&script).await;
-    assert_eq!(applied(&script).len(), 13);
+    assert_eq!(applied(&script).len(), 14);
     let is_adoption = |body: &&Value| {
         body["kind"].is_null() && body["metadata"]["ownerReferences"][0]["uid"] == "i"
     };
-    assert_eq!(script.bodies().iter().filter(is_adoption).count(), 12);
+    assert_eq!(script.bodies().iter().filter(is_adoption).count(), 13);
 }
 
 #[tokio::test]
@@ -152,7 +153,7 @@ async fn reapplies_objects_that_instance_owns() {
         _ => (200, object("i")),
     });
     apply(&script).await;
-    assert_eq!(applied(&script).len(), 13);
+    assert_eq!(applied(&script).len(), 14);
 }
 
 #[tokio::test]

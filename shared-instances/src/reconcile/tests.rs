@@ -173,7 +173,7 @@ async fn handover_skips_deleted_or_replaced_services(#[case] code: u16, #[case] 
         name: "checkout-dapr".to_owned(),
         patch: json!({"metadata": {"uid": "u"}}),
     };
-    let done = reconciler.hand_over(&[patch]).await;
+    let done = reconciler.hand_over(&patch).await;
     assert_eq!(done.is_ok(), succeeds, "{done:?}");
     assert_eq!(script.calls(), [MERGE]);
 }

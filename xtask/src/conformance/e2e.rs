@@ -3,10 +3,15 @@
 //! Each suite is a Go test binary that deploys Dapr's test apps and calls them through node ports.
 
 mod environment;
+mod model;
 mod registry;
 mod suite;
 
-use std::{path::Path, sync::Mutex, thread};
+use std::{
+    path::Path,
+    sync::{Mutex, mpsc},
+    thread,
+};
 
 use anyhow::{Result, ensure};
 use trilby_test_process::summary;
@@ -14,25 +19,38 @@ use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{build::Profile, cluster::while_running};
 use environment::Environment;
+pub(super) use model::Model;
 use suite::{Outcome, Suite};
 
 /// Number of suites that run at the same time. The suites mostly wait.
 const CONCURRENT_SUITES: usize = 2;
 
 /// Runs the suites whose name contains `filter`, and then stops the cluster.
-pub(super) fn all(workspace: &Path, filter: &str) -> Result<()> {
+pub(super) fn all(workspace: &Path, model: Model, filter: &str) -> Result<()> {
     let groups = [Group::LongE2eSuites, Group::ShortE2eSuites];
     while_running(workspace, false, || {
-        run(workspace, Profile::Release, &groups, filter)
+        run(workspace, Profile::Release, model, &groups, filter)
     })
 }
 
 /// Runs the short suites, and leaves the cluster running.
 pub(crate) fn short(workspace: &Path, profile: Profile) -> Result<()> {
-    run(workspace, profile, &[Group::ShortE2eSuites], "")
+    run(
+        workspace,
+        profile,
+        Model::Sidecar,
+        &[Group::ShortE2eSuites],
+        "",
+    )
 }
 
-fn run(workspace: &Path, profile: Profile, groups: &[Group], filter: &str) -> Result<()> {
+fn run(
+    workspace: &Path,
+    profile: Profile,
+    model: Model,
+    groups: &[Group],
+    filter: &str,
+) -> Result<()> {
     let programs = |folder: &'static str| {
         let all = groups.iter().flat_map(|group| group.programs());
         all.filter_map(move |path| Some((path.strip_prefix(folder)?, path)))
@@ -42,13 +60,18 @@ fn run(workspace: &Path, profile: Profile, groups: &[Group], filter: &str) -> Re
     ensure!(!selected.is_empty(), "no suite has {filter} in its name");
     let tools = Tools::ensure(workspace, groups, Progress)?;
     let apps = programs("dapr-e2e/apps/").map(|(name, path)| (name, tools.path(path)));
-    let environment = Environment::start(workspace, profile, apps)?;
+    let environment = Environment::start(workspace, profile, model, apps)?;
     let suites = selected.into_iter().map(|(name, path)| Suite {
         name,
         program: tools.path(path),
         folder: workspace.join(".cache/conformance/e2e").join(name),
     });
-    let outcomes = run_concurrently(suites, &environment);
+    let outcomes = thread::scope(|scope| {
+        let (_sender, running) = mpsc::channel();
+        let kube = &environment.kube;
+        scope.spawn(move || model.scale_instances(kube, &running));
+        run_concurrently(suites, &environment)
+    });
     report(&outcomes)?;
     environment.remove()
 }

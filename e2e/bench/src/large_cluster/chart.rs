@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use trilby_test_process::output;
 use trilby_test_tools::ApiServer;
 
-use super::{HOST_ADDRESS, Paths, objects};
+use super::{HOST_ADDRESS, Paths, objects, program::Program};
 use crate::{
     manifests,
     service::{Implementation, NAMESPACE, Service},
@@ -27,9 +27,9 @@ const WEBHOOK_ADDRESS: &str = "10.77.0.10";
 pub(super) struct Chart(Vec<Value>);
 
 /// Returns the flags that a service needs in addition to those of its chart.
-pub(super) fn extra_flags(service: Service) -> Vec<String> {
+pub(super) fn extra_flags(service: Program) -> Vec<String> {
     match service {
-        Service::Operator => vec![
+        Program::Common(Service::Operator) => vec![
             format!("--webhook-server-listen-address={WEBHOOK_ADDRESS}"),
             "--webhook-server-port=443".into(),
         ],
@@ -64,7 +64,7 @@ impl Chart {
     }
 
     /// Returns the first pod of the service's Deployment or StatefulSet.
-    pub(super) fn pod(&self, service: Service) -> Result<Value> {
+    pub(super) fn pod(&self, service: Program) -> Result<Value> {
         let name = service.name();
         let is_of_service = |object: &&Value| {
             object["spec"]["template"]["metadata"]["annotations"]["dapr.io/control-plane"] == name

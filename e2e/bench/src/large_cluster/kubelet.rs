@@ -14,11 +14,11 @@ use serde_json::Value;
 use trilby_test_process::{CommandLine, free_ports};
 use trilby_test_tools::ApiServer;
 
-use super::{HOST_ADDRESS, Paths, admin::Admin, chart, supervisor::Supervised};
+use super::{HOST_ADDRESS, Paths, admin::Admin, chart, program::Program, supervisor::Supervised};
 use crate::{
     launch::Launch,
     poll,
-    service::{self, Implementation, NAMESPACE, Service},
+    service::{self, Implementation, NAMESPACE},
 };
 
 /// Runs a command with the pod's folder, which is the first argument, as `/var/run`.
@@ -45,7 +45,7 @@ pub(super) fn trust_anchors(folder: &Path) -> PathBuf {
 
 impl Kubelet<'_> {
     /// Creates the pod `manifest` and starts its process. Does not wait until the process is ready.
-    pub(super) async fn start(&self, service: Service, manifest: &Value) -> Result<Supervised> {
+    pub(super) async fn start(&self, service: Program, manifest: &Value) -> Result<Supervised> {
         self.admin.create(manifest).await?;
         let name = manifest["metadata"]["name"].as_str().unwrap_or_default();
         let pods = Api::<Pod>::namespaced(self.admin.client(), NAMESPACE);
@@ -77,8 +77,8 @@ impl Kubelet<'_> {
     }
 
     /// Copies the binaries, so that a concurrent build cannot change the code that is measured.
-    fn copy_programs(&self, service: Service, root: &Path) -> Result<()> {
-        for program in service.programs(self.implementation) {
+    fn copy_programs(&self, service: Program, root: &Path) -> Result<()> {
+        for program in service.binaries(self.implementation) {
             let name = program.file_name().unwrap_or_default();
             let is_trilby = self.implementation == Implementation::Trilby && name == service.name();
             let from = match &self.paths.trilby {

@@ -16,17 +16,19 @@ pub(super) enum Size {
     Tiny,
     /// A fifth of the full size
     Small,
-    /// 2,000 namespaces, 20,000 pods, 3,000 Components and 2,000 sidecars
+    /// 2,000 namespaces, 20,000 pods, 3,000 Components, 2,000 sidecars and 200 shared instances
     Full,
 }
 
-/// A Deployment. A workload that uses Dapr is called an app.
+/// A Deployment. A workload with sidecars is called an app.
 #[derive(Clone, Debug)]
 pub(super) struct Workload {
     number: usize,
     pub(super) name: String,
     pub(super) namespace: String,
     pub(super) is_app: bool,
+    /// True if the pods use a shared instance.
+    pub(super) is_bound: bool,
 }
 
 // === impl Size ===
@@ -60,6 +62,7 @@ impl Size {
                     number % (2 * apps)
                 }),
                 is_app,
+                is_bound: (apps..apps + apps / 5).contains(&number),
             }
         })
     }
@@ -126,5 +129,6 @@ mod tests {
         assert_eq!(pods.sum::<usize>(), 20_000);
         assert_eq!(largest.count(), 800);
         assert_eq!(configured.count(), 200);
+        assert_eq!(size.workloads().filter(|web| web.is_bound).count(), 200);
     }
 }

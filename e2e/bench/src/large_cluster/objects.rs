@@ -33,6 +33,9 @@ pub(super) fn pod(workload: &Workload, replica: usize) -> Value {
     pod["metadata"]["name"] = workload.pod_name(replica).into();
     pod["metadata"]["namespace"] = workload.namespace.clone().into();
     pod["spec"]["nodeName"] = format!("node-{replica}").into();
+    if workload.is_bound {
+        pod["metadata"]["labels"]["trilby.dev/bound-to"] = workload.name.clone().into();
+    }
     if workload.is_app {
         let labels = &mut pod["metadata"]["labels"];
         labels["dapr.io/app-id"] = workload.name.clone().into();
@@ -52,7 +55,11 @@ pub(super) fn running(address: &str) -> Value {
 
 fn template(workload: &Workload) -> Value {
     let mut annotations = json!({"prometheus.io/scrape": "true"});
-    if workload.is_app {
+    if workload.is_bound {
+        annotations["trilby.dev/mode"] = "shared-deployment".into();
+        annotations["dapr.io/app-port"] = "3000".into();
+    }
+    if workload.is_app || workload.is_bound {
         annotations["dapr.io/enabled"] = "true".into();
         annotations["dapr.io/app-id"] = workload.name.clone().into();
     }

@@ -10,7 +10,8 @@ use tokio::{
 };
 use trilby_test_process::{Process, Signal, signal, usage};
 
-use crate::{launch::Launch, poll, service::Service};
+use super::program::Program;
+use crate::{launch::Launch, poll};
 
 /// The interval of readiness probes, and the number of failed probes that make a service unready.
 /// Both charts use these values.
@@ -26,7 +27,7 @@ const READY_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// A service whose process is started again whenever it exits. Dropping this value kills it.
 pub(super) struct Supervised {
-    pub(super) service: Service,
+    pub(super) service: Program,
     state: Rc<State>,
     _task: JoinSet<()>,
 }
@@ -45,7 +46,7 @@ struct State {
 
 impl Supervised {
     /// Starts the service. Each process has its own log, whose name is `launch.log` with a suffix.
-    pub(super) fn spawn(service: Service, launch: Launch, healthz: u16) -> Self {
+    pub(super) fn spawn(service: Program, launch: Launch, healthz: u16) -> Self {
         let state = Rc::<State>::default();
         let mut task = JoinSet::new();
         task.spawn_local(state.clone().supervise(launch, healthz));

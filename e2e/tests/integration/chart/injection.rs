@@ -21,7 +21,7 @@ fn only_pods_that_request_dapr_wait_for_the_injector() {
     let folder = tempfile::tempdir().unwrap();
     let api = ApiServer::start(&workspace(), folder.path()).unwrap();
     api.apply("namespaces", NAMESPACES).unwrap();
-    let objects = objects(&["global.sharedInstances.enabled=true"]);
+    let objects = objects(&[]);
     let webhook = named(
         &objects,
         "MutatingWebhookConfiguration",

@@ -8,8 +8,9 @@ use trilby_test_tools::ApiServer;
 
 use crate::chart::{objects, workspace};
 
-const VALUES: [&str; 7] = [
+const VALUES: [&str; 8] = [
     "global.sharedInstances.enabled=true",
+    "global.sharedInstances.apiKeys=true",
     "dapr_shared.managedMode.enabled=true",
     r"dapr_shared.managedMode.extraComponentSettings.pubsub\.kafka={channelBufferSize}",
     "dapr_shared.gateway.name=public",

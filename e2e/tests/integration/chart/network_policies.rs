@@ -38,7 +38,7 @@ fn renders_no_policies_by_default() {
 }
 
 #[rstest]
-#[case("global.sharedInstances.enabled=true,dapr_scheduler.backups.enabled=true")]
+#[case("dapr_scheduler.backups.enabled=true")]
 #[case(
     "global.scheduler.enabled=false,global.actors.enabled=false,dapr_sidecar_injector.enabled=false"
 )]

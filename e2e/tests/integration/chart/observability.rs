@@ -151,10 +151,7 @@ const NOT_EXPORTED: [&str; 2] = ["go_goroutines", "go_memstats_alloc_bytes"];
     serde_json::json!({"matchNames": ["dapr-system"]})
 )]
 fn pod_monitors_scrape_existing_ports(#[case] values: &[&str], #[case] instances: Value) {
-    let on = [
-        "global.prometheus.podMonitor.enabled=true",
-        "global.sharedInstances.enabled=true",
-    ];
+    let on = ["global.prometheus.podMonitor.enabled=true"];
     let objects = objects(&[&on[..], values].concat());
     let monitors = of_kind(&objects, "PodMonitor");
     let ports = monitors
@@ -226,7 +223,7 @@ fn dapr_dashboard_uses_metrics_that_trilby_exports() {
 /// after a stall, so the kubelet must notice within the next 20 s.
 #[test]
 fn a_stalled_service_fails_its_liveness_probe_within_30_seconds() {
-    let objects = objects(&["global.sharedInstances.enabled=true"]);
+    let objects = objects(&[]);
     let workloads = workloads(&objects);
     assert_eq!(workloads.len(), 6);
     for workload in workloads {

@@ -24,7 +24,6 @@ fn revisions_share_no_cluster_scoped_object() {
     let values = [
         "dapr_sentry.rotation.restarts=true",
         "dapr_sidecar_injector.shutdownDelaySeconds=25",
-        "global.sharedInstances.enabled=true",
     ];
     let default = objects(&values);
     let canary = objects(&[&values[..], &[CANARY]].concat());
@@ -71,7 +70,7 @@ fn namespace_is_served_by_at_most_one_revision(
 
 #[test]
 fn named_revision_disables_cluster_wide_features() {
-    let objects = objects(&[CANARY, "global.sharedInstances.enabled=true"]);
+    let objects = objects(&[CANARY]);
     assert!(
         !serde_json::json!(objects)
             .to_string()

@@ -24,10 +24,7 @@ fn an_etcd_password_from_a_secret_is_not_in_the_pod_spec() {
 fn sidecar_logs_can_be_kept_out_of_the_pod_status(
     #[values("dapr-sidecar-injector", "dapr-shared-instances")] deployment: &str,
 ) {
-    let objects = objects(&[
-        "global.sharedInstances.enabled=true",
-        "dapr_sidecar_injector.sidecarTerminationMessagePolicy=File",
-    ]);
+    let objects = objects(&["dapr_sidecar_injector.sidecarTerminationMessagePolicy=File"]);
     let policy = variable(&objects, deployment, "SIDECAR_TERMINATION_MESSAGE_POLICY");
     assert_eq!(policy.as_deref(), Some("File"));
 }
@@ -38,7 +35,6 @@ fn sidecar_logs_can_be_kept_out_of_the_pod_status(
 fn list_of_optional_permissions_is_up_to_date() {
     let default = objects(&[]);
     let all = objects(&[
-        "global.sharedInstances.enabled=true",
         "global.sidecarRollouts.enabled=true",
         "dapr_sidecar_injector.shutdownDelaySeconds=25",
         "dapr_scheduler.backups.enabled=true",

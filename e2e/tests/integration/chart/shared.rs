@@ -1,4 +1,4 @@
-//! Tests for the optional service that manages shared instances. A shared instance is one daprd
+//! Tests for the service that manages shared instances. A shared instance is one daprd
 //! that several pods use.
 
 use rstest::rstest;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::chart::{named, objects, of_kind, variable};
 
-const ON: &str = "global.sharedInstances.enabled=true";
+const OFF: &str = "global.sharedInstances.enabled=false";
 const NAME: &str = "dapr-shared-instances";
 
 /// Returns the permissions that a `ClusterRole` grants, as `verb group/resource`.
@@ -42,9 +42,9 @@ const PRIVILEGED: [&str; 6] = [
 ];
 
 #[rstest]
-#[case::off(&[], false)]
-#[case::on(&[ON], true)]
-#[case::with_revision(&[ON, "global.revision=canary"], false)]
+#[case::off(&[OFF], false)]
+#[case::on(&[], true)]
+#[case::with_revision(&["global.revision=canary"], false)]
 fn only_shared_instances_service_gets_privileged_permissions(
     #[case] values: &[&str],
     #[case] expected: bool,
@@ -68,7 +68,7 @@ fn only_shared_instances_service_gets_privileged_permissions(
 
 #[test]
 fn no_role_can_delete_secrets() {
-    let objects = objects(&[ON]);
+    let objects = objects(&[]);
     for role in of_kind(&objects, "ClusterRole") {
         let permissions = permissions(&objects, role["metadata"]["name"].as_str().unwrap());
         assert!(
@@ -85,7 +85,7 @@ fn no_role_can_delete_secrets() {
 #[test]
 fn sidecar_settings_change_the_pod_template() {
     let template = |values: &[&str]| {
-        let objects = objects(&[&[ON], values].concat());
+        let objects = objects(values);
         named(&objects, "Deployment", NAME)["spec"]["template"].clone()
     };
     let other = template(&["dapr_sidecar_injector.image.name=example/daprd:2"]);
@@ -95,7 +95,7 @@ fn sidecar_settings_change_the_pod_template() {
 
 #[test]
 fn default_mode_is_passed_to_operator_and_injector() {
-    let objects = objects(&[ON, "global.sharedInstances.defaultMode=shared-daemonset"]);
+    let objects = objects(&["global.sharedInstances.defaultMode=shared-daemonset"]);
     let operator = named(&objects, "Deployment", "dapr-operator").to_string();
     assert!(
         operator.contains(r#""--default-mode","shared-daemonset""#),
@@ -112,9 +112,21 @@ fn default_mode_is_passed_to_operator_and_injector() {
 /// to any pod.
 #[test]
 fn default_policies_allow_no_peer_outside_the_namespace() {
-    let peers = variable(&objects(&[ON]), NAME, "NETWORK_POLICY_PEERS").unwrap();
+    let peers = variable(&objects(&[]), NAME, "NETWORK_POLICY_PEERS").unwrap();
     let peers: Value = serde_json::from_str(&peers).unwrap();
     let dapr_pods = json!({"matchExpressions": [{"key": "dapr.io/app-id", "operator": "Exists"}]});
     let expected = json!({"callers": [{"podSelector": dapr_pods}], "monitoring": [], "keyClients": [{"podSelector": {}}]});
     assert_eq!(peers, expected);
+}
+
+#[rstest]
+#[case::of_the_operator(&[], "1Gi")]
+#[case::own(&["dapr_shared.resources.limits.memory=2Gi"], "2Gi")]
+fn controller_has_the_resources_that_a_quota_requires(
+    #[case] values: &[&str],
+    #[case] limit: &str,
+) {
+    let objects = objects(&[&["dapr_operator.resources.limits.memory=1Gi"], values].concat());
+    let pod = &named(&objects, "Deployment", NAME)["spec"]["template"]["spec"];
+    assert_eq!(pod["containers"][0]["resources"]["limits"]["memory"], limit);
 }

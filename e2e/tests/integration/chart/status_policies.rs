@@ -147,7 +147,7 @@ fn the_injector_can_change_only_its_annotation_of_a_workload() {
 #[rstest]
 #[case::default(&[], true)]
 #[case::namespaced(&["--set", "global.rbac.namespaced=true"], true)]
-#[case::disabled(&["--set", "dapr_rbac.admissionPolicies.enabled=false"], false)]
+#[case::disabled(&["--set", "dapr_rbac.admissionPolicies.enabled=false,global.sharedInstances.enabled=false"], false)]
 fn the_permissions_exist_only_with_their_policies(#[case] args: &[&str], #[case] expected: bool) {
     let rendered = render(args).unwrap();
     for text in ["pods/status", "jobs/status", "services/proxy"] {

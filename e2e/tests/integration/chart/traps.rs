@@ -86,7 +86,7 @@ fn extra_containers_come_after_the_service(
     service: &str,
 ) {
     let extra = format!("global.extraContainers.{service}[0].name=extra");
-    let objects = objects(&[&extra, "global.sharedInstances.enabled=true"]);
+    let objects = objects(&[&extra]);
     let with_two: Vec<_> = workloads(&objects)
         .into_iter()
         .filter(|workload| !workload["spec"]["template"]["spec"]["containers"][1].is_null())

@@ -91,6 +91,9 @@ fn a_stolen_token_cannot_redirect_a_webhook() {
 
 #[test]
 fn the_policy_is_omitted_if_disabled() {
-    let disabled = objects(&["dapr_rbac.admissionPolicies.enabled=false"]);
+    let disabled = objects(&[
+        "dapr_rbac.admissionPolicies.enabled=false",
+        "global.sharedInstances.enabled=false",
+    ]);
     assert!(of_kind(&disabled, "ValidatingAdmissionPolicy").is_empty());
 }

@@ -1,9 +1,6 @@
 //! Helpers that generate calls at a constant rate from inside an app's pod.
 
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, load::Outcome, pod};
@@ -40,13 +37,11 @@ pub(crate) fn while_calling(
     rate: u32,
     work: impl FnOnce() + Send,
 ) -> Outcome {
-    let mut outcome = Outcome::default();
-    thread::scope(|scope| {
-        let worker = scope.spawn(work);
-        while !worker.is_finished() {
-            outcome.add(Instant::now(), &call(apps, "front", urls, rate, 2));
-        }
-    });
-    assert!(outcome.calls > 0 && outcome.failed == 0, "{outcome:?}");
+    let (outcome, ()) = trilby_e2e::load::during(apps, urls, rate, work).unwrap();
+    let failures = &outcome.failures;
+    assert!(
+        outcome.calls > 0 && outcome.failed == 0,
+        "{outcome}: {failures:?}"
+    );
     outcome
 }

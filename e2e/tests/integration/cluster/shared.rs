@@ -8,6 +8,7 @@ mod exclusive;
 mod functions;
 mod guard;
 mod jobs;
+mod models;
 mod nodes;
 mod relay;
 mod replicas;

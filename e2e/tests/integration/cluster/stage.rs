@@ -44,12 +44,17 @@ pub(crate) fn with_apps(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
 /// Like [`with_apps`], but all pods in the namespace get the recommended shutdown delay.
 pub(crate) fn with_shutdown_delay(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     without_apps(|install, apps| {
-        let delay = "trilby.dev/shutdown-delay-seconds=25";
-        let annotate = ["annotate", "namespace", apps.kube.namespace(), delay];
-        apps.kube.run(&annotate).unwrap();
+        delay_shutdowns(apps);
         start(apps);
         test(install, apps);
     });
+}
+
+/// Gives all new pods in the namespace the recommended shutdown delay.
+pub(crate) fn delay_shutdowns(apps: &Apps<'_>) {
+    let delay = "trilby.dev/shutdown-delay-seconds=25";
+    let annotate = ["annotate", "namespace", apps.kube.namespace(), delay];
+    apps.kube.run(&annotate).unwrap();
 }
 
 /// Runs a test with an empty namespace and the shared default control plane.

@@ -1,6 +1,6 @@
 //! Controls the program in `e2e/shop/customers`, which uses the shop and counts its requests.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -50,6 +50,22 @@ pub struct Failure {
 pub struct Customers<'a> {
     kube: &'a Kube,
     pod: String,
+}
+
+impl fmt::Display for Counts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            views,
+            orders,
+            coupons,
+            ..
+        } = self;
+        let failed = self.failures.len();
+        write!(
+            f,
+            "{views} views, {orders} orders, {coupons} jobs and {failed} failed requests"
+        )
+    }
 }
 
 // === impl Customers ===

@@ -56,6 +56,12 @@ impl Names {
         format!("{}-shared-app", self.app_id)
     }
 
+    /// Returns the name of the headless Service that selects the app's pods that have a sidecar. It has
+    /// endpoints only while the app changes its mode.
+    pub fn sidecar_service(&self) -> String {
+        format!("{}-sidecars", self.app_id)
+    }
+
     /// Returns the name of the Secret that holds the instance's tokens.
     pub fn token_secret(&self) -> String {
         format!("{}{TOKEN_SECRET}", self.app_id)
@@ -113,6 +119,7 @@ mod tests {
         let all = [
             names.instance(),
             names.app_service(),
+            names.sidecar_service(),
             names.token_secret(),
             names.usage(),
             names.dapr_service(),

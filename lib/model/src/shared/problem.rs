@@ -14,6 +14,19 @@ pub enum Problem {
          only on 127.0.0.1, set trilby.dev/relay to \"true\" on its pod template"
     )]
     AppPortClosed,
+    /// A replica has failed to ask another ready replica for an actor.
+    #[error(
+        "a replica cannot reach another replica on port 3523, so actors can fail to save their \
+         state; allow this port in your NetworkPolicies and service mesh, or run one replica"
+    )]
+    ReplicaUnreachable,
+    /// A subscription to a configuration store has come from an address that is not a pod of the app.
+    #[error(
+        "a subscription to a configuration store does not come from a pod's address, so any pod gets \
+         its updates, and it ends with its replica; exclude port 3500 from the instance's service \
+         mesh, or subscribe over gRPC"
+    )]
+    UnknownSubscriber,
     /// A Knative Service has asked to host actors.
     #[error(
         "the app's actor types are not hosted, because Knative sends each call to any pod, so an \

@@ -79,15 +79,16 @@ impl Relay<'_> {
         args
     }
 
-    /// With `dapr.io/api-token-secret`, the relay has no token, so the app must send its own as it
-    /// must to a sidecar.
+    /// With `dapr.io/api-token-secret`, the relay adds no token, so the app must send its own as it
+    /// must to a sidecar. The pod still refers to the token, because the controller withholds it to
+    /// delay the pod's start.
     fn env(&self) -> Vec<EnvVar> {
-        let container = &self.options.container;
-        let mut env = vec![self.app_token.clone()];
-        if container.api_token_secret.is_empty() {
-            env.push(from_secret(API_TOKEN, &self.names.token_secret(), TOKEN));
-        }
-        env
+        let name = match self.options.container.api_token_secret.as_str() {
+            "" => API_TOKEN,
+            _ => "UNUSED_API_TOKEN",
+        };
+        let token = from_secret(name, &self.names.token_secret(), TOKEN);
+        vec![self.app_token.clone(), token]
     }
 }
 

@@ -31,6 +31,16 @@ pub fn memory(pid: u32) -> Result<Memory> {
     Ok(sum)
 }
 
+/// Returns the proportional set size (PSS) of one process, in KiB. A page that several processes
+/// share counts as an equal part for each.
+///
+/// # Errors
+/// Fails if the process has exited.
+pub fn proportional_memory(pid: u32) -> Result<u64> {
+    parse_kib(&read(pid, "smaps_rollup")?, "Pss:")
+        .with_context(|| format!("failed to parse the PSS of process {pid}"))
+}
+
 /// Returns the sum of the peak resident memory (`VmHWM`) of a process and its children, in KiB.
 ///
 /// # Errors

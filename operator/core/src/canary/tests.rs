@@ -169,8 +169,8 @@ fn an_unready_sidecar_that_has_not_exited_holds_nothing(#[case] containers: Valu
 }
 
 #[rstest]
-#[case::before_the_load_time(14, &[1])]
-#[case::after_the_load_time(25, &[1])]
+#[case::before_the_load_time(14, &[])]
+#[case::after_the_load_time(25, &[])]
 #[case::never_exits(45, &[1, 2, 3])]
 fn canary_that_became_unready_is_not_replaced_while_it_may_still_exit(
     #[case] second: i64,
@@ -181,6 +181,24 @@ fn canary_that_became_unready_is_not_replaced_while_it_may_still_exit(
     canary["lastState"] = json!({});
     canary["state"] = json!({"running": {"startedAt": at(0)}});
     assert_eq!(allowed_pods(&pods, second), expected);
+}
+
+#[rstest]
+#[case::one(&[2], &[1])]
+#[case::all(&[2, 3], &[1])]
+fn held_component_does_not_reach_a_sidecar_that_fails_its_probes(
+    #[case] slow: &[u8],
+    #[case] expected: &[u8],
+) {
+    let mut pods = [pod(1, Some(15)), pod(2, None), pod(3, None)];
+    for number in slow {
+        let mut unready = pod(*number, Some(60));
+        let sidecar = &mut unready["status"]["containerStatuses"][0];
+        sidecar["lastState"] = json!({});
+        sidecar["state"] = json!({"running": {"startedAt": at(0)}});
+        pods[usize::from(*number) - 1] = unready;
+    }
+    assert_eq!(allowed_pods(&pods, 62), expected);
 }
 
 #[rstest]

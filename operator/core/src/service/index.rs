@@ -253,9 +253,8 @@ impl ServiceIndex {
     /// Returns the action for a Service that no pod template needs. If all its owners are gone, the
     /// Kubernetes garbage collector deletes the Service.
     ///
-    /// The Service stays until the old pods of its owners are gone. An owner that moves to a shared
-    /// instance is the exception, because its new pods cannot start until the instance has taken
-    /// over the Service's name.
+    /// The Service stays until the old pods of its owners are gone. If an owner moves to a shared
+    /// instance, the Service stays until that instance takes it over.
     fn plan_unneeded(&self, key: &NamespacedName, existing: &Service) -> ServicePlan {
         let metadata = &existing.metadata;
         let owners: Vec<&ServiceWorkload> = owner_uids(existing)
@@ -263,8 +262,7 @@ impl ServiceIndex {
             .filter(|owner| *owner.namespace == *key.namespace)
             .collect();
         let is_finished = |owner: &&ServiceWorkload| {
-            !owner.may_have_old_pods
-                || (self.uses_shared_instance(owner) && owner.service_key().as_ref() == Some(key))
+            !owner.may_have_old_pods && owner.service_key().as_ref() != Some(key)
         };
         let is_unused = !owners.is_empty() && owners.iter().all(is_finished);
         match (&metadata.uid, &metadata.annotations) {

@@ -6,16 +6,22 @@ use trilby_fake_kube::ApiServer;
 
 use super::*;
 
+const PODS: &str = "/api/v1/namespaces/shop/pods";
 const SECRETS: &str = "/api/v1/namespaces/shop/secrets";
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// Returns a cluster in which the app uses the Configuration `r`, and the Secret `token` is `old`.
+/// Returns a cluster in which two pods use the Configuration `r`, and the Secret `token` is `old`.
 fn cluster() -> ApiServer {
     let server = ApiServer::new();
-    server.put("/api/v1/namespaces/shop/pods", pod("shop", "p", "r"));
+    put_pod(&server, "first");
+    put_pod(&server, "second");
     put_secret(&server, "token", "key", "old");
     server
+}
+
+fn put_pod(server: &ApiServer, name: &str) {
+    server.put(PODS, pod("shop", name, "r"));
 }
 
 fn encoded(value: &str) -> Value {
@@ -88,6 +94,17 @@ async fn changed_value_restarts_replicas_in_batches(#[case] kind: Kind, #[case] 
     assert!(is_quiet_for(&mut second, 50 * SECOND).await);
     assert!(next_has(&mut second, "new").await);
     assert!(is_quiet_for(&mut first, 5 * MINUTE).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rotation_does_not_interrupt_the_only_pod_of_an_app() {
+    let (server, fixture) = settled(Kind::HttpEndpoint, using("token")).await;
+    assert!(server.delete(&format!("{PODS}/second")));
+    let mut events = fixture.watch(Kind::HttpEndpoint, 1).await.unwrap();
+    put_secret(&server, "token", "key", "new");
+    assert!(is_quiet_for(&mut events, 5 * MINUTE).await);
+    put_pod(&server, "second");
+    assert!(next_has(&mut events, "new").await);
 }
 
 #[tokio::test(start_paused = true)]

@@ -61,8 +61,8 @@ pub enum Action {
     },
     /// Apply the Kubernetes objects of the shared instance, then update its status.
     Apply(Box<Plan>),
-    /// Patch Services so that they route to the app's sidecars. Missing Services are skipped.
-    HandOver(Vec<ServicePatch>),
+    /// Patch the Service `<app-id>-dapr` of an app that moves to sidecars, unless it is missing.
+    HandOver(ServicePatch),
     /// Update the status of the `SharedInstance` without changing its objects.
     UpdateStatus {
         /// Name of the `SharedInstance`.
@@ -79,7 +79,7 @@ pub enum Action {
         /// Names of the deleted pods.
         pods: Vec<String>,
     },
-    /// Delete the Deployment or DaemonSet of an idle instance whose settings must be kept.
+    /// Delete the Deployment or DaemonSet of an idle instance, and keep its other objects.
     Stop {
         /// The Deployment or DaemonSet.
         workload: LocalObjectKey,

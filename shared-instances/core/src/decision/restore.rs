@@ -62,6 +62,7 @@ fn orphans<'a>(
     let others = [
         (ObjectKind::ConfigMap, names.usage()),
         (ObjectKind::Service, names.app_service()),
+        (ObjectKind::Service, names.sidecar_service()),
         (ObjectKind::Service, names.dapr_service()),
     ];
     let kinds = ObjectKind::ALL

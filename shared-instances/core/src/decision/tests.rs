@@ -2,7 +2,9 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::fixtures::{at, instance, key, managed, named, planned, shared, template, workload};
+use crate::fixtures::{
+    add_endpoints, at, instance, key, managed, named, planned, shared, template, workload,
+};
 use crate::kind::BoundKind;
 use crate::registry::binding::Binding;
 use crate::registry::pods::PodSettings;
@@ -332,58 +334,83 @@ fn switched_to_sidecars(idle_since: Option<i64>) -> Registry {
     let mut registry = Registry::default();
     registry.apply_instance(idle(idle_since, None));
     registry.apply_workload(sidecar("web"));
-    for name in ["checkout-dapr", "checkout-shared", "checkout-shared-app"] {
+    let objects = [
+        (ObjectKind::Service, "checkout-dapr"),
+        (ObjectKind::Deployment, "checkout-shared"),
+    ];
+    for (kind, name) in objects {
         let owner = json!({"uid": "uid-checkout", "controller": true, "apiVersion": "", "kind": "", "name": ""});
-        let service = json!({"metadata": {
+        let object = json!({"metadata": {
             "name": name, "namespace": "shop", "uid": name, "ownerReferences": [owner],
             "labels": {"trilby.dev/instance": "checkout"},
         }});
-        registry.apply(WatchedKind::Objects(ObjectKind::Service), &service);
+        registry.apply(WatchedKind::Objects(kind), &object);
     }
     registry
 }
 
+fn handover_patch(registry: &Registry) -> Value {
+    match decide(registry).actions.remove(0) {
+        Action::HandOver(service) => service.patch,
+        other => panic!("{other:?}"),
+    }
+}
+
 #[test]
-fn keeps_instance_after_switch_to_sidecars_until_address_caches_expire() {
+fn stops_instance_when_its_last_pod_terminates_and_deletes_it_later() {
     let mut registry = switched_to_sidecars(None);
     registry.apply(WatchedKind::Pods, &pod("web-1", 5));
-    assert_eq!(names(&decide(&registry)), ["update status"]);
+    assert_eq!(names(&decide(&registry)), ["hand over", "update status"]);
     let mut terminating = pod("web-1", 5);
     terminating["metadata"]["deletionTimestamp"] = json!(at(NOW).to_string());
     registry.apply(WatchedKind::Pods, &terminating);
     let decision = decide(&registry);
-    assert_eq!(names(&decision), ["hand over", "update status"]);
-    assert_eq!(
-        decision.requeue_after.map(|remaining| remaining.as_secs()),
-        Some(60)
-    );
-    let soon = decide(&switched_to_sidecars(Some(NOW - 59)));
-    assert_eq!(names(&soon), ["hand over", "update status"]);
-    assert_eq!(
-        names(&decide(&switched_to_sidecars(Some(NOW - 60)))),
-        ["delete"]
-    );
+    assert_eq!(names(&decision), ["hand over", "stop", "update status"]);
+    assert_eq!(decision.requeue_after, Some(TERMINATION_TIME));
+    let later = decide(&switched_to_sidecars(Some(NOW - 60)));
+    assert_eq!(names(&later), ["delete"]);
+}
+
+#[rstest]
+#[case::bound_pods(json!({"replicas": 2}), &["hand over", "stop", "update status"])]
+#[case::other_app(json!({"app": {"host": "legacy", "port": 80}}), &["update status"])]
+fn stops_user_created_instance_only_if_the_sidecars_replace_its_app(
+    #[case] spec: Value,
+    #[case] expected: &[&str],
+) {
+    let mut registry = switched_to_sidecars(None);
+    registry.apply_instance(instance(&spec));
+    assert_eq!(names(&decide(&registry)), expected);
+}
+
+#[rstest]
+#[case::no_sidecar_is_ready(0, 0, false)]
+#[case::minority(1, 2, false)]
+#[case::half(2, 2, true)]
+fn calls_move_to_sidecars_with_the_majority_of_pods(
+    #[case] sidecars: usize,
+    #[case] bound: usize,
+    #[case] expected: bool,
+) {
+    let mut registry = switched_to_sidecars(None);
+    registry.apply(WatchedKind::Pods, &pod("web-1", 5));
+    add_endpoints(&mut registry, "checkout-sidecars", [sidecars, 1]);
+    add_endpoints(&mut registry, "checkout-shared-app", [bound, 0]);
+    let patch = handover_patch(&registry);
+    let selector = &patch["spec"]["selector"];
+    assert_eq!(selector["dapr.io/sidecar-injected"] == "true", expected);
+    assert_eq!(selector["trilby.dev/instance"].is_null(), expected);
+    assert_eq!(patch["metadata"], json!({"uid": "checkout-dapr"}));
 }
 
 #[test]
-fn handover_points_services_at_sidecar_pods() {
-    let decision = decide(&switched_to_sidecars(None));
-    let Some(Action::HandOver(patches)) = decision.actions.first() else {
-        panic!("{decision:?}")
-    };
-    let [to_callers, to_app] = patches.as_slice() else {
-        panic!("{patches:?}")
-    };
-    assert_eq!(to_callers.name, "checkout-dapr");
-    let metadata = &to_callers.patch["metadata"];
-    assert_eq!(metadata["uid"], "checkout-dapr");
+fn idle_instance_leaves_its_service_to_the_operator() {
+    let patch = handover_patch(&switched_to_sidecars(None));
+    let metadata = &patch["metadata"];
     assert_eq!(metadata["labels"], json!({"trilby.dev/instance": null}));
     assert_eq!(metadata["ownerReferences"][0]["controller"], Value::Null);
-    assert_eq!(to_app.name, "checkout-shared-app");
-    let selector = json!({
-        "trilby.dev/bound-to": null, "dapr.io/sidecar-injected": "true", "dapr.io/app-id": "checkout",
-    });
-    assert_eq!(to_app.patch["spec"]["selector"], selector);
+    assert_eq!(patch["spec"]["selector"]["dapr.io/app-id"], "checkout");
+    assert_eq!(patch["spec"]["ports"].as_array().unwrap().len(), 4);
 }
 
 #[test]

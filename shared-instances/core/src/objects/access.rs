@@ -1,8 +1,10 @@
 //! Builds the service account and RBAC objects of a shared instance.
 //!
 //! The proxy watches the endpoints of the app and of the instance. It also watches and updates the
-//! instance's Lease, but has no access to other Leases. It watches the namespace's API keys, which hold
-//! no secrets, and reports their use in one `ConfigMap`.
+//! instance's Lease, but has no access to other Leases. It writes its reports to one `ConfigMap`. If API
+//! keys are enabled, it watches those of the namespace, which hold no secrets.
+//!
+//! The chart's admission policy `dapr-shared-instances-access` allows only these rules.
 //!
 //! daprd needs no permissions of its own. However, its built-in secret store reads Secrets with the
 //! pod's service account. In a sidecar, this would be the app's account. The instance must not get
@@ -34,14 +36,17 @@ pub(super) fn account(plan: &Plan) -> Option<ServiceAccount> {
 }
 
 pub(super) fn role(plan: &Plan, inputs: &TemplateInputs) -> Role {
-    let mut rules = vec![
-        rule(shared_instance::GROUP, "apikeys", &["list", "watch"]),
+    let mut rules = Vec::new();
+    if plan.accepts_keys {
+        rules.push(rule(shared_instance::GROUP, "apikeys", &["list", "watch"]));
+    }
+    rules.extend([
         PolicyRule {
             resource_names: Some(vec![plan.names.usage()]),
             ..rule("", "configmaps", &["patch"])
         },
         rule("discovery.k8s.io", "endpointslices", &["list", "watch"]),
-    ];
+    ]);
     if plan.has_app() {
         let verbs = ["get", "list", "watch", "update"];
         rules.push(PolicyRule {

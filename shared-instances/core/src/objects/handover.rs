@@ -1,26 +1,40 @@
-//! Switches an app from a shared instance back to sidecars without dropping requests.
+//! Moves an app between sidecars and a shared instance without failing calls.
+//!
+//! Sidecars and an instance with the same app ID can run side by side. They share actors, messages and
+//! jobs as the replicas of an app always do. Only service invocation needs care, because the Service
+//! `<app-id>-dapr` cannot select both. That Service always exists, and selects the side that has more
+//! ready pods of the app.
 //!
 //! ```text
-//! last bound pod terminates                                   ADDRESS_CACHE_TIME
-//!   | <app-id>-dapr routes new callers to the sidecars               | instance is deleted
-//!   | callers that cached the instance's address keep using it,      |
-//!   | and the instance forwards their requests to the sidecar pods   |
+//! to an instance   instance is ready         half of the pods are bound
+//!                    | bound pods may start    | `<app-id>-dapr` selects the instance
+//!
+//! to sidecars      half of the pods have a sidecar   last bound pod terminates
+//!                    | `<app-id>-dapr` selects them    | the operator gets `<app-id>-dapr`
+//!                                                      | the instance's pods terminate
 //! ```
+//!
+//! While the instance's pods terminate, their proxies pass late callers on to the sidecars
+//! (`trilby_proxy::handover`).
+
+use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 use trilby_model::{
     APP_ID,
-    shared::{BOUND_TO, INSTANCE, SIDECAR_INJECTED},
+    service::{self, WorkloadSpec},
+    shared::{INSTANCE, SIDECAR_INJECTED},
 };
 
+use super::metadata::labels;
 use crate::app::App;
 use crate::kind::ObjectKind;
 use crate::plan::Plan;
 
-/// How long callers may keep using a cached address of a shared instance. daprd caches an address
-/// for 20 seconds, and DNS caches it for 30 seconds (`docs/concepts/injection.md`).
-pub(crate) const ADDRESS_CACHE_TIME: SignedDuration = SignedDuration::from_secs(60);
+/// How long a `SharedInstance` is kept after its app has switched to sidecars. Its terminating pods
+/// need its Role and its `NetworkPolicy` for that long.
+pub(crate) const TERMINATION_TIME: SignedDuration = SignedDuration::from_secs(60);
 
 /// A JSON merge patch for a Service.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,40 +46,137 @@ pub struct ServicePatch {
     pub patch: Value,
 }
 
-/// Returns the Service patches that switch an app to sidecars. One patch routes new callers to the
-/// sidecars. The other makes the shared instance forward requests to the pods that have sidecars.
-pub(crate) fn hand_over(app: &App<'_>, plan: &Plan) -> Vec<ServicePatch> {
-    let patch = |name: String, patch: &dyn Fn(&str) -> Value| {
-        let service = app.registry.object(app.name, ObjectKind::Service, &name)?;
-        let is_own = service.owner.as_deref() == Some(plan.uid());
-        let patch = patch(&service.uid);
-        is_own.then_some(ServicePatch { name, patch })
-    };
-    let to_callers = patch(plan.names.dapr_service(), &|uid| release(plan, uid));
-    let to_app = if plan.app_selector().is_none() {
-        patch(plan.names.app_service(), &|uid| select_sidecars(plan, uid))
-    } else {
-        None
-    };
-    to_callers.into_iter().chain(to_app).collect()
+// === impl Plan ===
+
+impl Plan {
+    /// Returns true if bound pods must not start yet. A bound pod can become ready without its
+    /// instance, and its workload would then delete a sidecar that nothing can replace.
+    pub fn delays_bound_pods(&self) -> bool {
+        !self.has_ready_pod() && self.sidecars.is_none_or(|sidecars| sidecars.ready > 0)
+    }
+
+    /// Returns true if an app that moves to this instance must still get its calls through sidecars.
+    pub(super) fn keeps_calls_on_sidecars(&self) -> bool {
+        let ready = self.sidecars.unwrap_or_default().ready;
+        self.delays_bound_pods() || (self.app_port().is_some() && ready > self.inputs.endpoints)
+    }
+
+    /// Returns true if `<app-id>-dapr` must keep listing sidecars that begin to terminate. The last
+    /// sidecar can do so before the selector changes, and DNS would cache the empty result.
+    pub(super) fn lists_terminating_sidecars(&self) -> bool {
+        let sidecars = self.sidecars.unwrap_or_default();
+        self.keeps_calls_on_sidecars() && sidecars.ready > 0 && sidecars.ready == sidecars.all
+    }
+
+    /// Returns the labels of the app's pods that have a sidecar.
+    pub(super) fn sidecar_labels(&self) -> BTreeMap<String, String> {
+        let labels = [(APP_ID, self.names.app_id()), (SIDECAR_INJECTED, "true")];
+        labels
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into()
+    }
+
+    fn has_ready_pod(&self) -> bool {
+        self.inputs.counts.is_some_and(|counts| counts.ready > 0)
+    }
 }
 
-/// Returns a patch that hands the `<app-id>-dapr` Service over to the operator.
+/// Returns the patch of `<app-id>-dapr` for an app that moves to sidecars. Returns `None` if the
+/// instance no longer has that Service.
+pub(crate) fn hand_over(app: &App<'_>, plan: &Plan) -> Option<ServicePatch> {
+    let name = plan.names.dapr_service();
+    let service = app.registry.object(app.name, ObjectKind::Service, &name)?;
+    if service.owner.as_deref() != Some(plan.uid()) {
+        return None;
+    }
+    let is_idle = plan.inputs.idle_since.is_some();
+    let sidecars = plan.sidecars.unwrap_or_default().ready;
+    let selected = if is_idle || sidecars >= plan.inputs.endpoints.max(1) {
+        plan.sidecar_labels()
+    } else {
+        labels(plan)
+    };
+    let mut selector = json!({INSTANCE: null, APP_ID: null, SIDECAR_INJECTED: null});
+    for (key, value) in selected {
+        selector[key] = value.into();
+    }
+    let mut patch = json!({
+        "metadata": {"uid": service.uid},
+        "spec": {"selector": selector, "publishNotReadyAddresses": null},
+    });
+    if is_idle {
+        release(app, plan, &mut patch);
+    }
+    Some(ServicePatch { name, patch })
+}
+
+/// Extends `patch`, so that it hands the Service over to the operator.
 ///
-/// The patch removes the instance label. The operator then adopts the Service and points it at the
-/// sidecars. A Service that is not adopted is garbage-collected with the `SharedInstance`.
-fn release(plan: &Plan, uid: &str) -> Value {
+/// The patch removes the instance's label and port. The operator then adopts the Service. A Service
+/// that is not adopted is garbage-collected with the `SharedInstance`.
+fn release(app: &App<'_>, plan: &Plan, patch: &mut Value) {
     let mut owner = plan.owner().reference;
     owner.controller = None;
     owner.block_owner_deletion = None;
-    json!({"metadata": {
-        "uid": uid, "labels": {INSTANCE: null}, "ownerReferences": [owner],
-    }})
+    let settings = app.sidecars.first().map(|workload| &workload.settings);
+    let spec = WorkloadSpec {
+        selector: BTreeMap::new(),
+        annotations: settings.cloned().unwrap_or_default(),
+    };
+    patch["metadata"]["labels"] = json!({INSTANCE: null});
+    patch["metadata"]["ownerReferences"] = json!([owner]);
+    patch["spec"]["ports"] = json!(service::ports(&spec, app.registry.has_mtls()));
 }
 
-fn select_sidecars(plan: &Plan, uid: &str) -> Value {
-    let selector = json!({
-        BOUND_TO: null, SIDECAR_INJECTED: "true", APP_ID: plan.names.app_id(),
-    });
-    json!({"metadata": {"uid": uid}, "spec": {"selector": selector}})
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use crate::fixtures::{add_endpoints, at, key, managed, planned, shared};
+    use crate::{Registry, WatchedKind, decide};
+
+    use super::*;
+
+    /// Each number of pods is a pair of ready pods and other pods.
+    #[rstest]
+    #[case::sidecars_are_unknown(None, 0, 0, "delays, sidecars")]
+    #[case::new_app(Some([0, 0]), 0, 0, "instance")]
+    #[case::instance_starts(Some([2, 0]), 0, 0, "delays, sidecars, terminating")]
+    #[case::instance_is_ready(Some([2, 0]), 1, 0, "sidecars, terminating")]
+    #[case::a_sidecar_is_unready(Some([2, 1]), 1, 1, "sidecars")]
+    #[case::half_are_bound(Some([2, 0]), 1, 2, "instance")]
+    #[case::instance_has_failed(Some([1, 0]), 0, 3, "delays, sidecars, terminating")]
+    #[case::last_sidecar_terminates(Some([0, 1]), 1, 0, "instance")]
+    fn calls_move_to_the_instance_with_the_majority_of_pods(
+        #[case] sidecars: Option<[usize; 2]>,
+        #[case] instance: u8,
+        #[case] bound: usize,
+        #[case] expected: &str,
+    ) {
+        let mut registry = Registry::default();
+        registry.apply_workload(shared("web", 10));
+        registry.apply_instance(managed(&json!({})));
+        if let Some(sidecars) = sidecars {
+            add_endpoints(&mut registry, "checkout-sidecars", sidecars);
+        }
+        add_endpoints(&mut registry, "checkout-shared-app", [bound, 0]);
+        let deployment = json!({
+            "metadata": {
+                "name": "checkout-shared", "namespace": "shop", "uid": "d",
+                "labels": {INSTANCE: "checkout"},
+            },
+            "status": {"readyReplicas": instance},
+        });
+        registry.apply(WatchedKind::Objects(ObjectKind::Deployment), &deployment);
+        let plan = planned(decide(&registry, &key(), at(1_000_000)));
+        let facts = [
+            ("delays", plan.delays_bound_pods()),
+            ("sidecars", plan.keeps_calls_on_sidecars()),
+            ("instance", !plan.keeps_calls_on_sidecars()),
+            ("terminating", plan.lists_terminating_sidecars()),
+        ];
+        let facts = facts.iter().filter(|(_, holds)| *holds);
+        let facts: Vec<_> = facts.map(|(name, _)| *name).collect();
+        assert_eq!(facts.join(", "), expected);
+    }
 }

@@ -1,11 +1,15 @@
 //! Builds the Services that route traffic to a shared instance and to its app.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trilby_crds::shared_instance::{ServiceType, Strategy};
 use trilby_model::{
     service::{self, WorkloadSpec},
-    shared::{BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT, RELAY, RELAY_PORT},
+    shared::{
+        BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT, RELAY, RELAY_PORT, REPLICA_PORT,
+    },
 };
 
 use super::inputs::TemplateInputs;
@@ -18,11 +22,14 @@ const PREFER_SAME_VERSION: (u32, u32) = (1, 34);
 /// `PreferSameZone`.
 const PREFER_CLOSE_VERSION: (u32, u32) = (1, 31);
 
-/// Builds up to three Services. The first carries calls from the app's pods to the shared instance.
-/// The second carries calls from the daprd of other apps to the shared instance. The third lets the
-/// proxy find the app's pods.
+/// Builds the Services through which the app and other apps reach the instance, and those through
+/// which the instance finds the app's pods.
 pub(super) fn services(plan: &Plan, inputs: &TemplateInputs) -> Vec<Service> {
-    let mut services = vec![for_apps(plan, inputs), for_daprds(plan, inputs)];
+    let mut services = vec![
+        for_apps(plan, inputs),
+        for_daprds(plan, inputs),
+        to_sidecars(plan, inputs),
+    ];
     services.extend(to_app(plan));
     services
 }
@@ -88,10 +95,12 @@ fn distribution(strategy: Strategy, kubernetes: (u32, u32)) -> Option<String> {
 /// Builds the `<app-id>-dapr` Service. An app with sidecars has an equivalent Service. Callers
 /// therefore need not know whether an app uses sidecars or a shared instance.
 fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
-    let spec = WorkloadSpec {
-        selector: labels(plan),
-        annotations: plan.settings.clone(),
+    let selector = if plan.keeps_calls_on_sidecars() {
+        plan.sidecar_labels()
+    } else {
+        labels(plan)
     };
+    let spec = workload_spec(plan, selector);
     let name = plan.names.dapr_service();
     let app_id = plan.names.app_id();
     let mut service = service::build(name, app_id, &spec, inputs.mtls);
@@ -103,7 +112,25 @@ fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
         .labels
         .get_or_insert_default()
         .extend(labels(plan));
+    let spec = service.spec.get_or_insert_default();
+    spec.publish_not_ready_addresses = plan.lists_terminating_sidecars().then_some(true);
+    // A service mesh handles a connection to a pod's address only if a headless Service has its port.
+    let replicas = port("replicas", REPLICA_PORT.into(), "tls");
+    spec.ports.get_or_insert_default().push(replicas);
     service
+}
+
+fn to_sidecars(plan: &Plan, inputs: &TemplateInputs) -> Service {
+    let spec = workload_spec(plan, plan.sidecar_labels());
+    let ports = vec![service::internal_port(&spec, inputs.mtls)];
+    headless(plan, plan.names.sidecar_service(), spec.selector, ports)
+}
+
+fn workload_spec(plan: &Plan, selector: BTreeMap<String, String>) -> WorkloadSpec {
+    WorkloadSpec {
+        selector,
+        annotations: plan.settings.clone(),
+    }
 }
 
 fn to_app(plan: &Plan) -> Option<Service> {
@@ -116,16 +143,26 @@ fn to_app(plan: &Plan) -> Option<Service> {
     };
     let mut ports = vec![port("app", number, protocol(plan))];
     ports.extend((number != relay.port).then_some(relay));
-    Some(Service {
-        metadata: metadata(plan, plan.names.app_service()),
+    let selector = plan.app_selector().cloned().unwrap_or_else(bound);
+    Some(headless(plan, plan.names.app_service(), selector, ports))
+}
+
+fn headless(
+    plan: &Plan,
+    name: String,
+    selector: BTreeMap<String, String>,
+    ports: Vec<ServicePort>,
+) -> Service {
+    Service {
+        metadata: metadata(plan, name),
         spec: Some(ServiceSpec {
             cluster_ip: Some("None".to_owned()),
-            selector: Some(plan.app_selector().cloned().unwrap_or_else(bound)),
+            selector: Some(selector),
             ports: Some(ports),
             ..ServiceSpec::default()
         }),
         status: None,
-    })
+    }
 }
 
 fn protocol(plan: &Plan) -> &'static str {

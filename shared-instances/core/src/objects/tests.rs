@@ -409,10 +409,12 @@ fn new_configuration_changes_pod_template() {
     );
 }
 
-#[test]
-fn secret_round_trips_tokens_and_timestamps() {
+#[rstest]
+fn secret_round_trips_tokens_and_timestamps(#[values(false, true)] is_withheld: bool) {
     let tokens = Tokens::new([0, 1, 2].map(|byte| [byte; ENTROPY_BYTES]), at(0));
+    let tokens = tokens.withheld(is_withheld);
     let desired = secret(&plan(&json!({})), &tokens).unwrap();
+    assert_eq!(desired.body["data"]["token"].is_null(), is_withheld);
     assert_eq!(&*desired.key.name, "checkout-shared-token");
     let read: Secret = serde_json::from_value(desired.body).unwrap();
     assert_eq!(Tokens::read(&read, Timestamp::MAX), Some(tokens));

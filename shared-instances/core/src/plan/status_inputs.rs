@@ -48,6 +48,7 @@ impl StatusInputs {
         let kind = ObjectKind::of_workload(strategy.unwrap_or_default());
         let workload = app.registry.object(app.name, kind, &names.instance());
         let pods = app.registry.pods(app.name);
+        let endpoints = app.registry.endpoints(app.name, &names.app_service());
         Self {
             conflict,
             workloads: app.shared_workloads().map(Binding::label).collect(),
@@ -58,7 +59,7 @@ impl StatusInputs {
             pods: pods.len(),
             oldest_pod: pods.iter().map(|pod| pod.created).min(),
             idle_since: app.idle_since(instance),
-            endpoints: app.registry.ready(app.name, &names.app_service()),
+            endpoints: endpoints.unwrap_or_default().ready,
             counts: workload.map(|workload| workload.counts),
             missing_pods: workload.and_then(|workload| workload.missing_pods.clone()),
             problems: Usage::new(app, names).problems(),

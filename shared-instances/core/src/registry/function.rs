@@ -5,9 +5,7 @@
 //! itself. The conversion predicts the annotations of the Function's pods. `OpenFunction` copies
 //! `spec.serving.annotations` to the pods and sets `dapr.io/enabled` itself.
 //!
-//! A Function in `OpenFunction`'s standalone mode keeps using `OpenFunction`'s own Dapr proxy. Such
-//! a Function must have been created before Trilby was installed, because the injector sets
-//! `trilby.dev/mode` on newer Functions.
+//! A Function without `trilby.dev/mode` keeps using `OpenFunction`'s own Dapr proxy.
 
 use serde_json::{Map, Value, json};
 use trilby_model::{

@@ -63,9 +63,17 @@ pub(crate) struct BoundPod {
 pub(crate) struct Slice {
     app_id: Box<str>,
     pub(crate) service: Box<str>,
-    pub(crate) ready: usize,
+    pub(crate) endpoints: Endpoints,
     /// Names of the pods in the slice, if they are pods of the shared instance.
     pub(crate) instance_pods: Vec<Box<str>>,
+}
+
+/// The number of endpoints of a Service, or of one of its slices.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Endpoints {
+    pub(crate) ready: usize,
+    /// Also counts the endpoints that are not ready or are terminating.
+    pub(crate) all: usize,
 }
 
 // === impl Item ===
@@ -158,7 +166,10 @@ fn slice(app_id: Box<str>, object: &Value) -> Option<Slice> {
     Some(Slice {
         app_id,
         service: service.into(),
-        ready: ready_endpoints(&slice),
+        endpoints: Endpoints {
+            ready: ready_endpoints(&slice),
+            all: slice.endpoints.len(),
+        },
         instance_pods: pods.map(Box::from).collect(),
     })
 }

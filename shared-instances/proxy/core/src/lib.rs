@@ -6,6 +6,7 @@
 //! Calls from daprd to the app:
 //!
 //! - [`slices`] converts `EndpointSlice`s to endpoints.
+//! - [`handover`] detects that sidecars have replaced the app's pods.
 //! - [`tunnels`] adds the clients that are connected with `trilby connect`.
 //! - [`route`] classifies each call.
 //! - [`pool`] chooses an endpoint by load and distance.
@@ -41,6 +42,7 @@ pub mod app_config_drift;
 pub mod budget;
 pub mod endpoint;
 pub mod exclusive;
+pub mod handover;
 pub mod hold_queue;
 pub mod keys;
 pub mod leader;

@@ -6,6 +6,7 @@ use http::{header::CONTENT_LENGTH, request::Parts};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::timeout;
+use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     route::Route,
     subscriptions::{Subscription, Subscriptions as Table},
@@ -83,6 +84,7 @@ impl Subscriptions {
         let route = if subscription.is_pod {
             Route::Pod(subscription.subscriber)
         } else {
+            self.balancer.problems.add(Problem::UnknownSubscriber);
             Route::Any
         };
         if update["id"] == subscription.id {

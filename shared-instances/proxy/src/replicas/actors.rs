@@ -12,7 +12,14 @@ use std::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use http::{Method, request::Parts};
 use tokio::time::timeout;
-use trilby_proxy_core::{actors::Presence, affinity::Actor, api::table::Affinity, route::LOCATE};
+use trilby_model::shared::Problem;
+use trilby_proxy_core::{
+    actors::Presence,
+    affinity::Actor,
+    api::table::Affinity,
+    endpoint::{Endpoint, State},
+    route::LOCATE,
+};
 
 use super::{PEER_TIMEOUT, Replicas};
 use crate::{
@@ -65,7 +72,10 @@ impl Replicas {
     async fn search(&self, key: u64) -> Option<(SocketAddr, Presence)> {
         let ask = async |peer: SocketAddr, limit: Duration| {
             let presence = timeout(limit, self.peer_client.presence(peer, key)).await;
-            (peer, presence.unwrap_or(Presence::Absent))
+            if presence == Ok(None) {
+                self.report_unreachable(peer);
+            }
+            (peer, presence.ok().flatten().unwrap_or(Presence::Absent))
         };
         let last_host = self.last_hosts.lock().get(&key).copied();
         if let Some(peer) = last_host
@@ -88,6 +98,14 @@ impl Replicas {
             }
         }
         idle
+    }
+
+    /// Only a ready replica is reported, because the others may not listen.
+    fn report_unreachable(&self, address: SocketAddr) {
+        let is_ready = |peer: &Endpoint| peer.address == address && peer.state == State::Ready;
+        if self.peers().iter().any(is_ready) {
+            self.forwarder.problems().add(Problem::ReplicaUnreachable);
+        }
     }
 
     fn remember(&self, key: u64, peer: SocketAddr) {

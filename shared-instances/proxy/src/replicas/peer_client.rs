@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use http::{HeaderValue, Method, Response, StatusCode, header::HOST, request::Parts, uri::Scheme};
+use http::{HeaderValue, Method, StatusCode, header::HOST, request::Parts, uri::Scheme};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector};
 use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use rustls::ClientConfig;
@@ -44,15 +44,15 @@ impl PeerClient {
         Self(builder.http2_only(true).build(connector))
     }
 
-    /// Asks a replica whether it has an actor. A replica that cannot be reached has none.
-    pub(super) async fn presence(&self, peer: SocketAddr, actor: u64) -> Presence {
+    /// Asks a replica whether it has an actor. Returns `None` if the replica cannot be reached.
+    pub(super) async fn presence(&self, peer: SocketAddr, actor: u64) -> Option<Presence> {
         let mut request = own_request(Method::HEAD, "/");
         request.headers.insert(ACTOR, actor.into());
         let response = self.exchange(peer, &request, ReplayBody::empty()).await;
-        let status = response.ok().as_ref().map(Response::status);
+        let status = response.ok()?.status();
         let mut present = [Presence::InTurn, Presence::Idle].into_iter();
-        let found = present.find(|presence| Some(status_of(*presence)) == status);
-        found.unwrap_or(Presence::Absent)
+        let found = present.find(|presence| status_of(*presence) == status);
+        Some(found.unwrap_or(Presence::Absent))
     }
 
     /// Passes a subscription to a replica.

@@ -42,6 +42,9 @@ impl Proxy {
             ),
         ];
         for (name, address, port, authorization, tls) in ports {
+            if matches!(authorization, Authorization::Key) && !flags.api_keys {
+                continue;
+            }
             let listener = listen(name, address, port)?;
             let lifetime = self.lifetime(process);
             spawn(
@@ -81,10 +84,12 @@ impl Proxy {
         process: &Process,
     ) {
         let namespace = self.flags.app.namespace.clone();
-        let keys = hosted.keys().clone();
         let peers = hosted.peers().clone();
-        let api = Api::namespaced(client.clone(), &namespace);
-        process.spawn_until_stopping("api-keys", keys.follow(api, names.app_id().to_owned()));
+        if self.flags.hosted.api_keys {
+            let keys = hosted.keys().clone();
+            let api = Api::namespaced(client.clone(), &namespace);
+            process.spawn_until_stopping("api-keys", keys.follow(api, names.app_id().to_owned()));
+        }
         let api = Api::namespaced(client.clone(), &namespace);
         process.spawn_until_stopping("usage", report_usage(hosted, api, names.usage()));
         let port = Some(self.flags.hosted.replica_port);

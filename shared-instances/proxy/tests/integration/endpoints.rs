@@ -71,18 +71,12 @@ async fn watches_endpoint_slices_of_service() {
     let config = kube::Config::new(format!("http://{}", server.address).parse().unwrap());
     let client = kube::Client::try_from(config).unwrap();
     let proxy = forwarder_for(&[]).await;
-    let namespace = "shop".into();
-    let service = "orders".into();
-    let stopping = CancellationToken::new();
-    let following = endpoints::follow_service(
-        proxy.forwarder.clone(),
-        client,
-        namespace,
-        service,
-        None,
-        stopping.clone(),
-    );
-    let following = tokio::spawn(following);
+    let forwarder = proxy.forwarder.clone();
+    let updates = endpoints::service_endpoints(client, "shop", "orders", None);
+    tokio::spawn(updates.for_each(move |pods| {
+        forwarder.set_endpoints(pods);
+        std::future::ready(())
+    }));
     let counts = async |ready, unready, terminating| {
         let counts = Counts {
             ready,
@@ -112,8 +106,6 @@ async fn watches_endpoint_slices_of_service() {
     counts(2, 0, 1).await;
     event.send_replace(json!({ "type": "DELETED", "object": slice(&changed, 3) }));
     counts(0, 0, 0).await;
-    stopping.cancel();
-    following.await.unwrap();
 }
 
 #[tokio::test]

@@ -16,6 +16,7 @@ mod exclusive;
 mod forward;
 mod grpc;
 mod guard;
+mod handover;
 mod health;
 mod hold_queue;
 mod hosted;

@@ -1,11 +1,12 @@
 //! Tests of the calls that one replica of an instance sends to another.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
 
 use http::Request;
 use hyper::body::Incoming;
 use rstest::rstest;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
+use trilby_model::shared::Problem;
 use trilby_net::Listener;
 use trilby_proxy::replicas::Replicas;
 
@@ -30,6 +31,7 @@ struct Replica {
     guard: SocketAddr,
     /// Calls the app as this replica's daprd does.
     forwarder: Caller,
+    problems: watch::Receiver<BTreeSet<Problem>>,
 }
 
 /// Starts a replica on 127.0.0.`number`, whose daprd responds to every call with `status`.
@@ -42,6 +44,7 @@ async fn replica(number: u8, token: &str, app: &Backend, status: u16) -> Replica
         ..ForwarderOptions::default()
     };
     let forwarding = forwarding(options).await;
+    let problems = forwarding.forwarder.problems().subscribe();
     let router = replicas(daprd.address, token, Some(own), forwarding.forwarder);
     let listener = Listener::bind(&[SocketAddr::new(own, 0)], 100).unwrap();
     let peer_address = listener.address().unwrap();
@@ -52,6 +55,7 @@ async fn replica(number: u8, token: &str, app: &Backend, status: u16) -> Replica
         daprd,
         router,
         peer_address,
+        problems,
     }
 }
 
@@ -147,6 +151,8 @@ async fn replica_of_another_instance_is_not_trusted() {
     })
     .await;
     assert!(host.daprd.requests().is_empty());
+    let problems = untrusted.problems.borrow();
+    assert!(problems.contains(&Problem::ReplicaUnreachable));
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use trilby_packaging::image::PROGRAMS;
 use trilby_test_process::output;
 use trilby_test_tools::{DaprRelease, Progress, debian};
 
-use super::registry;
+use super::{Model, registry};
 use crate::{build::Profile, local};
 
 /// The namespaces that the suites use. The names appear in Dapr's files and tests.
@@ -66,7 +66,7 @@ const REPLACED_APPS: [(&str, &[&str]); 2] = [
 
 /// A cluster that is ready for the suites.
 pub(super) struct Environment {
-    kube: Kube,
+    pub(super) kube: Kube,
     kubeconfig: PathBuf,
     registry: SocketAddr,
     node_address: String,
@@ -78,10 +78,11 @@ impl Environment {
     pub(super) fn start<'a>(
         workspace: &Path,
         profile: Profile,
+        model: Model,
         apps: impl Iterator<Item = (&'a str, PathBuf)>,
     ) -> Result<Self> {
         debian::ensure(&[("/usr/lib/postgresql", "postgresql")], Progress)?;
-        let (cluster, images) = local::prepare(workspace, profile, &PROGRAMS, 1)?;
+        let (cluster, images) = local::prepare(workspace, profile, &PROGRAMS, model.nodes())?;
         let kube = Kube::local(&cluster).in_namespace(NAMESPACES[0]);
         let install = Install {
             kube: &kube,
@@ -92,6 +93,7 @@ impl Environment {
         Progress.step("start the stores and create Dapr's test resources", || {
             create_resources(
                 &kube,
+                model,
                 &DaprRelease::Baseline
                     .module(workspace)?
                     .dir
@@ -128,14 +130,14 @@ impl Environment {
     }
 }
 
-fn create_resources(kube: &Kube, folder: &Path) -> Result<()> {
+fn create_resources(kube: &Kube, model: Model, folder: &Path) -> Result<()> {
     for name in NAMESPACES {
         let kube = &kube.in_namespace(name);
         let image = String::new();
         Apps { kube, image }.down()?;
+        model.create_namespace(kube)?;
     }
     let file = |name: &str| format!("--filename={}/{name}.yaml", folder.display());
-    kube.run(&["create", "namespace", kube.namespace()])?;
     kube.apply(STORES)?;
     output(kube.kubectl(&["apply"]).args(RESOURCES.map(file)))?;
     kube.in_namespace(NAMESPACES[2])

@@ -1,5 +1,5 @@
-//! A read-only image registry on loopback. Dapr's suites set `imagePullPolicy: Always`, so they
-//! cannot use images that are loaded into the node. containerd accepts plain HTTP on loopback.
+//! A read-only image registry for the nodes. Dapr's suites set `imagePullPolicy: Always`, so they
+//! cannot use images that are loaded into the node.
 
 use std::{
     collections::HashMap,
@@ -29,7 +29,7 @@ struct Content {
 /// image is its repository.
 pub(super) fn serve(images: &[Image]) -> Result<SocketAddr> {
     let contents: Arc<HashMap<_, _>> = Arc::new(images.iter().flat_map(contents).collect());
-    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let listener = TcpListener::bind(trilby_cluster::REGISTRY)?;
     let address = listener.local_addr()?;
     thread::spawn(move || {
         for client in listener.incoming().flatten() {

@@ -5,13 +5,21 @@ its namespace, because RBAC lets the controller grant only permissions that it h
 - apiGroups: [trilby.dev]
   resources: [sharedinstances]
   verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [trilby.dev]
+  resources: [sharedinstances/status]
+  verbs: [patch]
+{{- if .Values.global.sharedInstances.apiKeys }}
 # The controller annotates each key with the facts that must survive a restore.
 - apiGroups: [trilby.dev]
   resources: [apikeys]
   verbs: [list, watch, patch]
 - apiGroups: [trilby.dev]
-  resources: [sharedinstances/status, apikeys/status]
+  resources: [apikeys/status]
   verbs: [patch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [httproutes, backendtlspolicies]
+  verbs: [get, list, watch, create, patch, delete]
+{{- end }}
 # Required to set blockOwnerDeletion on the objects that a SharedInstance owns.
 - apiGroups: [trilby.dev]
   resources: [sharedinstances/finalizers]
@@ -63,9 +71,6 @@ its namespace, because RBAC lets the controller grant only permissions that it h
   verbs: [get, list, watch, create, update, patch, delete]
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
-  verbs: [get, list, watch, create, patch, delete]
-- apiGroups: [gateway.networking.k8s.io]
-  resources: [httproutes, backendtlspolicies]
   verbs: [get, list, watch, create, patch, delete]
 # No `delete`: Roles and RoleBindings are garbage collected with their instance.
 - apiGroups: [rbac.authorization.k8s.io]

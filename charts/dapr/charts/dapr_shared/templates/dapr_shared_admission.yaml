@@ -1,6 +1,6 @@
 {{- include "trilby.normalizeValues" . -}}
-{{- /* Like a pod, a SharedInstance can run any image with any service account in its namespace, so
-this policy requires permission to create pods. */}}
+{{- /* Like a pod, a SharedInstance can run daprd with any Secret and any app ID of its namespace,
+so this policy requires permission to create pods. */}}
 {{- if include "trilby.runsSharedInstances" . }}
 {{ include "shared.policyHead" (list . "dapr-shared-instances") }}
   matchConstraints:
@@ -36,6 +36,11 @@ this policy requires permission to create pods. */}}
         || authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
       message: spec.service.type exposes a Service, which requires permission to create Services in this namespace; remove the field or request that permission
       reason: Forbidden
+    {{- if not .Values.confinement.allowServiceAccountName }}
+    - expression: "!object.?spec.?serviceAccountName.hasValue()"
+      message: spec.serviceAccountName is disabled in this cluster; remove the field, or enable it with the Helm value dapr_shared.confinement.allowServiceAccountName
+      reason: Forbidden
+    {{- end }}
 ---
 {{ include "shared.policyBinding" (list . "dapr-shared-instances") }}
 {{- end }}

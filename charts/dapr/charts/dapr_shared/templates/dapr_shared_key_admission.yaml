@@ -13,6 +13,11 @@ permission to create pods. */}}
     - name: changes-spec
       expression: request.operation == 'CREATE' || object.spec != oldObject.spec
   validations:
+    {{- if not .Values.global.sharedInstances.apiKeys }}
+    - expression: "false"
+      message: API keys are disabled in this cluster; enable them with the Helm value global.sharedInstances.apiKeys
+      reason: Forbidden
+    {{- end }}
     - expression: >-
         object.spec.?allow.orValue([]).size() == 0
         || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()

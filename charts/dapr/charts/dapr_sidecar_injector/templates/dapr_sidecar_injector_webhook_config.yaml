@@ -33,8 +33,8 @@ webhooks:
         resources: [pods]
         operations: [CREATE]
       {{- if .Values.global.sharedInstances.enabled }}
-      # The injector annotates OpenFunction Functions, so that OpenFunction does not run its own
-      # Dapr proxy for them.
+      # The injector annotates the Functions that select a mode, so that OpenFunction does not run
+      # its own Dapr proxy for them.
       - apiGroups: [core.openfunction.io]
         apiVersions: [v1beta2]
         resources: [functions]
@@ -46,7 +46,8 @@ webhooks:
       - name: asks-for-dapr
         expression: >-
           request.resource.group == 'core.openfunction.io'
-          || has(object.metadata.annotations)
+          ? 'trilby.dev/mode' in object.?spec.?serving.?annotations.orValue({})
+          : has(object.metadata.annotations)
           && (('dapr.io/enabled' in object.metadata.annotations
           && object.metadata.annotations['dapr.io/enabled'].lowerAscii() != 'false')
           || 'trilby.dev/mode' in object.metadata.annotations

@@ -50,8 +50,8 @@ fn conditions(facts: &Facts, object: &ObjectKey, key: &ApiKey, findings: &mut Fi
     let status = key.status.as_ref();
     let is_unprocessed = status.is_none_or(|status| status.observed_generation == Some(-1));
     if is_unprocessed && key.metadata.creation_timestamp.is_some() && is_old(key.created()) {
-        let message = "no controller has processed the key; set the Helm value \
-             global.sharedInstances.enabled=true";
+        let message = "no controller has processed the key; set the Helm values \
+             global.sharedInstances.enabled=true and global.sharedInstances.apiKeys=true";
         findings.add(ApiKeyNotReady, object, message);
     }
     let reasons = [

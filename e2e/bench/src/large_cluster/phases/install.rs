@@ -4,7 +4,7 @@ use std::{path::Path, rc::Rc};
 
 use anyhow::{Result, ensure};
 use futures::future::{OptionFuture, try_join_all};
-use k8s_openapi::api::core::v1;
+use k8s_openapi::api::{apps::v1::Deployment, core::v1};
 use kube::{ResourceExt, api::ApiResource, runtime::watcher};
 use tokio::{task::JoinSet, time::Instant};
 
@@ -19,11 +19,12 @@ use crate::{
         journal::Kind,
         kubelet::{Kubelet, trust_anchors},
         layout::{COMPONENTS_PER_APP, REPLICAS},
+        program::Program,
         sidecar::{Fleet, Sidecar},
         supervisor::Supervised,
         verdict::Goal,
     },
-    service::Service,
+    service::{Implementation, Service},
 };
 
 /// Number of sidecars that take turns to start while the API server restarts.
@@ -54,6 +55,11 @@ impl Cluster {
         if let Some(seconds) = statuses {
             results.seconds("Install: all Components have a status", seconds, Goal::NONE);
         }
+        if self.implementation == Implementation::Trilby {
+            let seconds = seconds_until(start, self.await_instances()).await;
+            let measure = "Install: all shared instances have a Deployment";
+            self.results.seconds(measure, seconds, Goal::NONE);
+        }
         let mut installation = self.start_sidecars(started, folder).await?;
         self.certify_some(&mut installation).await?;
         self.settle().await?;
@@ -81,7 +87,8 @@ impl Cluster {
         let components = components();
         let all = watcher::Config::default;
         let services = admin.await_objects(&services, all(), apps, |service| {
-            service.name_any().ends_with("-dapr")
+            let name = service.name_any();
+            name.starts_with("app-") && name.ends_with("-dapr")
         });
         let statuses =
             admin.await_objects(&components, all(), apps * COMPONENTS_PER_APP, has_status);
@@ -89,6 +96,15 @@ impl Cluster {
             .writes_statuses()
             .then(|| seconds_until(start, statuses));
         tokio::join!(seconds_until(start, services), OptionFuture::from(statuses))
+    }
+
+    async fn await_instances(&self) {
+        let deployments = ApiResource::erase::<Deployment>(&());
+        let selection = watcher::Config::default().labels("trilby.dev/instance");
+        let bound = self.size.workloads().filter(|workload| workload.is_bound);
+        self.admin
+            .await_objects(&deployments, selection, bound.count(), |_| true)
+            .await;
     }
 
     async fn start_sidecars(
@@ -163,9 +179,14 @@ async fn start_services(
         Ok(supervised)
     };
     // The other services cannot reach sentry's Service before sentry is ready.
-    let sentry = start(Service::Sentry).await?;
-    let others = [Service::Injector, Service::Placement, Service::Scheduler].map(&start);
-    let (operator, mut others) = tokio::try_join!(start(Service::Operator), try_join_all(others))?;
+    let sentry = start(Program::Common(Service::Sentry)).await?;
+    let common = [Service::Injector, Service::Placement, Service::Scheduler].map(Program::Common);
+    let is_trilby = kubelet.implementation == Implementation::Trilby;
+    let others = common
+        .into_iter()
+        .chain(is_trilby.then_some(Program::SharedInstances));
+    let operator = start(Program::Common(Service::Operator));
+    let (operator, mut others) = tokio::try_join!(operator, try_join_all(others.map(&start)))?;
     others.insert(0, sentry);
     Ok((operator, others))
 }

@@ -1,5 +1,6 @@
 //! Runs the shop in `e2e/shop`, and compares what Trilby reports with what its customers count.
 
+mod models;
 mod rates;
 
 use std::{collections::BTreeSet, time::Instant};

@@ -50,9 +50,13 @@ fn workflows_complete_with_one_and_with_three_replicas() {
 
 /// Starts workflows that each run an activity, wait for two seconds, and run another activity.
 fn start(apps: &Apps<'_>, ids: Range<u32>) {
+    start_with_timer(apps, ids, 2);
+}
+
+pub(super) fn start_with_timer(apps: &Apps<'_>, ids: Range<u32>, seconds: u32) {
     let url = |id| format!("{DAPR}/workflows/dapr/trip/start?instanceID=trip-{id}");
     let urls: Vec<String> = ids.map(url).collect();
-    let load = json!({"urls": urls, "body": "2", "rate": urls.len(), "seconds": 1});
+    let load = json!({"urls": urls, "body": seconds.to_string(), "rate": urls.len(), "seconds": 1});
     let outcome = load::run(apps, APP, &load);
     assert_eq!(outcome["failed"], 0, "{outcome}");
 }

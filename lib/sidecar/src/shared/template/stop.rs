@@ -13,10 +13,10 @@ use trilby_config::GoDuration;
 
 use crate::options::Shutdown;
 
-/// Default time that daprd keeps running after its pod is deleted, in seconds. The time must exceed
-/// 20 seconds, because the daprd processes of other apps cache the pod's address for that long
-/// (`docs/concepts/injection.md`).
-const DELAY: u32 = 25;
+/// Default time that daprd keeps running after its pod is deleted, in seconds. The daprd processes of
+/// other apps cache the pod's address for 20 seconds, and DNS usually for 5 (`docs/concepts/injection.md`).
+/// The rest is for a busy cluster, in which the address leaves DNS late.
+const DELAY: u32 = 30;
 /// daprd's default graceful shutdown timeout, in seconds (Dapr: `pkg/runtime/config.go`).
 const DEFAULT_GRACE_SECONDS: u64 = 5;
 /// Maximum time that the proxy waits for in-flight requests (its `--drain-timeout`), in seconds.

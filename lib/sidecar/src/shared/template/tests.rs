@@ -341,7 +341,7 @@ fn applies_scheduling_and_resource_settings() {
 }
 
 #[rstest]
-#[case::built_in(&[], 0, Some(25), 51)]
+#[case::built_in(&[], 0, Some(30), 56)]
 #[case::cluster_default(&[], 10, Some(10), 36)]
 #[case::annotated(&[("block-shutdown-duration", "1m500ms"), ("graceful-shutdown-seconds", "20")], 10, None, 101)]
 #[case::invalid_duration(&[("block-shutdown-duration", "soon")], 10, None, 26)]

@@ -208,10 +208,6 @@ fn reapplies_service_that_may_have_drifted(#[case] change: fn(&mut ServiceIndex)
     json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout"}),
     json!({"trilby.dev/instance": "checkout"})
 )]
-#[case::uses_shared_instance(
-    json!({"dapr.io/enabled": "true", "dapr.io/app-id": "checkout", "trilby.dev/mode": "shared-deployment"}),
-    json!({})
-)]
 fn deletes_service_that_owner_no_longer_needs(#[case] annotations: Value, #[case] labels: Value) {
     let workload = || deployment("web", "2026-01-01T00:00:00Z", &annotations, &labels);
     let mut index = settled("web");
@@ -272,15 +268,16 @@ fn a_workload_that_is_being_deleted_needs_no_service() {
 }
 
 #[test]
-fn deletes_services_when_namespace_switches_to_shared_mode() {
+fn keeps_services_of_running_sidecars_when_namespace_switches_to_shared_mode() {
     let mut index = settled("web");
     let shared = || Some("shared-deployment".to_owned());
     assert_eq!(index.apply_namespace("other", shared()), BTreeSet::new());
     assert_eq!(index.apply_namespace("shop", shared()), keys());
     assert_eq!(index.apply_namespace("shop", shared()), BTreeSet::new());
-    assert!(is_deleted(&index));
-    index.reset_namespaces(vec![("shop".to_owned(), shared())]);
-    assert!(is_deleted(&index));
-    index.reset_namespaces(Vec::new());
     assert_eq!(index.plan(&checkout()), ServicePlan::Keep);
+    index.reset_services(Vec::new());
+    index.reset_namespaces(vec![("shop".to_owned(), shared())]);
+    assert_eq!(index.plan(&checkout()), ServicePlan::Keep);
+    index.reset_namespaces(Vec::new());
+    assert!(matches!(index.plan(&checkout()), ServicePlan::Apply(_)));
 }

@@ -8,6 +8,7 @@ mod affinity;
 mod app_config_drift;
 mod exclusive;
 mod guard;
+mod handover;
 mod hold_queue;
 mod keys;
 mod pool;

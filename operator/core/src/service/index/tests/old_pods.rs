@@ -43,12 +43,14 @@ fn deletes_service_only_after_the_update(
     assert!(affected.contains(&checkout()) && is_deleted(&index));
 }
 
-#[test]
-fn shared_instance_gets_the_name_during_the_update() {
+/// Callers would find no address between a deletion and the instance's own Service.
+#[rstest]
+fn keeps_service_for_the_shared_instance(#[values(1, 2)] observed: u8) {
     let mut index = settled("web");
     let shared = json!({"trilby.dev/mode": "shared-deployment"});
-    index.apply_workload(changed(WorkloadKind::Deployment, &shared, &json!({})));
-    assert!(is_deleted(&index));
+    let status = json!({"observedGeneration": observed});
+    index.apply_workload(changed(WorkloadKind::Deployment, &shared, &status));
+    assert_eq!(index.plan(&checkout()), ServicePlan::Keep);
 }
 
 #[rstest]

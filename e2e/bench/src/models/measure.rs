@@ -1,0 +1,165 @@
+//! Measures the start time, the memory and the calls of an app in one model.
+
+use std::{thread, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use trilby_e2e::{
+    Apps,
+    load::{self, DAPR},
+    modes::{TestApp, rolled_out},
+    processes::{Processes, container_status},
+};
+use trilby_test_process::{until, usage};
+
+use super::model::Model;
+
+/// The largest number of pods, and the numbers that the table shows.
+pub(super) const MAX_PODS: u8 = 30;
+pub(super) const SIZES: [u8; 3] = [1, 6, MAX_PODS];
+
+const APP: &str = "measured";
+const CALLER: &str = "caller";
+const RELAY: &str = "trilby-relay";
+const PAYLOAD_BYTES: usize = 1024;
+/// Callers cache the address of a deleted sidecar for up to 25 seconds.
+const SETTLE_TIME: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_mins(2);
+
+/// The measurements of one model.
+pub(super) struct Measured {
+    pub(super) model: Model,
+    /// Median time from the request for one more pod until that pod has read state, in seconds.
+    pub(super) start: f64,
+    /// PSS of all daprd processes, proxies and relays with 1 to [`MAX_PODS`] pods, in MiB.
+    pub(super) memory: Vec<f64>,
+    /// Anonymous memory of the largest relay after the calls, in MiB.
+    pub(super) relay_memory: f64,
+    /// The calls at each of [`SIZES`]. Empty without Dapr.
+    pub(super) calls: Vec<Calls>,
+}
+
+/// Median durations of sequential calls, in milliseconds.
+#[derive(Clone, Copy)]
+pub(super) struct Calls {
+    /// Saving a value in Redis.
+    pub(super) state: f64,
+    /// A service invocation between two apps in the same model.
+    pub(super) invocation: f64,
+}
+
+pub(super) fn all(apps: &Apps<'_>, model: Model) -> Result<Measured> {
+    let app = model.deploy(apps, APP)?;
+    let mut starts = Vec::new();
+    let mut memory = Vec::new();
+    for pods in 1..=MAX_PODS {
+        if pods > 1 {
+            starts.push(add_pod(apps, &app, pods)?);
+        }
+        if model != Model::WithoutDapr {
+            warm_up(apps)?;
+        }
+        let pss = read_memory(apps, &["daprd", "proxy", RELAY], usage::proportional_memory)?;
+        memory.push(pss.iter().fold(0.0, |total, size| total + size));
+    }
+    starts.sort_by(f64::total_cmp);
+    let calls = calls_while_shrinking(apps, model, &app)?;
+    let relays = read_memory(apps, &[RELAY], |pid| Ok(usage::memory(pid)?.anonymous))?;
+    Ok(Measured {
+        model,
+        start: starts[starts.len() / 2],
+        memory,
+        relay_memory: relays.into_iter().fold(0.0, f64::max),
+        calls,
+    })
+}
+
+/// Returns the seconds until the new pod listens. The time is that of the app's first log line,
+/// because the kubelet updates a pod's status only once a second.
+fn add_pod(apps: &Apps<'_>, app: &TestApp<'_>, pods: u8) -> Result<f64> {
+    let requested = Timestamp::now();
+    app.scale(apps, pods)?;
+    rolled_out(apps, &format!("deployment/{APP}"))?;
+    let pod = newest_pod(apps)?;
+    let log = apps
+        .kube
+        .run(&["logs", &pod, "--container=app", "--timestamps"])?;
+    let (time, _) = log.split_once(' ').context("the app has logged nothing")?;
+    Ok(time
+        .parse::<Timestamp>()?
+        .duration_since(requested)
+        .as_secs_f64())
+}
+
+fn newest_pod(apps: &Apps<'_>) -> Result<String> {
+    let pods = apps.kube.pods(&format!("app={APP}"))?;
+    let newest = pods
+        .iter()
+        .max_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str());
+    let name = newest.and_then(|pod| pod["metadata"]["name"].as_str());
+    Ok(name.context("the app has no pod")?.to_owned())
+}
+
+/// Lets the newest pod save state for a second, because an unused daprd needs less memory.
+fn warm_up(apps: &Apps<'_>) -> Result<()> {
+    let load = sequential_calls("state/statestore", 1).to_string();
+    apps.kube
+        .call(&newest_pod(apps)?, "load", Some(&load))
+        .map(drop)
+}
+
+/// Returns the memory of each container with one of these names, in MiB. `read` returns KiB.
+fn read_memory(
+    apps: &Apps<'_>,
+    containers: &[&str],
+    read: fn(u32) -> Result<u64>,
+) -> Result<Vec<f64>> {
+    let processes = Processes::read();
+    let mut sizes = Vec::new();
+    for pod in apps.kube.pods("")? {
+        for status in containers
+            .iter()
+            .filter_map(|name| container_status(&pod, name))
+        {
+            let pid = processes.find(status).context("a container has exited")?;
+            sizes.push(f64::from(u32::try_from(read(pid)?)?) / 1024.0);
+        }
+    }
+    Ok(sizes)
+}
+
+fn calls_while_shrinking(apps: &Apps<'_>, model: Model, app: &TestApp<'_>) -> Result<Vec<Calls>> {
+    let mut calls = Vec::new();
+    if model == Model::WithoutDapr {
+        return Ok(calls);
+    }
+    model.deploy(apps, CALLER)?;
+    for pods in SIZES.into_iter().rev() {
+        app.scale(apps, pods)?;
+        until("the surplus pods are gone", TIMEOUT, || {
+            let left = apps.kube.pods(&format!("app={APP}"))?.len();
+            Ok((left == usize::from(pods)).then_some(()))
+        })?;
+        thread::sleep(SETTLE_TIME);
+        calls.push(Calls {
+            state: median_millis(apps, APP, "state/statestore")?,
+            invocation: median_millis(apps, CALLER, &format!("invoke/{APP}/method/hello"))?,
+        });
+    }
+    calls.reverse();
+    Ok(calls)
+}
+
+fn median_millis(apps: &Apps<'_>, from: &str, path: &str) -> Result<f64> {
+    let outcome = load::run(apps, from, &sequential_calls(path, 10))?;
+    ensure!(outcome["failed"] == 0, "calls have failed: {outcome}");
+    let median = outcome["median_us"].as_f64();
+    Ok(median.context("the report has no median")? / 1000.0)
+}
+
+fn sequential_calls(path: &str, seconds: u32) -> Value {
+    let body = json!([{"key": "order-#", "value": "x".repeat(PAYLOAD_BYTES)}]).to_string();
+    let urls = [format!("{DAPR}/{path}")];
+    json!({"urls": urls, "body": body, "rate": 200, "seconds": seconds, "max_in_flight": 1})
+}

@@ -1,0 +1,33 @@
+# Dapr's end-to-end suites refuse to start unless each pod of a Deployment has a container named
+# `daprd` (Dapr: tests/platforms/kubernetes/appmanager.go). This policy adds an idle one to each pod
+# that the injector has bound.
+apiVersion: admissionregistration.k8s.io/v1beta1
+kind: MutatingAdmissionPolicy
+metadata:
+  name: dapr-e2e-bound
+spec:
+  reinvocationPolicy: IfNeeded
+  matchConstraints:
+    namespaceSelector:
+      matchLabels: {e2e.trilby.dev/bound: "true"}
+    resourceRules:
+    - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
+  matchConditions:
+  - name: bound-and-not-a-job
+    expression: >-
+      'trilby.dev/bound-to' in object.metadata.?labels.orValue({})
+      && object.spec.restartPolicy == 'Always'
+      && !object.spec.containers.exists(container, container.name == 'daprd')
+  mutations:
+  - patchType: JSONPatch
+    jsonPatch:
+      expression: >-
+        [JSONPatch{op: 'add', path: '/spec/containers/-', value: Object.spec.containers{
+        name: 'daprd', image: 'docker.io/local/pause:1', imagePullPolicy: 'Never'}}]
+---
+apiVersion: admissionregistration.k8s.io/v1beta1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  name: dapr-e2e-bound
+spec:
+  policyName: dapr-e2e-bound

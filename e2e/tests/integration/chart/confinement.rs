@@ -1,0 +1,152 @@
+//! Attacks the cluster with the token of the shared instances controller, on a real API server. The
+//! cluster tests show that the policies admit the controller's own objects.
+
+use std::{fs, time::Duration};
+
+use anyhow::Result;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use trilby_test_process::{output, until};
+use trilby_test_tools::ApiServer;
+
+use crate::chart::{objects, of_kind, parsed, workspace};
+
+const CONTROLLER: &str = "--as=system:serviceaccount:dapr-system:dapr-shared-instances";
+const OWN_OBJECTS: &str = include_str!("confinement.yaml");
+const ATTACKS: &str = include_str!("attacks.yaml");
+
+struct Cluster {
+    api: ApiServer,
+    folder: TempDir,
+}
+
+impl Cluster {
+    /// Starts an API server with the policies for these Helm values, and waits until they apply.
+    fn start(values: &[&str]) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let api = ApiServer::start(&workspace(), folder.path()).unwrap();
+        let mut items = objects(values);
+        items.retain(|object| object["kind"].to_string().contains("AdmissionPolicy"));
+        let metadata = json!({"name": "dapr-system"});
+        items.push(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}));
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
+        api.create("policies", &list.to_string()).unwrap();
+        let cluster = Self { api, folder };
+        // The API server loads the policies together, and this one was created last.
+        let attack = changed("ConfigMap", "/data", json!({"key": "value"}));
+        let is_refused = || Ok(cluster.create(&attack, CONTROLLER).err());
+        until("the policies apply", Duration::from_mins(1), is_refused).unwrap();
+        cluster
+    }
+
+    fn create(&self, object: &Value, user: &str) -> Result<String> {
+        let file = self.folder.path().join("object.json");
+        fs::write(&file, object.to_string())?;
+        let mut kubectl = self.api.kubectl();
+        kubectl.args(["create", "--dry-run=server", "--validate=false", user]);
+        output(kubectl.arg("--filename").arg(file))
+    }
+
+    fn as_controller(&self, command: &str) -> Result<String> {
+        let mut kubectl = self.api.kubectl();
+        kubectl.args(command.split(' '));
+        output(kubectl.args([CONTROLLER, "--dry-run=server"]))
+    }
+}
+
+/// Returns the object of this kind that the controller may create for the app `shop`.
+fn own(kind: &str) -> Value {
+    let mut object = of_kind(&parsed(OWN_OBJECTS), kind)[0].clone();
+    let name = match kind {
+        "Secret" => "shop-shared-token",
+        "ConfigMap" => "shop-shared-usage",
+        _ => "shop-shared",
+    };
+    let owner = json!({"apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance", "name": "shop", "uid": "u"});
+    object["metadata"] = json!({
+        "name": name, "namespace": "default", "labels": {"trilby.dev/instance": "shop"},
+        "ownerReferences": [owner],
+    });
+    object
+}
+
+fn changed(kind: &str, pointer: &str, value: Value) -> Value {
+    let pointer = pointer.replace("DAPRD", "POD/containers/0");
+    let pointer = pointer.replace("POD", "/spec/template/spec");
+    let (parent, field) = pointer.rsplit_once('/').unwrap();
+    let mut object = own(kind);
+    object.pointer_mut(parent).unwrap()[field] = value;
+    object
+}
+
+fn assert_refused(result: Result<String>, message: &str, attack: &str) {
+    let error = format!("{:#}", result.expect_err(attack));
+    assert!(error.contains(message), "{attack}: {error}");
+}
+
+#[test]
+fn controller_can_create_only_the_objects_of_an_instance() {
+    let cluster = Cluster::start(&[]);
+    for object in parsed(OWN_OBJECTS) {
+        let object = own(object["kind"].as_str().unwrap());
+        cluster.create(&object, CONTROLLER).unwrap();
+    }
+    let attacks = serde_json::from_value::<Vec<(String, String, Value, String)>>;
+    for (kind, pointer, value, message) in attacks(parsed(ATTACKS).remove(0)).unwrap() {
+        let attack = format!("{kind} {pointer}: {value}");
+        let object = changed(&kind, &pointer, value);
+        assert_refused(cluster.create(&object, CONTROLLER), &message, &attack);
+        cluster.create(&object, "--as=other").expect(&attack);
+    }
+}
+
+#[test]
+fn controller_cannot_change_or_delete_other_objects() {
+    let cluster = Cluster::start(&[]);
+    for kind in ["Deployment", "Secret", "Service"] {
+        let mut object = own(kind);
+        object["metadata"]["labels"].take();
+        cluster.api.create(kind, &object.to_string()).unwrap();
+        let name = object["metadata"]["name"].as_str().unwrap();
+        for command in [
+            format!("label {kind} {name} trilby.dev/instance=shop"),
+            format!("annotate {kind} {name} key=value"),
+            format!("delete {kind} {name}"),
+        ] {
+            let result = cluster.as_controller(&command);
+            assert_refused(result, "the name and the label", &command);
+        }
+    }
+}
+
+#[test]
+fn values_allow_more_images_annotations_accounts_and_secrets() {
+    let cluster = Cluster::start(&[
+        "dapr_shared.confinement.extraImages={own.example:5000/daprd}",
+        "dapr_shared.confinement.extraPodAnnotations={linkerd.io/}",
+        "dapr_shared.confinement.allowServiceAccountName=true",
+        "global.sharedInstances.apiKeys=true",
+    ]);
+    let annotations = "/spec/template/metadata/annotations";
+    for object in [
+        changed(
+            "Deployment",
+            "DAPRD/image",
+            json!("own.example:5000/daprd:2"),
+        ),
+        changed(
+            "Deployment",
+            annotations,
+            json!({"linkerd.io/inject": "enabled"}),
+        ),
+        changed("Deployment", "POD/serviceAccountName", json!("shop")),
+        changed("RoleBinding", "/subjects/0/name", json!("shop")),
+        changed(
+            "Secret",
+            "/metadata/labels",
+            json!({"trilby.dev/api-key-of": "shop"}),
+        ),
+    ] {
+        cluster.create(&object, CONTROLLER).unwrap();
+    }
+}

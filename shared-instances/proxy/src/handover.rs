@@ -1,0 +1,142 @@
+//! Follows the app's pods, and retires daprd when sidecars have replaced them.
+//!
+//! daprd gives up its actors and subscriptions only when it exits, so it must exit before the last
+//! bound pod does. Other apps keep calling its address for 20 seconds, and retry only that address
+//! (Dapr: `pkg/messaging/direct_messaging.go`). The proxy therefore takes over daprd's internal port,
+//! and passes each connection on to a sidecar. A sidecar has the same SPIFFE ID, so mTLS is end to end.
+
+use std::{io, net::SocketAddr, pin::pin, time::Duration};
+
+use futures::{
+    Stream, StreamExt,
+    future::{Either, join},
+    stream,
+};
+use tokio::{
+    io::copy_bidirectional,
+    net::{TcpListener, TcpStream},
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+use trilby_proxy_core::{endpoint::Endpoint, handover::AppPods};
+
+use crate::replicas::Replicas;
+
+/// Time for which daprd still serves the last bound pods after they have begun to terminate. It is
+/// shorter than their shutdown delay of 5 seconds, so that they can finish daprd's calls.
+const LAST_CALLS: Duration = Duration::from_secs(3);
+/// Interval between the attempts to open daprd's port. Callers are refused until one succeeds.
+const BIND_INTERVAL: Duration = Duration::from_millis(1);
+/// Maximum time until daprd closes its port. daprd may deny the request to exit, and then gets
+/// SIGTERM after its shutdown delay.
+const EXIT_TIMEOUT: Duration = Duration::from_mins(1);
+/// Delay after a failed accept, for example when the process is out of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Maximum number of connections that are passed on at once.
+const MAX_CONNECTIONS: usize = 4_096;
+
+type Successors = watch::Receiver<Vec<SocketAddr>>;
+
+/// Updates the forwarder's endpoints, and retires daprd if the app moves to sidecars. Each item of
+/// `bound` and `sidecars` lists all such pods. Never returns.
+pub async fn follow(
+    replicas: &Replicas,
+    bound: impl Stream<Item = Vec<Endpoint>>,
+    sidecars: impl Stream<Item = Vec<Endpoint>>,
+) {
+    let (sender, successors) = watch::channel(Vec::new());
+    let track = async {
+        let mut app = AppPods::default();
+        let updates = stream::select(bound.map(Either::Left), sidecars.map(Either::Right));
+        let mut updates = pin!(updates);
+        while let Some(update) = updates.next().await {
+            match update {
+                Either::Left(pods) => app.set_bound(pods),
+                Either::Right(pods) => app.set_sidecars(pods),
+            }
+            replicas.forwarder().set_endpoints(app.endpoints());
+            sender.send_replace(app.successors());
+        }
+    };
+    join(track, retire_while_replaced(replicas, successors)).await;
+}
+
+/// Releases the port if a bound pod returns, so that the kubelet can start daprd again.
+async fn retire_while_replaced(replicas: &Replicas, mut successors: Successors) {
+    while successors.wait_for(|all| !all.is_empty()).await.is_ok() {
+        let current = successors.clone();
+        let retiring = async {
+            if let Err(error) = retire(replicas, &current).await {
+                tracing::warn!(%error, "failed to pass calls on to the app's sidecars");
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = retiring => {}
+            _ = successors.wait_for(Vec::is_empty) => {}
+        }
+    }
+}
+
+async fn retire(replicas: &Replicas, successors: &Successors) -> io::Result<()> {
+    sleep(LAST_CALLS).await;
+    let settings = replicas.settings();
+    // A caller uses one port for all addresses of an app.
+    let port = successors.borrow().first().map(SocketAddr::port);
+    let address = settings.own.zip(port);
+    let address = address.ok_or(io::ErrorKind::AddrNotAvailable)?;
+    tracing::info!("stopping daprd, because the app has moved to sidecars");
+    let serve = async {
+        let listener = bind_when_free(address.into()).await?;
+        let clients = stream::unfold(listener, async |listener| {
+            Some((accept(&listener).await, listener))
+        });
+        let pass_on = |(number, client)| pass_on(client, number, successors, settings.connect);
+        let clients = clients.enumerate();
+        clients.for_each_concurrent(MAX_CONNECTIONS, pass_on).await;
+        Ok(())
+    };
+    join(replicas.stop_daprd(), serve).await.1
+}
+
+async fn bind_when_free(address: SocketAddr) -> io::Result<TcpListener> {
+    let deadline = Instant::now() + EXIT_TIMEOUT;
+    loop {
+        match TcpListener::bind(address).await {
+            Err(_) if Instant::now() < deadline => sleep(BIND_INTERVAL).await,
+            bound => return bound,
+        }
+    }
+}
+
+async fn accept(listener: &TcpListener) -> TcpStream {
+    loop {
+        match listener.accept().await {
+            Ok((client, _)) => return client,
+            Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
+        }
+    }
+}
+
+/// Connects the client to a sidecar. `number` spreads the clients across the sidecars.
+async fn pass_on(client: TcpStream, number: usize, successors: &Successors, connect: Duration) {
+    let mut sidecars = successors.borrow().clone();
+    let first = number.checked_rem(sidecars.len()).unwrap_or_default();
+    sidecars.rotate_left(first);
+    for address in sidecars {
+        if let Ok(Ok(sidecar)) = timeout(connect, TcpStream::connect(address)).await {
+            if let Err(error) = copy(client, sidecar).await {
+                tracing::debug!(%address, %error, "lost a connection to a sidecar");
+            }
+            return;
+        }
+    }
+    tracing::debug!("failed to connect to a sidecar");
+}
+
+async fn copy(mut client: TcpStream, mut sidecar: TcpStream) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    sidecar.set_nodelay(true)?;
+    copy_bidirectional(&mut client, &mut sidecar).await?;
+    Ok(())
+}
