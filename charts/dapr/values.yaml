@@ -512,9 +512,10 @@ dapr_shared:
     # Image repositories, without a tag, that instances may run in addition to those of the sidecar
     # and the proxy. List the repositories that bound apps name in `dapr.io/sidecar-image`.
     extraImages: []
-    # Prefixes of the annotations that the pods of instances may have, in addition to those of Dapr,
-    # Trilby and Prometheus. The annotations of another webhook can add any container to a pod.
-    extraPodAnnotations: []
+    # Prefixes of the labels and annotations that instances may have, in addition to those of Dapr,
+    # Trilby and Prometheus. List the keys of `spec.podLabels` and `spec.podAnnotations`. A label can
+    # add a pod to any Service, and an annotation can make another webhook add any container.
+    extraMetadata: []
     # Allow `spec.serviceAccountName` in a SharedInstance. The controller can then run daprd with the
     # permissions of any service account outside the system namespaces.
     allowServiceAccountName: false

@@ -334,7 +334,7 @@ dapr_shared:
   confinement:
     allowServiceAccountName: ["boolean",false]
     extraImages: ["array",[]]
-    extraPodAnnotations: ["array",[]]
+    extraMetadata: ["array",[]]
   deploymentAnnotations: ["object",{}]
   extraEnvVars: ["object",{}]
   gateway:

@@ -388,10 +388,10 @@ rules:
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
     verbs: [get, list, watch, create, patch]
-  # The controller accesses Secrets by name and never lists them.
+  # The controller never lists Secrets. It passes that permission on to an instance whose app has it.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, create, patch]
+    verbs: [get, list, create, patch]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch]
@@ -2382,9 +2382,61 @@ spec:
         && (request.operation != 'CREATE' || variables.isLeaderLease || size(variables.newOwners) > 0)
       message: the shared instances controller may give an object only a SharedInstance or an ApiKey as its owner
       reason: Forbidden
-    - expression: >-
-        object == null || object.metadata.?finalizers.orValue([])
-        == (oldObject == null ? [] : oldObject.metadata.?finalizers.orValue([]))
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-shared-instances-metadata
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: ["*"], resources: [serviceaccounts, services, configmaps, secrets], operations: [CREATE, UPDATE]}
+      - {apiGroups: ["apps"], apiVersions: ["*"], resources: [deployments, daemonsets], operations: [CREATE, UPDATE]}
+      - {apiGroups: ["autoscaling"], apiVersions: ["*"], resources: [horizontalpodautoscalers], operations: [CREATE, UPDATE]}
+      - {apiGroups: ["coordination.k8s.io"], apiVersions: ["*"], resources: [leases], operations: [CREATE, UPDATE]}
+      - {apiGroups: ["gateway.networking.k8s.io"], apiVersions: ["*"], resources: [httproutes, backendtlspolicies], operations: [CREATE, UPDATE]}
+      - {apiGroups: ["networking.k8s.io"], apiVersions: ["*"], resources: [networkpolicies], operations: [CREATE, UPDATE]}
+      - {apiGroups: ["policy"], apiVersions: ["*"], resources: [poddisruptionbudgets], operations: [CREATE, UPDATE]}
+      - {apiGroups: ["rbac.authorization.k8s.io"], apiVersions: ["*"], resources: [roles, rolebindings], operations: [CREATE, UPDATE]}
+      - {apiGroups: [trilby.dev], apiVersions: ["*"], resources: [sharedinstances, apikeys], operations: [CREATE, UPDATE]}
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-shared-instances']
+  variables:
+    - {name: old, expression: "oldObject == null ? dyn({}) : dyn(oldObject)"}
+    # The new and the old metadata, of the object and of its pod template.
+    - name: pairs
+      expression: >-
+        dyn([[dyn(object).?metadata, variables.old.?metadata],
+        [dyn(object).?spec.?template.?metadata, variables.old.?spec.?template.?metadata]].map(pair,
+        {'new': pair[0].orValue({}), 'old': pair[1].orValue({})}))
+    # This Service has the annotations that the operator gives it for sidecars.
+    - name: fields
+      expression: >-
+        request.resource.resource == 'services' && object.metadata.name.endsWith('-dapr')
+        ? ['labels'] : ['labels', 'annotations']
+    - name: changes
+      expression: >-
+        variables.pairs.map(pair, variables.fields.map(field,
+        dyn(pair.new[?field].orValue({})).map(key, string(key)).filter(key,
+        pair.new[?field][?key] != pair.old[?field][?key]
+        && !["dapr.io/","trilby.dev/","prometheus.io/","app.kubernetes.io/managed-by","deprecated.daemonset.template.generation"].exists(prefix, key.startsWith(prefix))).join(' ')).join(' ')).join(' ').trim()
+  validations:
+    - expression: variables.changes == ''
+      messageExpression: >-
+        'the shared instances controller may not set the label or annotation ' + variables.changes
+        + '; add its prefix to the Helm value dapr_shared.confinement.extraMetadata'
+      reason: Forbidden
+    - expression: variables.pairs.all(pair, pair.new.?finalizers.orValue([]) == pair.old.?finalizers.orValue([]))
       message: the shared instances controller may not change finalizers
       reason: Forbidden
 ---
@@ -2420,11 +2472,6 @@ spec:
         !variables.oldContainers.exists(old, old.image == image)
         && !["ghcr.io/dapr/daprd","ghcr.io/trilby-dev/proxy"].exists(repository,
         image.startsWith(repository) && image.substring(size(repository)).matches('^([:@][^/]+)?$')))
-    - {name: annotations, expression: "dyn(object).spec.template.metadata.?annotations.orValue({})"}
-    - name: unknownAnnotations
-      expression: >-
-        variables.annotations.filter(key, !["dapr.io/","trilby.dev/","prometheus.io/"].exists(prefix, key.startsWith(prefix))
-        && variables.old.?metadata.?annotations[?key] != optional.of(variables.annotations[key]))
     - name: handlers
       expression: >-
         variables.containers.map(each, [each.?startupProbe, each.?readinessProbe, each.?livenessProbe,
@@ -2435,10 +2482,14 @@ spec:
         'the shared instances controller may not run the image ' + variables.unknownImages[0]
         + '; add its repository to the Helm value dapr_shared.confinement.extraImages'
       reason: Forbidden
-    - expression: size(variables.unknownAnnotations) == 0
-      messageExpression: >-
-        'the shared instances controller may not give pods the annotation ' + variables.unknownAnnotations[0]
-        + '; add its prefix to the Helm value dapr_shared.confinement.extraPodAnnotations'
+    # A workload adopts and deletes the pods that its selector matches.
+    - expression: >-
+        dyn(object).spec.selector.?matchLabels.orValue({})
+        == {'trilby.dev/instance': object.metadata.?labels[?'trilby.dev/instance'].orValue('')}
+      message: the shared instances controller may select only the pods of an instance
+      reason: Forbidden
+    - expression: "!variables.pod.?priorityClassName.orValue('').startsWith('system-')"
+      message: the shared instances controller may not use a system priority class; set spec.priorityClassName of the SharedInstance to another class
       reason: Forbidden
     - expression: variables.pod.?serviceAccountName.orValue('') == object.metadata.name
       message: the shared instances controller may run pods only with the service account of their instance; see the Helm value dapr_shared.confinement.allowServiceAccountName
@@ -2452,7 +2503,7 @@ spec:
         && each.?httpGet.?host.orValue('') == '' && each.?tcpSocket.?host.orValue('') == ''))
       message: the shared instances controller may run only daprd and the proxy
       reason: Forbidden
-    # The modes are 0444 and 0644, so that a Secret cannot supply a program.
+    # The modes are 0444 and 0644.
     - expression: >-
         variables.pod.?volumes.orValue([]).all(volume,
         has(volume.secret) && volume.secret.defaultMode in [292, 420]
@@ -2499,7 +2550,7 @@ spec:
     - name: verbs
       expression: >-
         {'trilby.dev/apikeys': ['list', 'watch'], 'discovery.k8s.io/endpointslices': ['list', 'watch'],
-        '/secrets': ['get'], '/configmaps': ['patch'],
+        '/secrets': ['get', 'list'], '/configmaps': ['patch'],
         'coordination.k8s.io/leases': ['get', 'list', 'watch', 'update']}
     - name: names
       expression: "{'configmaps': [object.metadata.name + '-usage'], 'leases': [string(object.metadata.name)]}"
@@ -2554,7 +2605,8 @@ spec:
       expression: oldObject != null && dyn(object).spec == dyn(oldObject).spec
   validations:
     - expression: >-
-        variables.resource != 'services' || variables.isUnchanged || !has(variables.spec.externalIPs)
+        variables.resource != 'services' || variables.isUnchanged
+        || !has(variables.spec.externalIPs) && !has(variables.spec.loadBalancerIP)
         && (variables.spec.?clusterIP.orValue('') == 'None' && variables.spec.type == 'ClusterIP'
         || variables.spec.?selector.orValue({}) == variables.own && variables.spec.type != 'ExternalName')
       message: the shared instances controller may create only headless Services and Services for the pods of an instance
@@ -2564,6 +2616,10 @@ spec:
         || variables.spec.?podSelector.or(variables.spec.?selector).?matchLabels.orValue({}) == variables.own
         && !('Egress' in variables.spec.?policyTypes.orValue([]))
       message: the shared instances controller may select only the pods of an instance, and may not allow egress
+      reason: Forbidden
+    - expression: >-
+        variables.resource != 'poddisruptionbudgets' || variables.spec.?maxUnavailable.orValue(0) == 1
+      message: the shared instances controller may not block evictions
       reason: Forbidden
     - expression: >-
         variables.resource != 'horizontalpodautoscalers'
@@ -2611,10 +2667,13 @@ spec:
     - name: written
       expression: variables.data.filter(key, !(key in variables.old) || variables.old[key] != variables.data[key])
   validations:
+    # The dynamic loader runs a file even if it is not executable. f0VMR is the start of an ELF file in
+    # base64.
     - expression: >-
         request.resource.resource != 'secrets' || dyn(object).type == 'Opaque'
         && variables.written.all(key, key in ['token', 'token-withheld-until-instance-is-ready', 'accepted',
-        'app-token', 'daprd-token', 'DAPR_API_TOKEN', 'DAPR_HTTP_ENDPOINT', 'DAPR_GRPC_ENDPOINT'])
+        'app-token', 'daprd-token', 'DAPR_API_TOKEN', 'DAPR_HTTP_ENDPOINT', 'DAPR_GRPC_ENDPOINT']
+        && !string(variables.data[key]).startsWith('f0VMR'))
       message: the shared instances controller may write only tokens and endpoints, to opaque Secrets
       reason: Forbidden
     - expression: >-
@@ -2728,6 +2787,21 @@ metadata:
     app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   policyName: dapr-shared-instances-objects
+  validationActions: [Deny]
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances-metadata
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances-metadata
   validationActions: [Deny]
 ---
 # Source: dapr/templates/shared_instances.yaml

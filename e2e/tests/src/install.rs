@@ -18,6 +18,9 @@ pub const SERVICES: [(&str, &str); 5] = [
 
 /// Label on the Helm releases that [`Install::up`] creates.
 const DEMO_LABEL: &str = "trilby.dev/demo=true";
+/// The optional features of shared instances that the tests use.
+const SHARED_INSTANCES: &str =
+    "global.sharedInstances.apiKeys=true,dapr_shared.confinement.extraMetadata={team}";
 
 /// The container images to install.
 #[derive(Clone, Debug)]
@@ -142,7 +145,7 @@ impl Install<'_> {
         helm.args(["--labels", DEMO_LABEL]);
         helm.arg(chart).args(["--wait", "--timeout=4m", "--set"]);
         helm.arg(kube.revision().map_or_else(
-            || "global.sharedInstances.apiKeys=true".to_owned(),
+            || SHARED_INSTANCES.to_owned(),
             |name| format!("global.revision={name},dapr_scheduler.cluster.storageClassName={name}"),
         ));
         // As in docs/guides/revisions.md. Helm 4 refuses CRDs that kubectl has applied last.

@@ -17,9 +17,10 @@ use trilby_check_core::FactSource;
 use trilby_test_tools::ApiServer;
 
 /// The kind, name and replica count of each service that the chart installs.
-const SERVICES: [(&str, &str, i64); 5] = [
+const SERVICES: [(&str, &str, i64); 6] = [
     ("Deployment", "dapr-operator", 1),
     ("Deployment", "dapr-sentry", 1),
+    ("Deployment", "dapr-shared-instances", 1),
     ("Deployment", "dapr-sidecar-injector", 1),
     ("StatefulSet", "dapr-placement-server", 1),
     ("StatefulSet", "dapr-scheduler-server", 3),

@@ -9,7 +9,7 @@ use crate::chart::{named, objects, of_kind};
 #[case::zero_is_a_count("dapr_sentry.replicaCount=0", &[])]
 #[case::high_availability(
     "global.ha.enabled=true,global.ha.replicaCount=",
-    &["dapr-operator", "dapr-sentry", "dapr-sidecar-injector"]
+    &["dapr-operator", "dapr-sentry", "dapr-sidecar-injector", "dapr-shared-instances"]
 )]
 fn a_missing_count_leaves_the_replicas_to_an_autoscaler(
     #[case] values: &str,

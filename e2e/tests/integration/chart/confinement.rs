@@ -80,7 +80,8 @@ fn changed(kind: &str, pointer: &str, value: Value) -> Value {
 }
 
 fn assert_refused(result: Result<String>, message: &str, attack: &str) {
-    let error = format!("{:#}", result.expect_err(attack));
+    assert!(result.is_err(), "{attack} was admitted");
+    let error = format!("{:#}", result.unwrap_err());
     assert!(error.contains(message), "{attack}: {error}");
 }
 
@@ -91,6 +92,8 @@ fn controller_can_create_only_the_objects_of_an_instance() {
         let object = own(object["kind"].as_str().unwrap());
         cluster.create(&object, CONTROLLER).unwrap();
     }
+    let daemon_set = changed("Deployment", "/kind", json!("DaemonSet"));
+    cluster.create(&daemon_set, CONTROLLER).unwrap();
     let attacks = serde_json::from_value::<Vec<(String, String, Value, String)>>;
     for (kind, pointer, value, message) in attacks(parsed(ATTACKS).remove(0)).unwrap() {
         let attack = format!("{kind} {pointer}: {value}");
@@ -110,11 +113,12 @@ fn controller_cannot_change_or_delete_other_objects() {
         let name = object["metadata"]["name"].as_str().unwrap();
         for command in [
             format!("label {kind} {name} trilby.dev/instance=shop"),
-            format!("annotate {kind} {name} key=value"),
+            format!("annotate {kind} {name} dapr.io/key=value"),
             format!("delete {kind} {name}"),
         ] {
             let result = cluster.as_controller(&command);
-            assert_refused(result, "the name and the label", &command);
+            // More than one policy can refuse, and the API server reports any one of them.
+            assert_refused(result, "the shared instances controller may", &command);
         }
     }
 }
@@ -123,7 +127,7 @@ fn controller_cannot_change_or_delete_other_objects() {
 fn values_allow_more_images_annotations_accounts_and_secrets() {
     let cluster = Cluster::start(&[
         "dapr_shared.confinement.extraImages={own.example:5000/daprd}",
-        "dapr_shared.confinement.extraPodAnnotations={linkerd.io/}",
+        "dapr_shared.confinement.extraMetadata={linkerd.io/}",
         "dapr_shared.confinement.allowServiceAccountName=true",
         "global.sharedInstances.apiKeys=true",
     ]);

@@ -5,7 +5,9 @@ spec:
   selector:
     matchLabels: {trilby.dev/instance: shop}
   template:
-    metadata: {labels: {trilby.dev/instance: shop}, annotations: {dapr.io/app-id: shop}}
+    metadata:
+      labels: {trilby.dev/instance: shop, dapr.io/app-id: shop}
+      annotations: {dapr.io/app-id: shop}
     spec:
       serviceAccountName: shop-shared
       containers:
@@ -54,6 +56,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 spec:
+  maxUnavailable: 1
   selector: {matchLabels: {trilby.dev/instance: shop}}
 ---
 apiVersion: autoscaling/v2

@@ -50,6 +50,7 @@ fn ha_adds_disruption_budgets_and_a_quota_for_its_priority_class() {
         "PodDisruptionBudget/dapr-operator-disruption-budget",
         "PodDisruptionBudget/dapr-placement-server-disruption-budget",
         "PodDisruptionBudget/dapr-sentry-budget",
+        "PodDisruptionBudget/dapr-shared-instances-disruption-budget",
         "PodDisruptionBudget/dapr-sidecar-injector-disruption-budget",
         "ResourceQuota/system-critical-quota",
     ];

@@ -182,16 +182,16 @@ fn every_workload_of_the_control_plane_is_scraped() {
 }
 
 #[rstest]
-#[case::disabled("global.prometheus.podMonitor.sidecars=false")]
-#[case::revision("global.revision=next")]
-fn sidecars_are_not_scraped(#[case] value: &str) {
+#[case::disabled("global.prometheus.podMonitor.sidecars=false", &["dapr-control-plane", "dapr-shared-instances"])]
+#[case::revision("global.revision=next", &["dapr-control-plane"])]
+fn sidecars_are_not_scraped(#[case] value: &str, #[case] expected: &[&str]) {
     let objects = objects(&["global.prometheus.podMonitor.enabled=true", value]);
     let monitors = of_kind(&objects, "PodMonitor");
     let names: Vec<_> = monitors
         .iter()
-        .map(|monitor| &monitor["metadata"]["name"])
+        .map(|monitor| monitor["metadata"]["name"].as_str().unwrap())
         .collect();
-    assert_eq!(names, ["dapr-control-plane"]);
+    assert_eq!(names, expected);
 }
 
 /// Checks that Dapr's Grafana dashboard for the control plane also works with Trilby's metrics.

@@ -105,7 +105,7 @@ fn disruption_budgets_select_by_app_label_and_set_one_limit() {
         "global.ha.disruption.minimumAvailable=2",
     ]);
     let budgets = of_kind(&objects, "PodDisruptionBudget");
-    assert_eq!(budgets.len(), 5);
+    assert_eq!(budgets.len(), 6);
     for budget in budgets {
         let selector = budget["spec"]["selector"]["matchLabels"].as_object();
         let keys: Vec<_> = selector.unwrap().keys().collect();
@@ -257,12 +257,16 @@ fn port_values_are_passed_to_the_process() {
     }
 }
 
-/// Checks the number of pods that the chart creates. An install test of the `dapr` CLI expects
-/// exactly this number.
+/// Checks the number of pods that the chart creates. Without the controller for shared instances,
+/// it is the number that an install test of the `dapr` CLI expects.
 #[rstest]
-#[case("false", 7)]
-#[case("true", 15)]
-fn namespace_contains_only_the_service_pods(#[case] ha: &str, #[case] pods: u64) {
+#[case("false", 8, 7)]
+#[case("true", 18, 15)]
+fn namespace_contains_only_the_service_pods(
+    #[case] ha: &str,
+    #[case] pods: u64,
+    #[case] of_dapr: u64,
+) {
     let ha = format!("global.ha.enabled={ha}");
     let count = |values: &[&str]| -> u64 {
         let objects = objects(values);
@@ -272,6 +276,10 @@ fn namespace_contains_only_the_service_pods(#[case] ha: &str, #[case] pods: u64)
             .sum()
     };
     assert_eq!(count(&[&ha]), pods);
+    assert_eq!(
+        count(&[&ha, "global.sharedInstances.enabled=false"]),
+        of_dapr
+    );
     assert_eq!(count(&[&ha, "global.scheduler.enabled=false"]), pods - 3);
 }
 

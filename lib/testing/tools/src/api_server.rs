@@ -227,6 +227,7 @@ fn server_arguments(folder: &Path, etcd: u16, port: u16) -> Vec<String> {
         "--bind-address=127.0.0.1".into(),
         "--advertise-address=127.0.0.1".into(),
         "--endpoint-reconciler-type=none".into(),
+        "--allow-privileged=true".into(),
         "--service-cluster-ip-range=10.77.0.0/24,fd00:77::/112".into(),
         format!("--cert-dir={folder}"),
         format!("--service-account-key-file={folder}/accounts.key"),

@@ -76,10 +76,10 @@ its namespace, because RBAC lets the controller grant only permissions that it h
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles, rolebindings]
   verbs: [get, list, watch, create, patch]
-# The controller accesses Secrets by name and never lists them.
+# The controller never lists Secrets. It passes that permission on to an instance whose app has it.
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [get, create, patch]
+  verbs: [get, list, create, patch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]

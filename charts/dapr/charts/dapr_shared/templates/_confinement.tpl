@@ -2,7 +2,7 @@
 policies, the controller's token could run a privileged pod and overwrite any Secret. Takes a dict
 with root and images. The parent chart includes this template, because it knows the images. */}}
 {{- define "shared.confinement" -}}
-{{- range $subject := list "objects" "pods" "access" "network" "data" }}
+{{- range $subject := list "objects" "metadata" "pods" "access" "network" "data" }}
 {{- $rules := include (printf "shared.confinement.%s.rules" $subject) $.root }}
 {{- $checks := include (printf "shared.confinement.%s.checks" $subject) $ }}
 ---
@@ -69,9 +69,45 @@ validations:
       && (request.operation != 'CREATE' || variables.isLeaderLease || size(variables.newOwners) > 0)
     message: the shared instances controller may give an object only a SharedInstance or an ApiKey as its owner
     reason: Forbidden
-  - expression: >-
-      object == null || object.metadata.?finalizers.orValue([])
-      == (oldObject == null ? [] : oldObject.metadata.?finalizers.orValue([]))
+{{- end }}
+
+{{- /* Services, NetworkPolicies, webhooks and other controllers act on labels and annotations. */}}
+{{- define "shared.confinement.metadata.rules" -}}
+{{ include "shared.confinement.objects.rules" . | replace ", DELETE" "" }}
+- {apiGroups: [trilby.dev], apiVersions: ["*"], resources: [sharedinstances, apikeys], operations: [CREATE, UPDATE]}
+{{- end }}
+
+{{- define "shared.confinement.metadata.checks" -}}
+{{- $prefixes := list "dapr.io/" "trilby.dev/" "prometheus.io/" "app.kubernetes.io/managed-by" }}
+{{- /* The API server sets this annotation before it evaluates the policies. */}}
+{{- $prefixes = append $prefixes "deprecated.daemonset.template.generation" }}
+{{- $prefixes = concat $prefixes .root.Values.confinement.extraMetadata -}}
+variables:
+  - {name: old, expression: "oldObject == null ? dyn({}) : dyn(oldObject)"}
+  # The new and the old metadata, of the object and of its pod template.
+  - name: pairs
+    expression: >-
+      dyn([[dyn(object).?metadata, variables.old.?metadata],
+      [dyn(object).?spec.?template.?metadata, variables.old.?spec.?template.?metadata]].map(pair,
+      {'new': pair[0].orValue({}), 'old': pair[1].orValue({})}))
+  # This Service has the annotations that the operator gives it for sidecars.
+  - name: fields
+    expression: >-
+      request.resource.resource == 'services' && object.metadata.name.endsWith('-dapr')
+      ? ['labels'] : ['labels', 'annotations']
+  - name: changes
+    expression: >-
+      variables.pairs.map(pair, variables.fields.map(field,
+      dyn(pair.new[?field].orValue({})).map(key, string(key)).filter(key,
+      pair.new[?field][?key] != pair.old[?field][?key]
+      && !{{ toJson $prefixes }}.exists(prefix, key.startsWith(prefix))).join(' ')).join(' ')).join(' ').trim()
+validations:
+  - expression: variables.changes == ''
+    messageExpression: >-
+      'the shared instances controller may not set the label or annotation ' + variables.changes
+      + '; add its prefix to the Helm value dapr_shared.confinement.extraMetadata'
+    reason: Forbidden
+  - expression: variables.pairs.all(pair, pair.new.?finalizers.orValue([]) == pair.old.?finalizers.orValue([]))
     message: the shared instances controller may not change finalizers
     reason: Forbidden
 {{- end }}
@@ -86,8 +122,7 @@ validations:
 {{- $repositories := list }}
 {{- range concat .images $settings.extraImages }}
 {{- $repositories = append $repositories (regexReplaceAll "(:[^/:@]+)?(@.*)?$" . "") }}
-{{- end }}
-{{- $prefixes := concat (list "dapr.io/" "trilby.dev/" "prometheus.io/") $settings.extraPodAnnotations -}}
+{{- end -}}
 variables:
   - {name: pod, expression: dyn(object).spec.template.spec}
   - {name: containers, expression: "variables.pod.containers + variables.pod.?initContainers.orValue([])"}
@@ -100,11 +135,6 @@ variables:
       !variables.oldContainers.exists(old, old.image == image)
       && !{{ uniq $repositories | toJson }}.exists(repository,
       image.startsWith(repository) && image.substring(size(repository)).matches('^([:@][^/]+)?$')))
-  - {name: annotations, expression: "dyn(object).spec.template.metadata.?annotations.orValue({})"}
-  - name: unknownAnnotations
-    expression: >-
-      variables.annotations.filter(key, !{{ toJson $prefixes }}.exists(prefix, key.startsWith(prefix))
-      && variables.old.?metadata.?annotations[?key] != optional.of(variables.annotations[key]))
   - name: handlers
     expression: >-
       variables.containers.map(each, [each.?startupProbe, each.?readinessProbe, each.?livenessProbe,
@@ -115,10 +145,14 @@ validations:
       'the shared instances controller may not run the image ' + variables.unknownImages[0]
       + '; add its repository to the Helm value dapr_shared.confinement.extraImages'
     reason: Forbidden
-  - expression: size(variables.unknownAnnotations) == 0
-    messageExpression: >-
-      'the shared instances controller may not give pods the annotation ' + variables.unknownAnnotations[0]
-      + '; add its prefix to the Helm value dapr_shared.confinement.extraPodAnnotations'
+  # A workload adopts and deletes the pods that its selector matches.
+  - expression: >-
+      dyn(object).spec.selector.?matchLabels.orValue({})
+      == {'trilby.dev/instance': object.metadata.?labels[?'trilby.dev/instance'].orValue('')}
+    message: the shared instances controller may select only the pods of an instance
+    reason: Forbidden
+  - expression: "!variables.pod.?priorityClassName.orValue('').startsWith('system-')"
+    message: the shared instances controller may not use a system priority class; set spec.priorityClassName of the SharedInstance to another class
     reason: Forbidden
   {{- if not $settings.allowServiceAccountName }}
   - expression: variables.pod.?serviceAccountName.orValue('') == object.metadata.name
@@ -134,7 +168,7 @@ validations:
       && each.?httpGet.?host.orValue('') == '' && each.?tcpSocket.?host.orValue('') == ''))
     message: the shared instances controller may run only daprd and the proxy
     reason: Forbidden
-  # The modes are 0444 and 0644, so that a Secret cannot supply a program.
+  # The modes are 0444 and 0644.
   - expression: >-
       variables.pod.?volumes.orValue([]).all(volume,
       has(volume.secret) && volume.secret.defaultMode in [292, 420]
@@ -168,7 +202,7 @@ variables:
   - name: verbs
     expression: >-
       {'trilby.dev/apikeys': ['list', 'watch'], 'discovery.k8s.io/endpointslices': ['list', 'watch'],
-      '/secrets': ['get'], '/configmaps': ['patch'],
+      '/secrets': ['get', 'list'], '/configmaps': ['patch'],
       'coordination.k8s.io/leases': ['get', 'list', 'watch', 'update']}
   - name: names
     expression: "{'configmaps': [object.metadata.name + '-usage'], 'leases': [string(object.metadata.name)]}"
@@ -212,7 +246,8 @@ variables:
     expression: oldObject != null && dyn(object).spec == dyn(oldObject).spec
 validations:
   - expression: >-
-      variables.resource != 'services' || variables.isUnchanged || !has(variables.spec.externalIPs)
+      variables.resource != 'services' || variables.isUnchanged
+      || !has(variables.spec.externalIPs) && !has(variables.spec.loadBalancerIP)
       && (variables.spec.?clusterIP.orValue('') == 'None' && variables.spec.type == 'ClusterIP'
       || variables.spec.?selector.orValue({}) == variables.own && variables.spec.type != 'ExternalName')
     message: the shared instances controller may create only headless Services and Services for the pods of an instance
@@ -222,6 +257,10 @@ validations:
       || variables.spec.?podSelector.or(variables.spec.?selector).?matchLabels.orValue({}) == variables.own
       && !('Egress' in variables.spec.?policyTypes.orValue([]))
     message: the shared instances controller may select only the pods of an instance, and may not allow egress
+    reason: Forbidden
+  - expression: >-
+      variables.resource != 'poddisruptionbudgets' || variables.spec.?maxUnavailable.orValue(0) == 1
+    message: the shared instances controller may not block evictions
     reason: Forbidden
   - expression: >-
       variables.resource != 'horizontalpodautoscalers'
@@ -256,10 +295,13 @@ variables:
   - name: written
     expression: variables.data.filter(key, !(key in variables.old) || variables.old[key] != variables.data[key])
 validations:
+  # The dynamic loader runs a file even if it is not executable. f0VMR is the start of an ELF file in
+  # base64.
   - expression: >-
       request.resource.resource != 'secrets' || dyn(object).type == 'Opaque'
       && variables.written.all(key, key in ['token', 'token-withheld-until-instance-is-ready', 'accepted',
-      'app-token', 'daprd-token', 'DAPR_API_TOKEN', 'DAPR_HTTP_ENDPOINT', 'DAPR_GRPC_ENDPOINT'])
+      'app-token', 'daprd-token', 'DAPR_API_TOKEN', 'DAPR_HTTP_ENDPOINT', 'DAPR_GRPC_ENDPOINT']
+      && !string(variables.data[key]).startsWith('f0VMR'))
     message: the shared instances controller may write only tokens and endpoints, to opaque Secrets
     reason: Forbidden
   - expression: >-
