@@ -143,7 +143,7 @@ pub struct SharedInstanceSpec {
     pub tolerations: Option<Vec<Toleration>>,
     /// Scheduling affinity of the daprd pods, in the same format as in a pod spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::any_object")]
+    #[schemars(schema_with = "pods::affinity")]
     pub affinity: Option<Affinity>,
     /// Topology spread constraints of the daprd pods, in the same format as in a pod spec. By
     /// default, the pods are spread evenly across nodes where possible.

@@ -88,7 +88,7 @@ impl Reconciler<'_> {
             return Ok(());
         };
         let inputs = TemplateInputs {
-            secrets: self.context.may_read_secrets(plan).await?,
+            secret_verbs: self.context.secret_verbs(plan).await?,
             daprd_token: Some(tokens.daprd_digest()),
             ..job.decision.inputs.clone()
         };

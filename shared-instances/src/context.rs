@@ -133,19 +133,36 @@ impl Context {
         }
     }
 
-    /// Returns true if the service accounts of all workloads that use the instance may read all
-    /// Secrets in the namespace. Returns false if no workload uses the instance.
+    /// Returns the verbs with which the service accounts of all workloads that use the instance may
+    /// read all Secrets in the namespace. Returns none if no workload uses the instance.
     ///
     /// # Errors
     /// Fails if the API server cannot answer. Assuming a denial would take the Secrets away from a
-    /// running instance. If this controller may not ask, the result is false.
-    pub(crate) async fn may_read_secrets(&self, plan: &Plan) -> Result<bool, ReconcileError> {
+    /// running instance. If this controller may not ask, the result is empty.
+    pub(crate) async fn secret_verbs(
+        &self,
+        plan: &Plan,
+    ) -> Result<&'static [&'static str], ReconcileError> {
+        Ok(if !self.may_read_secrets(plan, "get").await? {
+            &[]
+        } else if self.may_read_secrets(plan, "list").await? {
+            &["get", "list"]
+        } else {
+            &["get"]
+        })
+    }
+
+    async fn may_read_secrets(&self, plan: &Plan, verb: &str) -> Result<bool, ReconcileError> {
         for account in plan.accounts() {
-            match self.review_secret_access(&plan.namespace, account).await {
+            match self
+                .review_secret_access(&plan.namespace, account, verb)
+                .await
+            {
                 Ok(true) => {}
                 Ok(false) => {
                     tracing::debug!(
                         account,
+                        verb,
                         "withheld access to Secrets, because a service account lacks it"
                     );
                     return Ok(false);
@@ -168,6 +185,7 @@ impl Context {
         &self,
         namespace: &str,
         account: &str,
+        verb: &str,
     ) -> Result<bool, kube::Error> {
         let review = SubjectAccessReview {
             spec: SubjectAccessReviewSpec {
@@ -175,7 +193,7 @@ impl Context {
                 groups: Some(groups(namespace)),
                 resource_attributes: Some(ResourceAttributes {
                     namespace: Some(namespace.to_owned()),
-                    verb: Some("get".to_owned()),
+                    verb: Some(verb.to_owned()),
                     resource: Some("secrets".to_owned()),
                     ..ResourceAttributes::default()
                 }),

@@ -37,6 +37,13 @@ async fn resource_usage_is_stable_for_sixty_days() {
         "/apis/trilby.dev/v1alpha1/namespaces/shop/sharedinstances",
         json!({"metadata": {"name": "cart"}, "spec": {"app": app, "tokens": {"rotateAfter": "24h"}}}),
     );
+    // Kubernetes creates this slice, from which the controller learns that the app has no sidecars.
+    let labels =
+        json!({"trilby.dev/instance": "cart", "kubernetes.io/service-name": "cart-sidecars"});
+    server.put(
+        "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices",
+        json!({"metadata": {"name": "cart-sidecars", "labels": labels}, "addressType": "IPv4", "endpoints": []}),
+    );
     let roots = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&roots, Authority::new().pem()).unwrap();
     let flags = command_line(&[

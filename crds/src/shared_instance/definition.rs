@@ -9,7 +9,7 @@ use crate::SchemaError;
 use crate::resource;
 
 /// Name, type and JSON path of each `kubectl get` column.
-const COLUMNS: [(&str, &str, &str); 8] = [
+const COLUMNS: [(&str, &str, &str); 9] = [
     ("Strategy", "string", ".spec.strategy"),
     (
         "Ready",
@@ -23,6 +23,11 @@ const COLUMNS: [(&str, &str, &str); 8] = [
         "Reason",
         "string",
         r#".status.conditions[?(@.type=="Ready")].reason"#,
+    ),
+    (
+        "App",
+        "string",
+        r#".status.conditions[?(@.type=="AppReady")].reason"#,
     ),
     (
         "Conflict",

@@ -55,9 +55,67 @@ pub(super) fn spread(_: &mut SchemaGenerator) -> Schema {
             "maxSkew": {"type": "integer", "format": "int32"},
             "topologyKey": {"type": "string"},
             "whenUnsatisfiable": {"type": "string", "enum": ["DoNotSchedule", "ScheduleAnyway"]},
+            "labelSelector": label_selector(),
+            "matchLabelKeys": strings(),
+            "minDomains": {"type": "integer", "format": "int32"},
+            "nodeAffinityPolicy": {"type": "string"},
+            "nodeTaintsPolicy": {"type": "string"},
         },
-        "x-kubernetes-preserve-unknown-fields": true,
     }})
+}
+
+/// Returns the schema of `spec.affinity`. The controller could not read a `SharedInstance` in which a
+/// field has another type, and so could not report that in its status.
+pub(super) fn affinity(_: &mut SchemaGenerator) -> Schema {
+    let node = object(&json!({"matchExpressions": requirements(), "matchFields": requirements()}));
+    let pod = object(&json!({
+        "labelSelector": label_selector(),
+        "matchLabelKeys": strings(),
+        "mismatchLabelKeys": strings(),
+        "namespaceSelector": label_selector(),
+        "namespaces": strings(),
+        "topologyKey": {"type": "string"},
+    }));
+    let any_node = object(&json!({"nodeSelectorTerms": array(&node)}));
+    let pods = affinity_rules(&array(&pod), "podAffinityTerm", &pod);
+    json_schema!({"type": "object", "properties": {
+        "nodeAffinity": affinity_rules(&any_node, "preference", &node),
+        "podAffinity": pods,
+        "podAntiAffinity": pods,
+    }})
+}
+
+fn affinity_rules(required: &Value, term_field: &str, term: &Value) -> Value {
+    let weight = json!({"type": "integer", "minimum": 1, "maximum": 100});
+    let preferred = object(&json!({"weight": weight, term_field: term}));
+    object(&json!({
+        "requiredDuringSchedulingIgnoredDuringExecution": required,
+        "preferredDuringSchedulingIgnoredDuringExecution": array(&preferred),
+    }))
+}
+
+fn label_selector() -> Value {
+    let labels = json!({"type": "object", "additionalProperties": {"type": "string"}});
+    object(&json!({"matchExpressions": requirements(), "matchLabels": labels}))
+}
+
+fn requirements() -> Value {
+    let string = json!({"type": "string"});
+    array(&object(
+        &json!({"key": string, "operator": string, "values": strings()}),
+    ))
+}
+
+fn strings() -> Value {
+    array(&json!({"type": "string"}))
+}
+
+fn array(items: &Value) -> Value {
+    json!({"type": "array", "items": items})
+}
+
+fn object(properties: &Value) -> Value {
+    json!({"type": "object", "properties": properties})
 }
 
 fn quantities() -> Value {

@@ -146,11 +146,13 @@ fn reconcile(
         decision.actions.push(Action::Apply(Box::new(plan)));
         return "the instance is requested";
     }
-    if app.has_switched_to_sidecars() && (plan.is_managed || plan.serves_bound_pods()) {
+    // In a conflict too, the proxy stops daprd when the last bound pod is gone.
+    let has_sidecars = is_frozen || app.has_switched_to_sidecars();
+    if has_sidecars && (plan.is_managed || plan.serves_bound_pods()) {
         let patch = hand_over(app, &plan);
         decision.actions.extend(patch.map(Action::HandOver));
         // daprd would keep its share of the actors and messages, with no pod to handle them.
-        if idle_since.is_some() {
+        if idle_since.is_some() && app.has_switched_to_sidecars() {
             decision.actions.extend(stop(app, &plan));
         }
     }

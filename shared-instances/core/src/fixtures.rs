@@ -86,6 +86,19 @@ pub(crate) fn add_endpoints(registry: &mut Registry, service: &str, [ready, othe
     registry.apply(WatchedKind::EndpointSlices, &slice);
 }
 
+/// Gives the instance a Deployment with `current` pods, of which `ready` are ready.
+pub(crate) fn add_deployment(registry: &mut Registry, ready: u8, current: u8) {
+    let labels = json!({"trilby.dev/instance": "checkout"});
+    let deployment = json!({
+        "metadata": {"name": "checkout-shared", "namespace": "shop", "uid": "d", "labels": labels},
+        "status": {"readyReplicas": ready, "replicas": current},
+    });
+    registry.apply(
+        WatchedKind::Objects(crate::kind::ObjectKind::Deployment),
+        &deployment,
+    );
+}
+
 /// Returns a `SharedInstance` named `checkout` with the given spec.
 pub(crate) fn instance(spec: &Value) -> SharedInstance {
     named("checkout", spec)

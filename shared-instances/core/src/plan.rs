@@ -59,6 +59,8 @@ pub struct Plan {
     knative: Option<KnativeService>,
     /// The app's pods that have a sidecar, or `None` until their Service has listed them.
     pub(crate) sidecars: Option<Endpoints>,
+    /// The pods of the instance that have an address.
+    pub(crate) replicas: Option<Endpoints>,
     /// True if API keys are enabled. Only then does the chart let the controller list them.
     pub(crate) accepts_keys: bool,
     pub(crate) keys: KeyInputs,
@@ -100,6 +102,7 @@ impl Plan {
             pods: PodSettings::of(app.shared_workloads().map(|workload| &workload.pods)),
             knative: oldest.and_then(|workload| workload.knative.clone()),
             sidecars: app.registry.endpoints(app.name, &names.sidecar_service()),
+            replicas: app.registry.endpoints(app.name, &names.instance()),
             accepts_keys: app.registry.is_installed(WatchedKind::ApiKeys),
             keys,
             inputs: StatusInputs::new(app, instance, names, conflict),
@@ -139,6 +142,7 @@ impl Plan {
             resources: spec.resources.clone(),
             proxy_resources: spec.proxy_resources.clone(),
             pull_secrets: self.pull_secrets(),
+            secret_volumes: self.pods.secret_volumes.clone(),
             priority_class: spec
                 .priority_class_name
                 .clone()

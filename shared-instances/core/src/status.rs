@@ -140,7 +140,7 @@ impl Plan {
             (_, None) => {
                 let remedy = format!(
                     "no pod of the shared instance is ready yet; run `kubectl get pods -l {}` to \
-                     check their status",
+                     check their status, and read the log of the container daprd if it restarts",
                     self.selector(),
                 );
                 (Reason::InstancesNotReady, Some(remedy))

@@ -56,7 +56,10 @@ pub(crate) fn rejection(error: &SendError) -> (Rejection, &'static str) {
         SendError::NotSent => (Rejection::Unavailable, "failed to connect to daprd"),
         SendError::Broken(error) => {
             tracing::debug!(error = chain(&**error), "failed to read daprd's response");
-            (Rejection::Broken, "the connection to daprd was lost")
+            match Rejection::after_sending(&**error) {
+                Rejection::Expired => (Rejection::Expired, "the deadline of the call has expired"),
+                other => (other, "the connection to daprd was lost"),
+            }
         }
     }
 }

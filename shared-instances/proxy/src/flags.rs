@@ -85,6 +85,9 @@ pub struct AppFlags {
     /// Timeout for connecting to the app or to daprd
     #[arg(long, default_value = "1s")]
     pub connect_timeout: GoDuration,
+    /// Stop daprd this long after the last pod of an app that has moved to sidecars begins to terminate
+    #[arg(long, default_value = "3s")]
+    pub handover_delay: GoDuration,
     /// Maximum number of calls that may wait while the app has no ready pod
     #[arg(long, default_value_t = 1_000)]
     pub hold_limit: usize,

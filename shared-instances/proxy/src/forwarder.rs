@@ -328,7 +328,7 @@ impl Forwarder {
         let delivered = if self.kind.expects_client() || self.balancer.has_clients() {
             self.dispatcher.deliver_repeatedly(parts, body).await?
         } else {
-            self.dispatcher.deliver(parts, body, &Route::Any).await?
+            self.dispatcher.deliver(parts, body, &Route::Event).await?
         };
         // daprd discards an event after status 404 (Dapr: `pkg/runtime/subscription/postman`). The
         // event must be delivered again if the endpoint may lack a route that another one has.

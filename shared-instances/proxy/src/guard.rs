@@ -14,6 +14,7 @@ use http::{HeaderMap, Request, Response};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio_rustls::TlsAcceptor;
+use trilby_model::shared::Problem;
 use trilby_net::{Listener, Quota, Share};
 use trilby_proxy_core::{
     limits::{Bounds, LimitExceeded, Limits},
@@ -150,11 +151,13 @@ impl Guard {
 
     fn refuse_token(&self, headers: &HeaderMap, grpc: bool) -> Response<Body> {
         let rejection = Rejection::Unauthenticated;
-        rejection.log(if headers.contains_key(TOKEN) {
-            "the request's token is not an API token of this instance"
+        if headers.contains_key(TOKEN) {
+            rejection.log("the request's token is not an API token of this instance");
         } else {
-            "the request has no dapr-api-token header"
-        });
+            rejection.log("the request has no dapr-api-token header");
+            let problems = self.replicas.forwarder().problems();
+            problems.add(Problem::MissingToken);
+        }
         self.metrics.rejected(Side::Api, "token");
         rejection.response(grpc, "the API token is missing or invalid")
     }

@@ -1,4 +1,4 @@
-//! Follows the app's pods, and retires daprd when sidecars have replaced them.
+//! Follows the app's pods. Next to sidecars, daprd may run only while a bound pod can take its calls.
 //!
 //! daprd gives up its actors and subscriptions only when it exits, so it must exit before the last
 //! bound pod does. Other apps keep calling its address for 20 seconds, and retry only that address
@@ -9,7 +9,7 @@ use std::{io, net::SocketAddr, pin::pin, time::Duration};
 
 use futures::{
     Stream, StreamExt,
-    future::{Either, join},
+    future::{Either, join, join_all, join3},
     stream,
 };
 use tokio::{
@@ -18,13 +18,11 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
+use tokio_util::sync::CancellationToken;
 use trilby_proxy_core::{endpoint::Endpoint, handover::AppPods};
 
-use crate::replicas::Replicas;
+use crate::{relay::RETRY_INTERVAL, replicas::Replicas};
 
-/// Time for which daprd still serves the last bound pods after they have begun to terminate. It is
-/// shorter than their shutdown delay of 5 seconds, so that they can finish daprd's calls.
-const LAST_CALLS: Duration = Duration::from_secs(3);
 /// Interval between the attempts to open daprd's port. Callers are refused until one succeeds.
 const BIND_INTERVAL: Duration = Duration::from_millis(1);
 /// Maximum time until daprd closes its port. daprd may deny the request to exit, and then gets
@@ -38,12 +36,16 @@ const MAX_CONNECTIONS: usize = 4_096;
 type Successors = watch::Receiver<Vec<SocketAddr>>;
 
 /// Updates the forwarder's endpoints, and retires daprd if the app moves to sidecars. Each item of
-/// `bound` and `sidecars` lists all such pods. Never returns.
+/// `bound` and `sidecars` lists all such pods. Cancels `may_start` when daprd may reach the app. daprd
+/// serves the last bound pods for `delay` after they have begun to terminate. Never returns.
 pub async fn follow(
     replicas: &Replicas,
     bound: impl Stream<Item = Vec<Endpoint>>,
     sidecars: impl Stream<Item = Vec<Endpoint>>,
+    may_start: CancellationToken,
+    delay: Duration,
 ) {
+    let (awaited_sender, awaited) = watch::channel(Some(Vec::new()));
     let (sender, successors) = watch::channel(Vec::new());
     let track = async {
         let mut app = AppPods::default();
@@ -56,20 +58,46 @@ pub async fn follow(
             }
             replicas.forwarder().set_endpoints(app.endpoints());
             sender.send_replace(app.successors());
+            awaited_sender.send_replace(app.awaited());
         }
     };
-    join(track, retire_while_replaced(replicas, successors)).await;
+    let start = async {
+        wait_for_app(awaited, replicas.settings().connect).await;
+        may_start.cancel();
+    };
+    join3(
+        track,
+        start,
+        retire_while_replaced(replicas, successors, delay),
+    )
+    .await;
+}
+
+/// Waits until one of the awaited pods listens, or until none is awaited.
+async fn wait_for_app(awaited: watch::Receiver<Option<Vec<SocketAddr>>>, connect: Duration) {
+    let listens = async |pod| matches!(timeout(connect, TcpStream::connect(pod)).await, Ok(Ok(_)));
+    let current = || awaited.borrow().clone();
+    while let Some(pods) = current() {
+        if join_all(pods.into_iter().map(listens))
+            .await
+            .contains(&true)
+        {
+            return;
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
 }
 
 /// Releases the port if a bound pod returns, so that the kubelet can start daprd again.
-async fn retire_while_replaced(replicas: &Replicas, mut successors: Successors) {
+async fn retire_while_replaced(replicas: &Replicas, mut successors: Successors, delay: Duration) {
     while successors.wait_for(|all| !all.is_empty()).await.is_ok() {
         let current = successors.clone();
         let retiring = async {
+            serve_last_pods(replicas, delay).await;
             if let Err(error) = retire(replicas, &current).await {
                 tracing::warn!(%error, "failed to pass calls on to the app's sidecars");
             }
-            std::future::pending().await
+            std::future::pending::<()>().await;
         };
         tokio::select! {
             () = retiring => {}
@@ -78,8 +106,15 @@ async fn retire_while_replaced(replicas: &Replicas, mut successors: Successors) 
     }
 }
 
+/// Waits for `delay`, unless the pods exit earlier.
+async fn serve_last_pods(replicas: &Replicas, delay: Duration) {
+    let start = Instant::now();
+    while start.elapsed() < delay && replicas.forwarder().counts().ready > 0 {
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
 async fn retire(replicas: &Replicas, successors: &Successors) -> io::Result<()> {
-    sleep(LAST_CALLS).await;
     let settings = replicas.settings();
     // A caller uses one port for all addresses of an app.
     let port = successors.borrow().first().map(SocketAddr::port);

@@ -165,7 +165,9 @@ impl App for Arc<Relay> {
         let (rejection, action) = match self.send(&upstream, &parts, ReplayBody::new(body)).await {
             Ok(response) => return response.map(Body::new),
             Err(SendError::NotSent) => (Rejection::Unavailable, "failed to connect"),
-            Err(SendError::Broken(_)) => (Rejection::Broken, "lost the connection"),
+            Err(SendError::Broken(error)) => {
+                (Rejection::after_sending(&*error), "lost the connection")
+            }
         };
         let message = format!("the relay {action} to {}:{}", self.host, self.port);
         rejection.log(&message);

@@ -1,10 +1,11 @@
 //! Sends each call to the daprd that must handle it, which can belong to another replica.
 //!
 //! [`Affinity`] names that replica for each call. `actors` finds the replica of an actor,
-//! `subscriptions` keeps the subscriptions to configuration stores, and `peer_client` and
-//! `peer_port` connect the replicas.
+//! `broadcast` calls all replicas, `subscriptions` keeps the subscriptions to configuration stores,
+//! and `peer_client` and `peer_port` connect the replicas.
 
 mod actors;
+mod broadcast;
 mod peer_client;
 mod peer_port;
 mod subscriptions;
@@ -17,7 +18,6 @@ use std::{
     time::Duration,
 };
 
-use futures::future::{join, join_all};
 use http::{Method, Response, Version, request::Parts};
 use parking_lot::Mutex;
 use tokio::time::timeout;
@@ -30,16 +30,14 @@ use crate::{
     daprd::{self, DaprdToken},
     forwarder::Forwarder,
     headers,
-    response::GRPC_STATUS,
     server::KeepConnection,
     upstream::{SendError, Upstream, own_request},
 };
+use broadcast::has_succeeded;
 use peer_client::PeerClient;
 
 pub use tls::TlsError;
 
-/// Maximum size of a request that is sent to every replica, in bytes. It is daprd's default limit.
-const MAX_BROADCAST_BYTES: usize = 4 << 20;
 /// Timeout for a request that asks another replica, or that is also sent to this replica's daprd.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -167,24 +165,6 @@ impl Replicas {
         }
     }
 
-    async fn broadcast(&self, parts: Parts, body: ReplayBody) -> Sent {
-        let read = body.repeatable(MAX_BROADCAST_BYTES).await;
-        let Some(body) = read.map_err(|error| SendError::Broken(error.into()))? else {
-            return self.handle_locally(parts, body).await;
-        };
-        let send = async |peer: SocketAddr| {
-            let sent = self.peer_client.send(peer, &parts, body.clone());
-            timeout(PEER_TIMEOUT, sent).await.ok()?.ok()
-        };
-        let peers = join_all(self.peers().into_iter().map(|peer| send(peer.address)));
-        let (local, peers) = join(self.handle_locally(parts.clone(), body.clone()), peers).await;
-        if local.as_ref().is_ok_and(has_succeeded) {
-            return local;
-        }
-        let success = peers.into_iter().flatten().find(has_succeeded);
-        success.map_or(local, Ok)
-    }
-
     /// Sends a call to this replica's daprd, on the port and with the HTTP version of its API.
     async fn handle_locally(&self, mut parts: Parts, body: ReplayBody) -> Sent {
         let mut to = self.settings.daprd_grpc;
@@ -221,11 +201,4 @@ impl std::fmt::Debug for Replicas {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Replicas").finish_non_exhaustive()
     }
-}
-
-/// Returns true unless the head of a response shows an error. gRPC reports the error of a unary call
-/// in the head.
-fn has_succeeded(response: &Response<Body>) -> bool {
-    let grpc_status = response.headers().get(GRPC_STATUS);
-    response.status().is_success() && grpc_status.is_none_or(|status| status == "0")
 }

@@ -1,6 +1,6 @@
 //! HTTP and gRPC responses that the proxy generates itself.
 
-use std::convert::Infallible;
+use std::{convert::Infallible, error::Error, iter::successors};
 
 use bytes::Bytes;
 use http::{
@@ -22,6 +22,8 @@ pub(crate) enum Rejection {
     Unavailable,
     /// The upstream server (the app or daprd) closed the connection.
     Broken,
+    /// The upstream server canceled the call, as a gRPC server does when the call's deadline expires.
+    Expired,
     /// The API token is missing or invalid.
     Unauthenticated,
     /// The client has reached its request limit.
@@ -39,10 +41,25 @@ pub(crate) enum Rejection {
 // === impl Rejection ===
 
 impl Rejection {
+    /// Returns the rejection for a request that was sent, but failed before its response. An expired
+    /// call must not look like a lost connection, because the SDKs would repeat it.
+    pub(crate) fn after_sending(error: &(dyn Error + 'static)) -> Self {
+        let mut causes = successors(Some(error), |&error| error.source());
+        let reset = causes.find_map(|cause| cause.downcast_ref::<h2::Error>());
+        if reset
+            .is_some_and(|reset| reset.is_remote() && reset.reason() == Some(h2::Reason::CANCEL))
+        {
+            Self::Expired
+        } else {
+            Self::Broken
+        }
+    }
+
     pub(crate) fn http(self) -> StatusCode {
         match self {
             Self::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             Self::Broken => StatusCode::BAD_GATEWAY,
+            Self::Expired => StatusCode::GATEWAY_TIMEOUT,
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Exhausted => StatusCode::TOO_MANY_REQUESTS,
             Self::Denied => StatusCode::FORBIDDEN,
@@ -61,7 +78,7 @@ impl Rejection {
             Self::TooLarge => "too_large",
             Self::Invalid | Self::Duplicate => "tunnel",
             Self::Unavailable => "unreachable",
-            Self::Broken => "broken",
+            Self::Broken | Self::Expired => "broken",
         }
     }
 
@@ -74,6 +91,7 @@ impl Rejection {
     fn grpc(self) -> u16 {
         match self {
             Self::Unavailable | Self::Broken => 14,
+            Self::Expired => 4,
             Self::Unauthenticated => 16,
             Self::Exhausted | Self::TooLarge => 8,
             Self::Denied => 7,

@@ -162,8 +162,8 @@ impl Proxy {
         self.handle_drain_signal(&process)?;
         let replicas = Replicas::new(self.flags.replica_settings(), self.forwarder.clone())?;
         if self.flags.app.is_configured() {
-            self.start_forwarder(&process)?;
-            self.follow_app(client.clone(), replicas.clone(), &process);
+            let may_start = self.follow_app(client.clone(), replicas.clone(), &process);
+            self.start_forwarder(may_start, &process);
             self.follow_lease(client.clone(), &process);
         }
         let tls = self.tls(&process).await?;
@@ -171,19 +171,26 @@ impl Proxy {
         self.start_guard(replicas, tls, &process).await
     }
 
-    fn start_forwarder(&self, process: &Process) -> Result<(), StartError> {
-        let app = &self.flags.app;
-        let address = &app.forwarder_listen_address;
-        let listener = listen("forwarder", address, app.forwarder_port)?;
+    /// daprd takes no jobs, messages or actors until the forwarder's port is open (Dapr:
+    /// `pkg/runtime/runtime.go`, `blockUntilAppIsReady`).
+    fn start_forwarder(&self, may_start: CancellationToken, process: &Process) {
+        let address = self.flags.app.forwarder_listen_address.clone();
+        let port = self.flags.app.forwarder_port;
         let stopping = process.stopping();
         let lifetime = self.until_stopped(process);
-        let serving = self.forwarder.clone().serve(listener, lifetime);
-        spawn(process, "forwarder", serving);
+        let forwarder = self.forwarder.clone();
+        process.spawn("forwarder", async move {
+            let waited = lifetime.stopping.run_until_cancelled(may_start.cancelled());
+            if waited.await.is_some() {
+                let listener = listen("forwarder", &address, port)?;
+                forwarder.serve(listener, lifetime).await;
+            }
+            Ok::<(), StartError>(())
+        });
         let checking = self.forwarder.clone().check(stopping.clone());
         spawn(process, "app-health", checking);
         let watching = self.forwarder.clone().watch_config(stopping);
         spawn(process, "app-config", watching);
-        Ok(())
     }
 
     fn follow_lease(&self, client: Option<Client>, process: &Process) {
@@ -204,8 +211,15 @@ impl Proxy {
         spawn(process, "lease", following);
     }
 
-    fn follow_app(&self, client: Option<Client>, replicas: Arc<Replicas>, process: &Process) {
+    /// Returns a token that is canceled when daprd may reach the app.
+    fn follow_app(
+        &self,
+        client: Option<Client>,
+        replicas: Arc<Replicas>,
+        process: &Process,
+    ) -> CancellationToken {
         let app = &self.flags.app;
+        let may_start = CancellationToken::new();
         if let (Some(client), Some(service)) = (client, &app.app_service) {
             let watch = |service: &str, port| {
                 endpoints::service_endpoints(client.clone(), &app.namespace, service, port)
@@ -213,17 +227,24 @@ impl Proxy {
             let bound = watch(service, app.port());
             let names = self.flags.hosted.instance.as_ref();
             let sidecars = names.map(|names| watch(&names.sidecar_service(), None));
-            let sidecars = stream::iter(sidecars).flatten();
+            let none = || stream::iter([Vec::new()]).right_stream();
+            let sidecars = sidecars.map_or_else(none, StreamExt::left_stream);
+            let token = may_start.clone();
+            let delay = positive(app.handover_delay);
             process.spawn_until_stopping("endpoints", async move {
-                handover::follow(&replicas, bound, sidecars).await;
+                Box::pin(handover::follow(&replicas, bound, sidecars, token, delay)).await;
             });
-        } else if let Some(host) = app.app_address.clone() {
+            return may_start;
+        }
+        if let Some(host) = app.app_address.clone() {
             let forwarder = self.forwarder.clone();
             let stopping = process.stopping();
             let interval = positive(app.app_resolve_interval);
             let following = endpoints::follow_host(forwarder, host, interval, stopping);
             spawn(process, "endpoints", following);
         }
+        may_start.cancel();
+        may_start
     }
 
     async fn start_guard(
@@ -279,20 +300,16 @@ impl Proxy {
         }
     }
 
-    /// Handles the drain signal, which arrives before daprd stops. After the signal, the proxy
-    /// reports that it is not ready and asks its clients to reconnect.
+    /// Handles the drain signal, which arrives before daprd stops. After the signal, the proxy asks its
+    /// clients to reconnect. It stays ready, because a Service falls back to a terminating pod only
+    /// while that pod passes its probe.
     fn handle_drain_signal(&self, process: &Process) -> Result<(), StartError> {
         let mut drain = signal(SignalKind::user_defined1()).map_err(StartError::Signal)?;
         let draining = self.draining.clone();
-        let stopping = process.stopping();
-        let ready = process.health().target("not-draining");
-        ready.ready();
-        spawn(process, "drain", async move {
-            if stopping.run_until_cancelled(drain.recv()).await.is_some() {
+        process.spawn_until_stopping("drain", async move {
+            while drain.recv().await.is_some() {
                 tracing::info!("draining: asking clients to reconnect to another instance");
-                ready.unready();
                 draining.cancel();
-                stopping.cancelled().await;
             }
         });
         Ok(())

@@ -14,6 +14,12 @@ pub enum Problem {
          only on 127.0.0.1, set trilby.dev/relay to \"true\" on its pod template"
     )]
     AppPortClosed,
+    /// A call to the Dapr API has had no token.
+    #[error(
+        "the instance has received a call without DAPR_API_TOKEN; if the app or its SDK omits the \
+         token, set trilby.dev/relay to \"true\" on its pod template"
+    )]
+    MissingToken,
     /// A replica has failed to ask another ready replica for an actor.
     #[error(
         "a replica cannot reach another replica on port 3523, so actors can fail to save their \

@@ -178,7 +178,7 @@ impl Binding {
 /// A pod that uses a shared instance needs a delay even if sidecars have none, because the
 /// instance's proxy calls the pod until it learns that the pod is terminating. A short delay is
 /// enough, because the proxy and all other callers watch endpoints.
-fn with_short_delay(config: &SidecarConfig) -> SidecarConfig {
+pub(super) fn with_short_delay(config: &SidecarConfig) -> SidecarConfig {
     SidecarConfig {
         shutdown_delay: SHORT_DELAY,
         ..config.clone()

@@ -16,6 +16,7 @@
 
 mod daprd;
 mod instance;
+mod mounts;
 mod pod;
 mod proxy;
 mod stop;
@@ -25,6 +26,7 @@ use trilby_model::{APP_ID, rollout::REVISION};
 
 use self::daprd::Daprd;
 pub use self::instance::{App, Instance, TemplateError};
+use super::binding::with_short_delay;
 use crate::{
     Defaults, InjectionInputs, SidecarConfig, Warning, defaults::SettingSources, options::Options,
     pod::Metadata,
@@ -71,13 +73,16 @@ impl Instance {
         };
         let (mut options, mut warnings) = Options::read(sources, config);
         warnings.extend(daprd::without_effect(&self.annotations));
+        warnings.extend(self.missing_volumes(&options));
         warnings.extend(options.app.max_concurrency.and_then(concurrency_warning));
         if matches!(self.app, App::Knative(_)) && options.app.health.take().is_some() {
             warnings.push(knative_health_check_warning());
         }
         let domain = format!("{}.svc.{}", self.namespace, config.domain);
         let channel = self.app.channel(&options.app, &domain)?;
+        let (of_bound_pods, _) = Options::read(sources, &with_short_delay(config));
         let daprd = Daprd {
+            pod_delay: of_bound_pods.shutdown.delay,
             instance: self,
             options: &options,
             channel: &channel,

@@ -404,6 +404,17 @@ fn calls_move_to_sidecars_with_the_majority_of_pods(
 }
 
 #[test]
+fn calls_move_to_sidecars_although_another_workload_is_still_bound() {
+    let mut registry = switched_to_sidecars(None);
+    registry.apply_workload(shared("nightly", 10));
+    add_endpoints(&mut registry, "checkout-sidecars", [1, 0]);
+    assert_eq!(names(&decide(&registry)), ["hand over", "update status"]);
+    let patch = handover_patch(&registry);
+    assert_eq!(patch["spec"]["selector"]["dapr.io/app-id"], "checkout");
+    assert_eq!(patch["metadata"], json!({"uid": "checkout-dapr"}));
+}
+
+#[test]
 fn idle_instance_leaves_its_service_to_the_operator() {
     let patch = handover_patch(&switched_to_sidecars(None));
     let metadata = &patch["metadata"];

@@ -8,8 +8,8 @@
 //!
 //! daprd needs no permissions of its own. However, its built-in secret store reads Secrets with the
 //! pod's service account. In a sidecar, this would be the app's account. The instance must not get
-//! more access than the app has. It receives the `get` permission on the namespace's Secrets only
-//! if every workload that uses the instance has that permission.
+//! more access than the app has. It may get or list the namespace's Secrets only if every
+//! workload that uses the instance may.
 //!
 //! The instance receives no access to Secrets in two cases: if any workload's account is limited to
 //! specific Secrets, or if the instance runs with a user-provided service account.
@@ -55,8 +55,8 @@ pub(super) fn role(plan: &Plan, inputs: &TemplateInputs) -> Role {
         });
     }
     // A user-provided service account would gain this permission in every pod that uses it.
-    if inputs.secrets && plan.spec.service_account_name.is_none() {
-        rules.push(rule("", "secrets", &["get"]));
+    if !inputs.secret_verbs.is_empty() && plan.spec.service_account_name.is_none() {
+        rules.push(rule("", "secrets", inputs.secret_verbs));
     }
     Role {
         metadata: metadata(plan, plan.names.instance()),

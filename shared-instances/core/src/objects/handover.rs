@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
+use trilby_crds::shared_instance::Strategy;
 use trilby_model::{
     APP_ID,
     service::{self, WorkloadSpec},
@@ -68,6 +69,18 @@ impl Plan {
         self.keeps_calls_on_sidecars() && sidecars.ready > 0 && sidecars.ready == sidecars.all
     }
 
+    /// Returns true if the instance is a Deployment whose only pod could be evicted, or has been. That
+    /// pod serves until its replacement is ready, so `<app-id>-dapr` must keep listing it. The Service
+    /// must do so before the eviction, because DNS would cache an empty result.
+    pub(super) fn has_no_spare_replica(&self) -> bool {
+        let (Some(pods), Some(counts)) = (self.replicas, self.inputs.counts) else {
+            return false;
+        };
+        // The Deployment counts the additional pod of an update before that pod has an address.
+        let is_alone = pods.all == 1 && counts.ready == 1 && counts.current == 1;
+        self.strategy() == Strategy::Deployment && (is_alone || pods.ready == 0)
+    }
+
     /// Returns the labels of the app's pods that have a sidecar.
     pub(super) fn sidecar_labels(&self) -> BTreeMap<String, String> {
         let labels = [(APP_ID, self.names.app_id()), (SIDECAR_INJECTED, "true")];
@@ -89,12 +102,13 @@ pub(crate) fn hand_over(app: &App<'_>, plan: &Plan) -> Option<ServicePatch> {
     if service.owner.as_deref() != Some(plan.uid()) {
         return None;
     }
-    let is_idle = plan.inputs.idle_since.is_some();
+    let is_idle = plan.inputs.idle_since.is_some() && app.has_switched_to_sidecars();
     let sidecars = plan.sidecars.unwrap_or_default().ready;
-    let selected = if is_idle || sidecars >= plan.inputs.endpoints.max(1) {
-        plan.sidecar_labels()
+    let (selected, lists_terminating_pods) = if is_idle || sidecars >= plan.inputs.endpoints.max(1)
+    {
+        (plan.sidecar_labels(), false)
     } else {
-        labels(plan)
+        (labels(plan), plan.has_no_spare_replica())
     };
     let mut selector = json!({INSTANCE: null, APP_ID: null, SIDECAR_INJECTED: null});
     for (key, value) in selected {
@@ -102,7 +116,7 @@ pub(crate) fn hand_over(app: &App<'_>, plan: &Plan) -> Option<ServicePatch> {
     }
     let mut patch = json!({
         "metadata": {"uid": service.uid},
-        "spec": {"selector": selector, "publishNotReadyAddresses": null},
+        "spec": {"selector": selector, "publishNotReadyAddresses": lists_terminating_pods.then_some(true)},
     });
     if is_idle {
         release(app, plan, &mut patch);
@@ -132,8 +146,8 @@ fn release(app: &App<'_>, plan: &Plan, patch: &mut Value) {
 mod tests {
     use rstest::rstest;
 
-    use crate::fixtures::{add_endpoints, at, key, managed, planned, shared};
-    use crate::{Registry, WatchedKind, decide};
+    use crate::fixtures::{add_deployment, add_endpoints, at, key, managed, planned, shared};
+    use crate::{Registry, decide};
 
     use super::*;
 
@@ -160,14 +174,7 @@ mod tests {
             add_endpoints(&mut registry, "checkout-sidecars", sidecars);
         }
         add_endpoints(&mut registry, "checkout-shared-app", [bound, 0]);
-        let deployment = json!({
-            "metadata": {
-                "name": "checkout-shared", "namespace": "shop", "uid": "d",
-                "labels": {INSTANCE: "checkout"},
-            },
-            "status": {"readyReplicas": instance},
-        });
-        registry.apply(WatchedKind::Objects(ObjectKind::Deployment), &deployment);
+        add_deployment(&mut registry, instance, 1);
         let plan = planned(decide(&registry, &key(), at(1_000_000)));
         let facts = [
             ("delays", plan.delays_bound_pods()),
@@ -178,5 +185,28 @@ mod tests {
         let facts = facts.iter().filter(|(_, holds)| *holds);
         let facts: Vec<_> = facts.map(|(name, _)| *name).collect();
         assert_eq!(facts.join(", "), expected);
+    }
+
+    /// `endpoints` are the ready and the other pods of the instance that have an address.
+    #[rstest]
+    #[case::only_replica([1, 0], 1, 1, true)]
+    #[case::evicted([0, 2], 0, 1, true)]
+    #[case::replaced([1, 1], 1, 1, false)]
+    #[case::update_begins([1, 0], 1, 2, false)]
+    #[case::replaces_a_daemon_set([1, 0], 0, 1, false)]
+    #[case::two_replicas([2, 0], 2, 2, false)]
+    fn terminating_replica_is_listed_only_if_no_other_is_ready(
+        #[case] endpoints: [usize; 2],
+        #[case] ready: u8,
+        #[case] current: u8,
+        #[case] expected: bool,
+    ) {
+        let mut registry = Registry::default();
+        registry.apply_workload(shared("web", 10));
+        registry.apply_instance(managed(&json!({})));
+        add_endpoints(&mut registry, "checkout-shared", endpoints);
+        add_deployment(&mut registry, ready, current);
+        let plan = planned(decide(&registry, &key(), at(1_000_000)));
+        assert_eq!(plan.has_no_spare_replica(), expected);
     }
 }

@@ -15,9 +15,9 @@ pub struct TemplateInputs {
     pub mtls: bool,
     /// Major and minor version of the Kubernetes API server.
     pub kubernetes: (u32, u32),
-    /// True if every workload that uses the instance has a service account that can read all
-    /// Secrets in the namespace.
-    pub secrets: bool,
+    /// The verbs, `get` and `list`, that the service account of every workload that uses the instance
+    /// has for all Secrets in the namespace.
+    pub secret_verbs: &'static [&'static str],
     /// Digest of daprd's Configuration. A new digest triggers a rollout, because daprd reads the
     /// Configuration at startup.
     pub configuration: Option<String>,
@@ -63,7 +63,7 @@ impl TemplateInputs {
         Self {
             mtls: registry.has_mtls(),
             kubernetes: registry.settings.kubernetes,
-            secrets: false,
+            secret_verbs: &[],
             configuration: plan.configuration().and_then(digest).map(str::to_owned),
             revision: lease.and_then(|lease| lease.revision.clone()),
             daprd_token: None,

@@ -95,10 +95,10 @@ fn distribution(strategy: Strategy, kubernetes: (u32, u32)) -> Option<String> {
 /// Builds the `<app-id>-dapr` Service. An app with sidecars has an equivalent Service. Callers
 /// therefore need not know whether an app uses sidecars or a shared instance.
 fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
-    let selector = if plan.keeps_calls_on_sidecars() {
-        plan.sidecar_labels()
+    let (selector, lists_terminating_pods) = if plan.keeps_calls_on_sidecars() {
+        (plan.sidecar_labels(), plan.lists_terminating_sidecars())
     } else {
-        labels(plan)
+        (labels(plan), plan.has_no_spare_replica())
     };
     let spec = workload_spec(plan, selector);
     let name = plan.names.dapr_service();
@@ -113,7 +113,7 @@ fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
         .get_or_insert_default()
         .extend(labels(plan));
     let spec = service.spec.get_or_insert_default();
-    spec.publish_not_ready_addresses = plan.lists_terminating_sidecars().then_some(true);
+    spec.publish_not_ready_addresses = lists_terminating_pods.then_some(true);
     // A service mesh handles a connection to a pod's address only if a headless Service has its port.
     let replicas = port("replicas", REPLICA_PORT.into(), "tls");
     spec.ports.get_or_insert_default().push(replicas);

@@ -14,7 +14,7 @@ fn inputs() -> TemplateInputs {
         daprd_token: None,
         mtls: true,
         kubernetes: (1, 36),
-        secrets: false,
+        secret_verbs: &[],
         configuration: None,
         revision: None,
         exclusive: ExclusiveBindings::default(),
@@ -276,7 +276,7 @@ fn grants_secret_access_only_if_sidecars_would_have_it(
     let all = build(
         &json!({}),
         &TemplateInputs {
-            secrets,
+            secret_verbs: if secrets { &["get"] } else { &[] },
             ..inputs()
         },
     );
@@ -302,7 +302,7 @@ fn grants_secret_access_only_if_sidecars_would_have_it(
 #[test]
 fn user_service_account_gets_no_secret_access() {
     let inputs = TemplateInputs {
-        secrets: true,
+        secret_verbs: &["get", "list"],
         ..inputs()
     };
     let all = build(&json!({"serviceAccountName": "clerk"}), &inputs);
@@ -434,7 +434,8 @@ proptest! {
         if selector {
             spec["app"] = json!({"selector": {"app": "web"}});
         }
-        let inputs = TemplateInputs { secrets, kubernetes: (1, minor), ..inputs() };
+        let secret_verbs: &[_] = if secrets { &["get"] } else { &[] };
+        let inputs = TemplateInputs { secret_verbs, kubernetes: (1, minor), ..inputs() };
         let mut applied = AppliedObjects::default();
         let mut observed = std::collections::BTreeMap::new();
         for round in 0..2 {

@@ -42,6 +42,8 @@ pub struct ObservedObject {
 pub(crate) struct Counts {
     /// Number of ready pods.
     pub(crate) ready: i32,
+    /// Number of pods that are not terminating, including the additional pods of an update.
+    pub(crate) current: i32,
     /// Desired number of pods.
     pub(crate) desired: i32,
 }
@@ -99,10 +101,12 @@ impl Counts {
         match kind {
             ObjectKind::Deployment => Self {
                 ready: number(&status["readyReplicas"]),
+                current: number(&status["replicas"]),
                 desired: number(&spec["replicas"]),
             },
             ObjectKind::DaemonSet => Self {
                 ready: number(&status["numberReady"]),
+                current: number(&status["currentNumberScheduled"]),
                 desired: number(&status["desiredNumberScheduled"]),
             },
             _ => Self::default(),

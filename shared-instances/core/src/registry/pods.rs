@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::Toleration;
+use k8s_openapi::api::core::v1::{SecretVolumeSource, Toleration};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Scheduling and image pull settings of a workload's pods. A sidecar would get these settings
+/// Scheduling, image pull and volume settings of a workload's pods. A sidecar would get these settings
 /// automatically, because it runs in the same pod.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct PodSettings {
     /// Names of the image pull secrets.
     pub(crate) pull_secrets: Vec<String>,
+    /// The volumes that hold a Secret, by name.
+    pub(crate) secret_volumes: BTreeMap<String, SecretVolumeSource>,
     pub(crate) priority_class: Option<String>,
     pub(crate) tolerations: Vec<Toleration>,
     pub(crate) node_selector: BTreeMap<String, String>,
@@ -30,14 +32,15 @@ impl PodSettings {
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned)
                 .collect(),
+            secret_volumes: secret_volumes(&spec["volumes"]),
             priority_class: spec["priorityClassName"].as_str().map(str::to_owned),
             tolerations: Vec::deserialize(&spec["tolerations"]).unwrap_or_default(),
             node_selector: BTreeMap::deserialize(&spec["nodeSelector"]).unwrap_or_default(),
         }
     }
 
-    /// Merges the settings of several workloads. The scheduling settings come from the oldest
-    /// workload. The pull secrets come from all workloads, because any of these secrets may be
+    /// Merges the settings of several workloads. The volumes and the scheduling settings come from
+    /// the oldest workload. The pull secrets come from all workloads, because any of these secrets may be
     /// needed to pull the instance's images.
     pub(crate) fn of<'a>(oldest_first: impl Iterator<Item = &'a Self>) -> Self {
         oldest_first
@@ -52,6 +55,15 @@ impl PodSettings {
             })
             .unwrap_or_default()
     }
+}
+
+fn secret_volumes(volumes: &Value) -> BTreeMap<String, SecretVolumeSource> {
+    let secret = |volume: &Value| {
+        let source = SecretVolumeSource::deserialize(volume.get("secret")?).ok()?;
+        Some((volume["name"].as_str()?.to_owned(), source))
+    };
+    let volumes = volumes.as_array().into_iter().flatten();
+    volumes.filter_map(secret).collect()
 }
 
 #[cfg(test)]
@@ -76,6 +88,14 @@ mod tests {
                 ..old
             }
         );
+    }
+
+    #[test]
+    fn reads_only_secret_volumes() {
+        let keys = json!({"name": "keys", "secret": {"secretName": "crypto"}});
+        let spec = json!({"volumes": [keys, {"name": "cache", "emptyDir": {}}]});
+        let volumes = PodSettings::read(&spec).secret_volumes;
+        assert_eq!(json!(volumes), json!({"keys": keys["secret"]}));
     }
 
     #[test]

@@ -52,6 +52,16 @@ pub fn of(method: &str, path: &str, is_grpc: bool) -> (Affinity, Option<Problem>
     })
 }
 
+/// Returns true if the gRPC response to a call with [`Affinity::AllReplicas`] reports a failure in its
+/// message. daprd responds to the cancellation of an unknown subscription with the status OK, and with
+/// only field 2, which is the explanation (Dapr: `pkg/api/grpc/grpc.go`).
+pub fn is_refusal(body: &[u8]) -> bool {
+    let Some(([0, ..], mut message)) = body.split_first_chunk::<GRPC_PREFIX_BYTES>() else {
+        return false;
+    };
+    decode_key(&mut message).is_ok_and(|(number, _)| number == 2)
+}
+
 fn segments(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|segment| !segment.is_empty())
 }

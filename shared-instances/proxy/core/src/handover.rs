@@ -1,4 +1,4 @@
-//! Detects that an app has moved from its shared instance to sidecars.
+//! Detects that an app has moved from its shared instance to sidecars, or has yet to leave them.
 
 use std::net::SocketAddr;
 
@@ -10,7 +10,8 @@ pub struct AppPods {
     bound: Vec<Endpoint>,
     /// The bound pods at the last time when one of them was not terminating.
     last_active: Vec<Endpoint>,
-    sidecars: Vec<Endpoint>,
+    /// `None` until the pods have been listed.
+    sidecars: Option<Vec<Endpoint>>,
 }
 
 impl AppPods {
@@ -24,7 +25,7 @@ impl AppPods {
 
     /// Replaces the pods that have a sidecar. Each address must have daprd's internal gRPC port.
     pub fn set_sidecars(&mut self, pods: Vec<Endpoint>) {
-        self.sidecars = pods;
+        self.sidecars = Some(pods);
     }
 
     /// Returns the ready sidecars once they have replaced all bound pods. The list is empty before
@@ -33,9 +34,15 @@ impl AppPods {
         if self.last_active.is_empty() || has_active(&self.bound) {
             return Vec::new();
         }
-        let sidecars = self.sidecars.iter();
-        let ready = sidecars.filter(|sidecar| sidecar.state == State::Ready);
-        ready.map(|sidecar| sidecar.address).collect()
+        addresses(self.sidecars.as_deref().unwrap_or_default(), State::Ready)
+    }
+
+    /// Returns the pods of which one must listen before daprd may start, or `None` if daprd may start
+    /// now. Next to sidecars, a daprd without an app would take a share of the jobs and lose them.
+    pub fn awaited(&self) -> Option<Vec<SocketAddr>> {
+        let has_ready = |pods: &[Endpoint]| !addresses(pods, State::Ready).is_empty();
+        let must_wait = self.sidecars.as_deref().is_none_or(has_ready) && !has_ready(&self.bound);
+        must_wait.then(|| addresses(&self.bound, State::Unready))
     }
 
     /// Returns the endpoints for daprd's calls. If the pods have successors, the last ones keep their
@@ -51,4 +58,9 @@ impl AppPods {
 
 fn has_active(pods: &[Endpoint]) -> bool {
     pods.iter().any(|pod| pod.state != State::Terminating)
+}
+
+fn addresses(pods: &[Endpoint], state: State) -> Vec<SocketAddr> {
+    let selected = pods.iter().filter(|pod| pod.state == state);
+    selected.map(|pod| pod.address).collect()
 }

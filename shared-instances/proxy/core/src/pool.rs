@@ -174,6 +174,23 @@ impl Pool {
         Ok(member.endpoint.address)
     }
 
+    /// Like [`Self::choose`], but chooses the least busy pod that is not ready if no endpoint is ready.
+    ///
+    /// # Errors
+    /// Fails if there is no such pod either, or if all of them are refusing connections.
+    pub fn choose_for_event(&mut self, now: Instant) -> Result<SocketAddr, Unavailable> {
+        if self.members.iter().any(Member::is_ready) {
+            return self.choose(now);
+        }
+        let starting = self.members.iter().filter(|member| member.is_starting());
+        let refused_until = |member: &Member| member.refused_until.filter(|until| *until > now);
+        let best = starting.min_by_key(|member| (refused_until(member), member.outstanding));
+        let address = best.ok_or(Unavailable::Empty)?.endpoint.address;
+        self.is_open(address, now)?;
+        self.begin(address);
+        Ok(address)
+    }
+
     fn unavailable(&self) -> Unavailable {
         let ready = self.members.iter().filter(|member| member.is_ready());
         let until = ready.filter_map(|member| member.refused_until).min();

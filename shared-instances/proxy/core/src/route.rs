@@ -98,6 +98,9 @@ pub enum Route<'a> {
     Any,
     /// Any endpoint. The request may wait longer, because daprd sends it only once after it starts.
     Once,
+    /// Any endpoint, or a pod that is not ready if no endpoint is. A sidecar delivers events without
+    /// regard to readiness, and a job is lost after a few failed deliveries.
+    Event,
     /// The pod with this address, whether or not it is ready.
     Pod(IpAddr),
     /// The endpoint that hosts the actor.

@@ -126,6 +126,8 @@ impl Balancer {
         if !pool.is_refusing(std::time::Instant::now()) {
             self.problems.remove(Problem::AppPortClosed);
         }
+        // The new pods may have a relay.
+        self.problems.remove(Problem::MissingToken);
         drop(state);
         let Counts {
             ready,

@@ -60,6 +60,7 @@ impl<'a> Step<'a> {
         let now = Instant::now();
         let chosen = match route {
             Route::Any | Route::Once => state.pool.choose(now),
+            Route::Event => state.pool.choose_for_event(now),
             Route::Pod(ip) => state.pool.choose_pod(*ip, now),
             Route::Actor(call) => return Self::for_actor(balancer, &mut state, call, now),
         };

@@ -42,7 +42,8 @@ impl Failure {
     pub(super) fn response(&self, grpc: bool) -> Response<Body> {
         let rejection = match self {
             Self::Held(_) | Self::NotFound | Self::NoLeader => Rejection::Unavailable,
-            Self::TunnelBroken | Self::Broken(_) => Rejection::Broken,
+            Self::TunnelBroken => Rejection::Broken,
+            Self::Broken(error) => Rejection::after_sending(&**error),
         };
         rejection.response(grpc, &self.to_string())
     }

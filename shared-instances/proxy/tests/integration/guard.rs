@@ -2,12 +2,16 @@ use std::time::Duration;
 
 use rstest::rstest;
 use tokio_util::sync::CancellationToken;
+use trilby_model::shared::Problem;
 use trilby_proxy::guard::{self, TokenFile};
 
 use crate::{
     backend::{Backend, unused_address},
     client::{Caller, Http},
-    setup::{guarding, guarding_with_token, no_max_age, open_guard, until},
+    setup::{
+        forwarder_for, guarding, guarding_replicas, guarding_with_token, no_max_age, open_guard,
+        replicas, until,
+    },
 };
 
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
@@ -63,6 +67,24 @@ async fn rejects_requests_without_valid_token() {
         );
     }
     assert_eq!(daprd.requests().len(), before, "no request reached daprd");
+}
+
+#[tokio::test]
+async fn reports_an_app_that_omits_its_token() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let settings = guard::Settings {
+        tokens: Some(TokenFile::new(vec![file.path().into()], Duration::ZERO)),
+        ..open_guard()
+    };
+    let daprd = Backend::echo().await.address;
+    let forwarder = forwarder_for(&[]).await.forwarder;
+    let problems = forwarder.problems().subscribe();
+    let guard = guarding_replicas(settings, replicas(daprd, "", None, forwarder), daprd);
+    let caller = Caller::new(guard, Http::One);
+    caller.get("/v1.0/healthz").await;
+    assert!(problems.borrow().is_empty());
+    caller.get("/v1.0/metadata").await;
+    assert!(problems.borrow().contains(&Problem::MissingToken));
 }
 
 #[tokio::test]

@@ -1,17 +1,23 @@
-//! Tests that callers reach the app's sidecars through the address of a retired daprd.
+//! Tests of the start and the end of a daprd that runs next to the app's sidecars.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use futures::{StreamExt, stream};
 use tokio::net::{TcpListener, TcpStream};
+use tokio_util::sync::CancellationToken;
 use trilby_proxy::handover;
 use trilby_proxy_core::endpoint::{Endpoint, State};
 
 use crate::{
-    backend::Backend,
+    backend::{Backend, echo, unused_address},
     client::{Caller, Http},
     setup::{bare, forwarder_for, replicas, until},
 };
+
+const DELAY: Duration = Duration::from_millis(100);
 
 #[tokio::test]
 async fn stops_daprd_and_passes_its_callers_on_to_a_sidecar() {
@@ -29,12 +35,14 @@ async fn stops_daprd_and_passes_its_callers_on_to_a_sidecar() {
     };
     let bound = stream::iter([bare(&[pod.address]), vec![terminating]]).chain(stream::pending());
     let sidecars = stream::iter([bare(&[sidecar.address])]);
-    tokio::spawn(async move { handover::follow(&replicas, bound, sidecars).await });
+    tokio::spawn(async move {
+        handover::follow(&replicas, bound, sidecars, CancellationToken::new(), DELAY).await;
+    });
 
     until("daprd must exit", async || !daprd.requests().is_empty()).await;
     assert_eq!(daprd.paths(), ["POST /v1.0/shutdown"]);
     let as_daprd = Caller::new(proxy.address, Http::One);
-    assert_eq!(as_daprd.get("/last").await.status, 200);
+    assert_eq!(as_daprd.get("/last").await.status, 207);
     assert_eq!(pod.paths(), ["GET /last"]);
 
     drop(port_of_daprd);
@@ -42,4 +50,26 @@ async fn stops_daprd_and_passes_its_callers_on_to_a_sidecar() {
     until("the proxy has the port", is_open).await;
     Caller::new(internal, Http::Two).get("/late").await;
     assert_eq!(sidecar.paths(), ["GET /late"]);
+}
+
+#[tokio::test]
+async fn daprd_starts_only_when_a_bound_pod_listens() {
+    let sidecar = Backend::echo().await;
+    let proxy = forwarder_for(&[]).await;
+    let replicas = replicas(unused_address().await, "token", None, proxy.forwarder);
+    let address = unused_address().await;
+    let starting = Endpoint {
+        state: State::Unready,
+        ..Endpoint::bare(address)
+    };
+    let bound = stream::iter([vec![starting]]).chain(stream::pending());
+    let sidecars = stream::iter([bare(&[sidecar.address])]);
+    let may_start = CancellationToken::new();
+    let token = may_start.clone();
+    tokio::spawn(async move { handover::follow(&replicas, bound, sidecars, token, DELAY).await });
+
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    assert!(!may_start.is_cancelled());
+    let _pod = Backend::at(address, echo).await;
+    until("daprd may start", async || may_start.is_cancelled()).await;
 }

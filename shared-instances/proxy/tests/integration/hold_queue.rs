@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use trilby_proxy_core::endpoint::{Endpoint, State};
+
 use crate::{
     backend::{Backend, echo, unused_address},
     client::{Caller, FullResponse, Http},
@@ -40,6 +42,22 @@ async fn delivers_held_calls_once_when_app_scales_up() {
     }
     assert_eq!(backend.requests().len(), 5);
     assert_eq!(proxy.forwarder.pending(), 0);
+}
+
+#[tokio::test]
+async fn only_events_go_to_a_pod_that_is_not_ready() {
+    let address = unused_address().await;
+    let proxy = forwarder_for(&[]).await;
+    proxy.forwarder.set_endpoints(vec![Endpoint {
+        state: State::Unready,
+        ..Endpoint::bare(address)
+    }]);
+    let job = spawn(&proxy, "POST", "/job/nightly");
+    spawn(&proxy, "GET", "/orders");
+    pending(&proxy, 2).await;
+    let pod = Backend::at(address, echo).await;
+    assert_eq!(job.await.unwrap().status, 207);
+    assert_eq!(pod.paths(), ["POST /job/nightly"]);
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ mod actors;
 mod backend;
 mod client;
 mod connection_lifetime;
+mod deadlines;
 mod endpoints;
 mod event_copies;
 mod exclusive;

@@ -61,16 +61,27 @@ async fn runs_drains_and_stops() {
     })
     .await;
 
+    let client = Caller::new(guard, Http::One);
+    let is_asked_to_leave = async || {
+        client
+            .get("/orders")
+            .await
+            .headers
+            .contains_key("connection")
+    };
+    assert!(!is_asked_to_leave().await);
     let process = running.pid();
     let drain_status = program()
         .arg(format!("--drain={process}"))
         .status()
         .unwrap();
     assert!(drain_status.success());
-    until("the proxy is not ready", async || {
-        health.get("/healthz").await.status == 503
-    })
-    .await;
+    until("the proxy drains", is_asked_to_leave).await;
+    assert_eq!(
+        health.get("/healthz").await.status,
+        200,
+        "the Service needs the only replica until its replacement is ready"
+    );
     assert_eq!(
         caller.get("/orders").await.status,
         207,

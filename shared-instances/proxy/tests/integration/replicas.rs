@@ -36,8 +36,12 @@ struct Replica {
 
 /// Starts a replica on 127.0.0.`number`, whose daprd responds to every call with `status`.
 async fn replica(number: u8, token: &str, app: &Backend, status: u16) -> Replica {
-    let own = [127, 0, 0, number].into();
     let daprd = Backend::start(move |_| std::future::ready(reply(status, ""))).await;
+    replica_of(daprd, number, token, app).await
+}
+
+async fn replica_of(daprd: Backend, number: u8, token: &str, app: &Backend) -> Replica {
+    let own = [127, 0, 0, number].into();
     let options = ForwarderOptions {
         endpoints: bare(&[app.address]),
         own: Some(own),
@@ -164,6 +168,29 @@ async fn cancellation_of_a_subscription_succeeds_on_any_replica() {
     let caller = Caller::new(other.guard, Http::One);
     let response = caller.get("/v1.0/configuration/store/7/unsubscribe").await;
     assert_eq!(response.status, 200);
+}
+
+#[tokio::test]
+async fn cancellation_over_grpc_succeeds_on_any_replica() {
+    const UNKNOWN: &[u8] = b"\0\0\0\0\x09\x12\x07unknown";
+    const CANCELED: &[u8] = b"\0\0\0\0\x02\x08\x01";
+    let daprd = |message| {
+        Backend::start(move |_| {
+            let mut response = reply(200, message);
+            let grpc = "application/grpc".parse().unwrap();
+            response.headers_mut().insert("content-type", grpc);
+            std::future::ready(response)
+        })
+    };
+    let app = Backend::echo().await;
+    let other = replica_of(daprd(UNKNOWN).await, 1, "token", &app).await;
+    let subscribed = replica_of(daprd(CANCELED).await, 2, "token", &app).await;
+    let caller = Caller::new(other.guard, Http::Two);
+    let path = "/dapr.proto.runtime.v1.Dapr/UnsubscribeConfiguration";
+    let cancel = || caller.call("POST", path, &[("content-type", "application/grpc")], "");
+    assert_eq!(cancel().await.body, UNKNOWN);
+    connect(&[&other, &subscribed]);
+    assert_eq!(cancel().await.body, CANCELED);
 }
 
 #[tokio::test]

@@ -1,18 +1,23 @@
-//! Tests that an app changes its deployment model without failing a call or losing work.
+//! Tests that no call fails and no work is lost while an app changes its deployment model, or while
+//! the replicas of its instance change.
 
 use std::{collections::BTreeSet, thread, time::Duration};
 
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_e2e::{Apps, modes::TestApp, steps::post};
+use trilby_e2e::{
+    Apps,
+    modes::{TestApp, rolled_out},
+    steps::post,
+};
 
 use super::{
-    broker, ledger, wait_until,
+    SHARED, broker, instance, instances, ledger, wait_until,
     workflows::{self, APP},
 };
 use crate::cluster::{
     load::{self, DAPR},
-    stage::with_apps,
+    stage::{wait_for_terminations, with_apps},
 };
 
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -27,29 +32,111 @@ const WAITING: u32 = 5;
 #[case::daemon_set_first(3, ["shared-daemonset", "shared-deployment", "sidecar"])]
 fn no_call_fails_and_no_work_is_lost(#[case] replicas: u8, #[case] modes: [&str; 3]) {
     with_apps(|_, apps| {
-        broker(apps);
-        let app = |mode| TestApp {
-            replicas,
-            actors: true,
-            workflows: true,
-            delays_sidecar: true,
-            grace_period: 30,
-            ..TestApp::new(APP, Some(mode))
-        };
-        app("sidecar").up(apps).unwrap();
-        load::wait_for_response(apps, "front", "api/actors/flow/0/method/save", TIMEOUT);
+        let app = start(apps, Some("sidecar"), replicas);
         for (round, mode) in (1..).zip(modes) {
-            let waiting = round * WAITING..(round + 1) * WAITING;
-            workflows::start_with_timer(apps, waiting.clone(), 10);
-            waiting.clone().for_each(|number| schedule(apps, number));
-            change_under_traffic(apps, &app(mode), round);
-            workflows::wait_until_completed(apps, waiting.clone());
-            wait_until(apps, "all jobs have run", || {
-                let received = apps.kube.call("ledger", "received", None).unwrap();
-                let has_run = |number| received.contains(&format!(r#""job":"job-{number}""#));
-                waiting.clone().all(has_run)
-            });
+            let mode = Some(mode);
+            let change = || TestApp { mode, ..app }.change_mode(apps).unwrap();
+            assert_harmless(apps, round, change);
         }
+    });
+}
+
+#[test]
+fn instance_is_updated_scaled_and_evicted_without_harm() {
+    with_apps(|_, apps| {
+        start(apps, SHARED, 2);
+        let workload = &format!("deployment/{APP}-shared");
+        let scale = |replicas: usize| {
+            let flag = format!("--replicas={replicas}");
+            apps.kube.run(&["scale", "shared", APP, &flag]).unwrap();
+            let is_scaled = || instances(apps, APP).len() == replicas;
+            wait_until(apps, "the instance is scaled", is_scaled);
+        };
+        assert_harmless(apps, 1, || restart(apps, workload));
+        assert_harmless(apps, 2, || scale(3));
+        assert_harmless(apps, 3, || {
+            evict_replica(apps);
+            scale(1);
+            wait_for_terminations(apps.kube);
+        });
+        assert_harmless(apps, 4, || evict_replica(apps));
+    });
+}
+
+/// The first case is the control.
+#[rstest]
+#[case::sidecars(Some("sidecar"), "deployment/flow")]
+#[case::instance(SHARED, "deployment/flow-shared")]
+fn no_actor_call_fails_with_three_daprd_processes(
+    #[case] mode: Option<&str>,
+    #[case] workload: &str,
+) {
+    with_apps(|_, apps| {
+        if mode == SHARED {
+            instance(apps, APP, &json!({"replicas": 3}));
+        }
+        start(apps, mode, 3);
+        let urls: Vec<_> = (0..20).map(save_url).collect();
+        let outcome = load::call(apps, "front", &urls, 50, 20);
+        assert_eq!(outcome["failed"], 0, "{outcome}");
+        println!("without a restart: {} calls", outcome["calls"]);
+        let outcome = load::while_calling(apps, &urls, 50, || restart(apps, workload));
+        println!("during a restart: {outcome}");
+    });
+}
+
+fn start<'a>(apps: &Apps<'_>, mode: Option<&'a str>, replicas: u8) -> TestApp<'a> {
+    broker(apps);
+    let app = TestApp {
+        replicas,
+        actors: true,
+        workflows: true,
+        delays_sidecar: true,
+        grace_period: 30,
+        ..TestApp::new(APP, mode)
+    };
+    app.up(apps).unwrap();
+    load::wait_for_response(apps, "front", "api/actors/flow/0/method/save", TIMEOUT);
+    app
+}
+
+fn restart(apps: &Apps<'_>, workload: &str) {
+    apps.kube.run(&["rollout", "restart", workload]).unwrap();
+    rolled_out(apps, workload).unwrap();
+    wait_for_terminations(apps.kube);
+}
+
+/// Evicts one replica of the instance, as `kubectl drain` does, and waits until it is gone.
+fn evict_replica(apps: &Apps<'_>) {
+    let name = instances(apps, APP)[0]["metadata"]["name"].take();
+    let pods = format!("/api/v1/namespaces/{}/pods", apps.kube.namespace());
+    let path = format!("{pods}/{}/eviction", name.as_str().unwrap());
+    let eviction =
+        json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}});
+    let is_evicted = || {
+        apps.kube
+            .request(&path, Some(&eviction.to_string()))
+            .is_ok()
+    };
+    wait_until(apps, "the disruption budget allows it", is_evicted);
+    wait_for_terminations(apps.kube);
+}
+
+fn save_url(actor: usize) -> String {
+    format!("{DAPR}/actors/{APP}/{actor}/method/save")
+}
+
+/// Makes a change while calls and messages flow, and while workflows and jobs wait.
+fn assert_harmless(apps: &Apps<'_>, round: u32, change: impl FnOnce() + Send) {
+    let waiting = round * WAITING..(round + 1) * WAITING;
+    workflows::start_with_timer(apps, waiting.clone(), 10);
+    waiting.clone().for_each(|number| schedule(apps, number));
+    change_under_traffic(apps, round, change);
+    workflows::wait_until_completed(apps, waiting.clone());
+    wait_until(apps, "all jobs have run", || {
+        let received = apps.kube.call("ledger", "received", None).unwrap();
+        let has_run = |number| received.contains(&format!(r#""job":"job-{number}""#));
+        waiting.clone().all(has_run)
     });
 }
 
@@ -59,18 +146,13 @@ fn schedule(apps: &Apps<'_>, number: u32) {
     post(apps, APP, &format!("/v1.0-alpha1/jobs/job-{number}"), &job).unwrap();
 }
 
-fn change_under_traffic(apps: &Apps<'_>, app: &TestApp<'_>, round: u32) {
-    let calls = |actor| {
-        [
-            format!("{DAPR}/invoke/{APP}/method/hello"),
-            format!("{DAPR}/actors/{APP}/{actor}/method/save"),
-        ]
-    };
+fn change_under_traffic(apps: &Apps<'_>, round: u32, change: impl FnOnce() + Send) {
+    let calls = |actor| [format!("{DAPR}/invoke/{APP}/method/hello"), save_url(actor)];
     let urls: Vec<_> = (0..ACTORS).flat_map(calls).collect();
     let mut published = BTreeSet::new();
     let outcome = load::while_calling(apps, &urls, 30, || {
         thread::scope(|scope| {
-            let change = scope.spawn(|| app.change_mode(apps).unwrap());
+            let change = scope.spawn(change);
             while !change.is_finished() {
                 published.extend(publish(apps, round, published.len()));
             }
@@ -83,7 +165,7 @@ fn change_under_traffic(apps: &Apps<'_>, app: &TestApp<'_>, round: u32) {
     wait_until(apps, "all messages have arrived", || {
         published.is_subset(&ledger(apps).into_keys().collect())
     });
-    println!("to {:?}: {outcome}, {} messages", app.mode, published.len());
+    println!("change {round}: {outcome}, {} messages", published.len());
 }
 
 /// Publishes ten messages, and returns their numbers.

@@ -23,6 +23,7 @@ use crate::cluster::{
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 const ACTORS: usize = 12;
+const STATELESS_BLOCKS: &str = include_str!("../../../../manifests/stateless-blocks.yaml");
 
 fn start(apps: &Apps<'_>, replicas: u8) {
     broker(apps);
@@ -134,6 +135,41 @@ fn configuration_updates_reach_their_subscriber_also_after_the_instance_restarts
         }
         let cancellation = format!("{}/unsubscribe", id.as_str().unwrap());
         assert_eq!(call(&cancellation)["ok"], true);
+    });
+}
+
+#[test]
+fn locks_conversations_and_files_from_a_secret_work() {
+    with_apps(|_, apps| {
+        let app = TestApp {
+            replicas: 0,
+            ..TestApp::new("spread", SHARED)
+        };
+        app.apply(apps).unwrap();
+        let template = json!({
+            "metadata": {"annotations": {"dapr.io/volume-mounts": "files:/files"}},
+            "spec": {"volumes": [{"name": "files", "secret": {"secretName": "files"}}]},
+        });
+        let patch = json!({"spec": {"replicas": 1, "template": template}});
+        let patch = format!("--patch={patch}");
+        apps.kube
+            .run(&["patch", "deployment/spread", &patch])
+            .unwrap();
+        apps.kube.apply(STATELESS_BLOCKS).unwrap();
+        rolled_out(apps, "deployment/spread-shared").unwrap();
+        load::wait_for_response(apps, "spread", "api/secrets/file/color", TIMEOUT);
+
+        let count = |path: &str, body: Value, expected: &str| {
+            let urls = [format!("/v1.0-alpha1/{path}")];
+            let calls = json!({"urls": urls, "body": body.to_string(), "rate": 5, "seconds": 1, "keep": true});
+            let outcome = load::run(apps, "spread", &calls);
+            assert_eq!(outcome["failed"], 0, "{outcome}");
+            outcome["answers"].to_string().matches(expected).count()
+        };
+        let lock = json!({"resourceId": "stock", "lockOwner": "owner-#", "expiryInSeconds": 60});
+        assert_eq!(count("lock/locks", lock, "true"), 1);
+        let prompt = json!({"inputs": [{"content": "hello"}]});
+        assert_eq!(count("conversation/echo/converse", prompt, "hello"), 5);
     });
 }
 

@@ -14,6 +14,22 @@ An app can send each call to any replica of its [shared instance](../concepts/sh
 That replica handles the call itself, unless this page lists the call. In a route, `|` separates
 alternatives. A method without a service belongs to `dapr.proto.runtime.v1.Dapr`.
 ";
+/// `trilby_proxy_core::route::app_call` classifies these calls.
+const CALLS_TO_APP: &str = "
+## Calls to the app
+
+The proxy chooses a pod for each call that daprd makes to the app.
+
+| Call | Pod |
+|---|---|
+| Service invocation | Any ready pod |
+| Message, job, event of an input binding | A ready pod, or an unready pod if none is ready |
+| Actor method, timer, reminder, deactivation | The actor's pod. Every replica chooses the same one. |
+| Update of a configuration store | The pod that has subscribed |
+| Subscriptions, bindings and actor types, at startup | A ready pod, or an unready pod if none is ready |
+| Health check | All pods. The app is healthy while one of them is. |
+| Workflow work item, message of a streaming subscription | The pod that has opened the stream |
+";
 const SECTIONS: [(Affinity, &str, &str); 5] = [
     (
         Affinity::ActiveActor,
@@ -56,5 +72,5 @@ fn page() -> String {
         let entries = TABLE.iter().filter(|entry| entry.affinity == affinity);
         super::page::list_calls(&mut page, entries);
     }
-    page
+    page + CALLS_TO_APP
 }

@@ -373,7 +373,10 @@ fn relay_starts_first_and_the_app_gets_the_variables_of_a_sidecar() {
 fn relay_does_not_replace_the_token_that_the_user_requires() {
     let (pod, _) = bound(&shared(&[RELAY_ON, ("dapr.io/api-token-secret", "own")]));
     let relay = &pod["spec"]["initContainers"][0];
-    assert_eq!(names_in(&relay["env"]), ["APP_API_TOKEN"]);
+    assert_eq!(
+        names_in(&relay["env"]),
+        ["APP_API_TOKEN", "UNUSED_API_TOKEN"]
+    );
 }
 
 #[test]

@@ -22,7 +22,7 @@ const SECCOMP: &str = "dapr.io/sidecar-seccomp-profile-type";
 const RUNTIME_DEFAULT: &str = "RuntimeDefault";
 /// Annotations that have no effect on a shared instance, each paired with advice for the user. Each
 /// annotation either applies only to the app's own pod, or is overridden by the shared instance.
-const WITHOUT_EFFECT: [(&str, &str); 7] = [
+const WITHOUT_EFFECT: [(&str, &str); 5] = [
     (
         "dapr.io/sidecar-listen-addresses",
         "remove it, because apps reach daprd through the proxy",
@@ -35,8 +35,6 @@ const WITHOUT_EFFECT: [(&str, &str); 7] = [
         "dapr.io/unix-domain-socket-path",
         "use DAPR_HTTP_ENDPOINT or DAPR_GRPC_ENDPOINT instead",
     ),
-    ("dapr.io/volume-mounts", NEEDS_SIDECAR),
-    ("dapr.io/volume-mounts-rw", NEEDS_SIDECAR),
     ("dapr.io/pluggable-components", NEEDS_SIDECAR),
     ("dapr.io/inject-pluggable-components", NEEDS_SIDECAR),
 ];
@@ -47,6 +45,8 @@ pub(super) struct Daprd<'a> {
     pub(super) instance: &'a Instance,
     pub(super) options: &'a Options,
     pub(super) channel: &'a Channel,
+    /// Shutdown delay of the bound pods, in seconds.
+    pub(super) pod_delay: u32,
 }
 
 /// Returns a warning for each annotation that has no effect on a shared instance.
@@ -74,11 +74,9 @@ impl Daprd<'_> {
     pub(super) fn container(&self, config: &SidecarConfig, inputs: &InjectionInputs) -> Container {
         let config = hardened(config);
         let options = self.options();
-        let mounts: Vec<VolumeMount> = inputs
-            .identity_token
-            .then(volumes::token_mount)
-            .into_iter()
-            .collect();
+        let identity = inputs.identity_token.then(volumes::token_mount);
+        let of_app = self.instance.app_mounts(self.options);
+        let mounts: Vec<VolumeMount> = identity.into_iter().chain(of_app).collect();
         let sidecar = Sidecar {
             config: &config,
             inputs,
@@ -134,6 +132,14 @@ impl Daprd<'_> {
         options.app.port = port.into();
         if port == 0 {
             options.app.health = None;
+        }
+        let is_direct = matches!(self.channel, Channel::Direct { .. });
+        if let Some(health) = options.app.health.as_mut().filter(|_| !is_direct) {
+            // The proxy applies the app's settings. If daprd did too, a failure would take twice as
+            // long to count. One slow response of the proxy must not count at all.
+            health.interval = 1;
+            health.timeout = 1_000;
+            health.threshold = 2;
         }
         let container = &mut options.container;
         container.native = false;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{
-    Affinity, ResourceRequirements, Toleration, TopologySpreadConstraint,
+    Affinity, ResourceRequirements, SecretVolumeSource, Toleration, TopologySpreadConstraint,
 };
 use trilby_model::{knative, shared::Names};
 
@@ -38,6 +38,8 @@ pub struct Instance {
     pub proxy_resources: Option<ResourceRequirements>,
     /// Image pull Secrets, in addition to those of the service account.
     pub pull_secrets: Vec<String>,
+    /// The Secret volumes of the app's pods, by name. daprd gets those that its annotations name.
+    pub secret_volumes: BTreeMap<String, SecretVolumeSource>,
     /// Priority class name of the pods, if any.
     pub priority_class: Option<String>,
     /// Node selector of the pods. `kubernetes.io/os` is always set to `linux`.

@@ -22,7 +22,7 @@ use crate::{
 
 /// File mode of Secret volumes. The files are world-readable, because the user ID that a container
 /// image runs as is not known in advance.
-const READABLE: i32 = 0o444;
+pub(super) const READABLE: i32 = 0o444;
 
 // === impl Instance ===
 
@@ -153,7 +153,12 @@ fn volumes(daprd: &Daprd<'_>, config: &SidecarConfig, inputs: &InjectionInputs) 
     let keys = [proxy::TLS_CERT, proxy::TLS_KEY];
     let tls = (!tls.is_empty()).then(|| secret(proxy::CERTIFICATE, tls, &keys));
     let proxy_volumes = [tokens].into_iter().chain(user_token).chain(tls);
-    identity.into_iter().chain(proxy_volumes).collect()
+    let of_app = daprd.instance.app_volumes(daprd.options);
+    identity
+        .into_iter()
+        .chain(proxy_volumes)
+        .chain(of_app)
+        .collect()
 }
 
 fn secret(volume: &str, secret: &str, keys: &[&str]) -> Volume {

@@ -15,6 +15,7 @@ use trilby_model::shared::{
 use super::{
     daprd::Daprd,
     instance::{App, Channel},
+    stop,
 };
 use crate::{
     SidecarConfig,
@@ -156,6 +157,10 @@ fn app(daprd: &Daprd<'_>) -> Vec<String> {
         ("--app-protocol", protocol.to_owned()),
         ("--forwarder-port", FORWARDER_PORT.to_string()),
         ("--lease", daprd.instance.names.instance()),
+        (
+            "--handover-delay",
+            format!("{}s", stop::handover_delay(daprd.pod_delay)),
+        ),
     ];
     args.extend(
         pairs

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! deleted                              delay                grace            drain
-//!    | proxy: not ready, clients leave    |                   | SIGTERM        |
+//!    | proxy: asks its clients to leave   |                   | SIGTERM        |
 //!    | daprd: serves during preStop       | finishes requests | exited         | exited
 //! ```
 //!
@@ -51,4 +51,12 @@ pub(super) fn seconds(shutdown: &Shutdown) -> i64 {
         .iter()
         .fold(0_u64, |sum, step| sum.saturating_add(*step));
     i64::try_from(all).unwrap_or(i64::MAX)
+}
+
+/// Returns how long daprd serves the last bound pods of an app that moves to sidecars, in seconds.
+///
+/// daprd stops just before the app does, so that the app can finish daprd's calls. It stops no earlier,
+/// because it would cancel the actor calls that still wait for the new sidecars to join placement.
+pub(super) const fn handover_delay(pod_delay: u32) -> u32 {
+    pod_delay.saturating_sub(2)
 }

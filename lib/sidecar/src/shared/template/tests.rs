@@ -29,6 +29,7 @@ fn instance(app: App, annotations: &[(&str, &str)]) -> Instance {
         resources: None,
         proxy_resources: None,
         pull_secrets: Vec::new(),
+        secret_volumes: BTreeMap::new(),
         priority_class: None,
         node_selector: BTreeMap::new(),
         tolerations: Vec::new(),
@@ -204,7 +205,7 @@ fn rejects_unsupported_app_location(
 }
 
 #[test]
-fn passes_app_health_check_settings_to_proxy_and_daprd() {
+fn only_the_proxy_applies_the_timing_of_app_health_checks() {
     let health = [
         ("enable-app-health-check", "true"),
         ("app-health-check-path", "/h"),
@@ -217,7 +218,13 @@ fn passes_app_health_check_settings_to_proxy_and_daprd() {
                 --app-health-probe-interval=2s --app-health-probe-timeout=300ms \
                 --app-health-threshold=4";
     assert!(args(proxy(&with_app)).contains(expected));
-    assert!(args(daprd(&with_app)).contains("--enable-app-health-check "));
+    let of_daprd = args(daprd(&with_app));
+    assert!(of_daprd.contains("--enable-app-health-check "));
+    assert!(
+        of_daprd.contains("--app-health-probe-interval 1 "),
+        "{of_daprd}"
+    );
+    assert!(of_daprd.contains("--app-health-threshold 2"), "{of_daprd}");
     let without = pods(App::None, &health);
     assert!(!args(daprd(&without)).contains("health-check"));
     assert!(!args(proxy(&without)).contains("health-check"));
@@ -361,6 +368,46 @@ fn grace_period_covers_all_shutdown_steps(
     let blocks = args(daprd(&pods)).contains("--dapr-block-shutdown-duration");
     assert_eq!(blocks, !annotations.is_empty());
     assert_eq!(pods["spec"]["terminationGracePeriodSeconds"], seconds);
+}
+
+#[rstest]
+#[case::default(None, "3s")]
+#[case::annotated(Some("25"), "23s")]
+fn daprd_is_handed_over_just_before_the_app_stops(
+    #[case] delay: Option<&str>,
+    #[case] expected: &str,
+) {
+    let mut desired = instance(App::Pods(Some(80)), &[]);
+    let key = "trilby.dev/shutdown-delay-seconds".to_owned();
+    desired
+        .annotations
+        .extend(delay.map(|delay| (key, delay.to_owned())));
+    let args = args(proxy(&built(&desired, &config()).0));
+    assert!(
+        args.contains(&format!("--handover-delay {expected}")),
+        "{args}"
+    );
+}
+
+#[test]
+fn only_daprd_gets_the_secret_volumes_that_the_app_names() {
+    let mut desired = instance(App::None, &[("volume-mounts", "keys:/keys")]);
+    let item = json!({"key": "a", "path": "b", "mode": 0o400});
+    let volumes = json!({
+        "keys": {"secretName": "crypto", "items": [item]}, "other": {"secretName": "database"},
+    });
+    desired.secret_volumes = serde_json::from_value(volumes).unwrap();
+    let (pods, warnings) = built(&desired, &config());
+    assert_eq!(warnings, [""; 0]);
+    let items = json!([{"key": "a", "path": "b"}]);
+    let secret = json!({"secretName": "crypto", "defaultMode": 0o444, "items": items});
+    let volumes = pods["spec"]["volumes"].as_array().unwrap();
+    assert!(volumes.contains(&json!({"name": "app-0", "secret": secret})));
+    let mount = json!({"name": "app-0", "mountPath": "/keys", "readOnly": true});
+    let mounts = daprd(&pods)["volumeMounts"].as_array().unwrap();
+    assert!(mounts.contains(&mount));
+    assert!(!proxy(&pods).to_string().contains("app-0"));
+    assert!(!pods.to_string().contains("database"));
 }
 
 #[test]

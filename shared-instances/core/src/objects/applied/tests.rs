@@ -118,6 +118,7 @@ fn keeps_old_workload_until_new_one_has_ready_pod() {
     assert_eq!(steps(&applied, &all, &starting), []);
     let counts = Counts {
         ready: 1,
+        current: 2,
         desired: 2,
     };
     let serving = [

@@ -39,3 +39,16 @@ fn sidecars_are_no_successors_while_the_app_moves_to_the_instance() {
     app.set_bound(vec![pod(1, State::Unready)]);
     assert_eq!(app.successors(), []);
 }
+
+#[test]
+fn daprd_waits_for_a_bound_pod_only_next_to_sidecars() {
+    let mut app = AppPods::default();
+    assert_eq!(app.awaited(), Some(Vec::new()), "there may be sidecars");
+    app.set_sidecars(Vec::new());
+    assert_eq!(app.awaited(), None);
+    app.set_sidecars(vec![pod(2, State::Ready)]);
+    app.set_bound(vec![pod(1, State::Unready)]);
+    assert_eq!(app.awaited(), Some(vec![pod(1, State::Unready).address]));
+    app.set_bound(vec![pod(1, State::Ready)]);
+    assert_eq!(app.awaited(), None);
+}
