@@ -12,18 +12,16 @@ spec:
       matchLabels: {e2e.trilby.dev/bound: "true"}
     resourceRules:
     - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
-  matchConditions:
-  - name: bound-and-not-a-job
-    expression: >-
-      'trilby.dev/bound-to' in object.metadata.?labels.orValue({})
-      && object.spec.restartPolicy == 'Always'
-      && !object.spec.containers.exists(container, container.name == 'daprd')
+  # The policy runs again after the injector only if it has run before it, so it must match every pod.
   mutations:
   - patchType: JSONPatch
     jsonPatch:
       expression: >-
-        [JSONPatch{op: 'add', path: '/spec/containers/-', value: Object.spec.containers{
-        name: 'daprd', image: 'docker.io/local/pause:1', imagePullPolicy: 'Never'}}]
+        'trilby.dev/bound-to' in object.metadata.?labels.orValue({})
+        && object.spec.restartPolicy == 'Always'
+        && !object.spec.containers.exists(container, container.name == 'daprd')
+        ? [JSONPatch{op: 'add', path: '/spec/containers/-', value: Object.spec.containers{
+        name: 'daprd', image: 'docker.io/local/pause:1', imagePullPolicy: 'Never'}}] : []
 ---
 apiVersion: admissionregistration.k8s.io/v1beta1
 kind: MutatingAdmissionPolicyBinding

@@ -66,6 +66,12 @@ pub(crate) struct Conformance {
     /// Run the apps of the end-to-end suites in this deployment model
     #[arg(long, value_enum, default_value_t, requires = "e2e")]
     model: e2e::Model,
+    /// Keep the local cluster running after the end-to-end suites
+    #[arg(long, requires = "e2e")]
+    keep_cluster: bool,
+    /// Test Trilby's debug binaries, which build faster than its release binaries
+    #[arg(long)]
+    debug: bool,
     /// Test Dapr's binaries instead of Trilby's, for comparison
     #[arg(long)]
     originals: bool,
@@ -88,6 +94,14 @@ impl Conformance {
         self.e2e
     }
 
+    fn profile(&self) -> Profile {
+        if self.debug {
+            Profile::Dev
+        } else {
+            Profile::Release
+        }
+    }
+
     /// Returns the file name of the suite's log. Each variant has its own log, so that
     /// `cargo xtask qualify` does not overwrite the output of a failed case with a later suite.
     fn log_name(&self) -> String {
@@ -101,24 +115,22 @@ impl Conformance {
 /// at once. Returns an error unless the cases that failed twice are those in `expected-failures.txt`.
 pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     if args.e2e {
-        return e2e::all(
-            workspace,
-            args.model,
-            args.focus.as_deref().unwrap_or_default(),
-        );
+        let filter = args.focus.as_deref().unwrap_or_default();
+        let run = || e2e::all(workspace, args.profile(), args.model, filter);
+        return crate::cluster::while_running(workspace, args.keep_cluster, run);
     }
     let groups = [Group::Daprd, Group::Suite, Group::Helm, Group::Etcd];
     let tools = Tools::ensure(workspace, &groups, Progress)?;
     if args.originals {
         Tools::ensure(workspace, &[Group::Originals], Progress)?;
     } else {
-        build::services(workspace, Profile::Release, Progress)?;
+        build::services(workspace, args.profile(), Progress)?;
         let label = "the API server adapter";
-        build::programs(workspace, Profile::Release, label, &[API_SERVER], Progress)?;
+        build::programs(workspace, args.profile(), label, &[API_SERVER], Progress)?;
     }
-    let staging = StagingDir::prepare(workspace, &tools, args.originals)?;
+    let staging = StagingDir::prepare(workspace, &tools, args)?;
     if args.all_in_one {
-        let trilby = Profile::Release.folder(workspace).join("trilby");
+        let trilby = args.profile().folder(workspace).join("trilby");
         for name in ["placement", "scheduler", "sentry"] {
             staging.copy(&trilby, &format!("served/{name}"))?;
         }
@@ -146,7 +158,7 @@ struct StagingDir {
 // === impl StagingDir ===
 
 impl StagingDir {
-    fn prepare(workspace: &Path, tools: &Tools, originals: bool) -> Result<Self> {
+    fn prepare(workspace: &Path, tools: &Tools, args: &Conformance) -> Result<Self> {
         let staging = Self {
             folder: std::env::temp_dir().join("trilby-conformance"),
         };
@@ -161,15 +173,15 @@ impl StagingDir {
         staging.copy(&tools.path("daprd"), "daprd")?;
         staging.copy(&tools.path("scheduler/etcd"), "served/etcd")?;
         for name in SERVICES {
-            if originals {
+            if args.originals {
                 staging.copy(&tools.path("original").join(name), name)?;
             } else {
-                let built = Profile::Release.folder(workspace);
+                let built = args.profile().folder(workspace);
                 staging.copy(&built.join(name), &format!("served/{name}"))?;
                 staging.copy(&built.join(API_SERVER), name)?;
             }
         }
-        staging.copy_charts(workspace, originals)?;
+        staging.copy_charts(workspace, args.originals)?;
         staging.write_renderer()?;
         fs::set_permissions(
             staging.folder.join("tmp"),

@@ -17,20 +17,18 @@ use anyhow::{Result, ensure};
 use trilby_test_process::summary;
 use trilby_test_tools::{Group, Progress, Tools};
 
-use crate::{build::Profile, cluster::while_running};
-use environment::Environment;
+use crate::build::Profile;
+use environment::{Environment, NAMESPACES};
 pub(super) use model::Model;
 use suite::{Outcome, Suite};
 
 /// Number of suites that run at the same time. The suites mostly wait.
-const CONCURRENT_SUITES: usize = 2;
+const CONCURRENT_SUITES: usize = 3;
 
-/// Runs the suites whose name contains `filter`, and then stops the cluster.
-pub(super) fn all(workspace: &Path, model: Model, filter: &str) -> Result<()> {
+/// Runs the suites whose name contains `filter`, and leaves the cluster running.
+pub(super) fn all(workspace: &Path, profile: Profile, model: Model, filter: &str) -> Result<()> {
     let groups = [Group::LongE2eSuites, Group::ShortE2eSuites];
-    while_running(workspace, false, || {
-        run(workspace, Profile::Release, model, &groups, filter)
-    })
+    run(workspace, profile, model, &groups, filter)
 }
 
 /// Runs the short suites, and leaves the cluster running.
@@ -55,21 +53,22 @@ fn run(
         let all = groups.iter().flat_map(|group| group.programs());
         all.filter_map(move |path| Some((path.strip_prefix(folder)?, path)))
     };
-    let selected = programs("dapr-e2e/suites/").filter(|(name, _)| name.contains(filter));
-    let selected: Vec<_> = selected.collect();
+    let mut selected: Vec<_> = programs("dapr-e2e/suites/").collect();
+    selected.retain(|(name, _)| name.contains(filter) && model.runs(name));
     ensure!(!selected.is_empty(), "no suite has {filter} in its name");
     let tools = Tools::ensure(workspace, groups, Progress)?;
     let apps = programs("dapr-e2e/apps/").map(|(name, path)| (name, tools.path(path)));
     let environment = Environment::start(workspace, profile, model, apps)?;
     let suites = selected.into_iter().map(|(name, path)| Suite {
         name,
+        skipped: model.skipped_cases(name).collect(),
         program: tools.path(path),
         folder: workspace.join(".cache/conformance/e2e").join(name),
     });
     let outcomes = thread::scope(|scope| {
         let (_sender, running) = mpsc::channel();
         let kube = &environment.kube;
-        scope.spawn(move || model.scale_instances(kube, &running));
+        scope.spawn(move || model.configure_instances(kube, &NAMESPACES, &running));
         run_concurrently(suites, &environment)
     });
     report(&outcomes)?;

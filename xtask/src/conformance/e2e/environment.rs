@@ -18,7 +18,7 @@ use super::{Model, registry};
 use crate::{build::Profile, local};
 
 /// The namespaces that the suites use. The names appear in Dapr's files and tests.
-const NAMESPACES: [&str; 3] = ["dapr-tests", "dapr-tests-2", "aa"];
+pub(super) const NAMESPACES: [&str; 3] = ["dapr-tests", "dapr-tests-2", "aa"];
 const STORES: &str = include_str!("../../../../e2e/manifests/dapr-e2e-stores.yaml");
 
 /// The files in Dapr's `tests/config` that the suites need in their namespace.

@@ -24,6 +24,8 @@ const SKIPPED: &str =
 /// A test binary.
 pub(super) struct Suite {
     pub(super) name: &'static str,
+    /// Tests that do not run in addition to [`SKIPPED`], each with its subtests.
+    pub(super) skipped: Vec<&'static str>,
     pub(super) program: PathBuf,
     /// Folder for the suite's log and the logs of its pods.
     pub(super) folder: PathBuf,
@@ -59,7 +61,7 @@ impl Suite {
         let log = File::create(self.log())?;
         let mut command = Command::new("timeout");
         command.args(["--foreground", TIMEOUT]).arg(&self.program);
-        command.args(["-test.v", "-test.skip", SKIPPED]);
+        command.args(["-test.v", "-test.skip", &self.skip_pattern()]);
         command
             .envs(environment.variables())
             .current_dir(&self.folder);
@@ -68,6 +70,12 @@ impl Suite {
             .stderr(log)
             .status()?
             .success())
+    }
+
+    /// Go splits the pattern at each `|` and `/` that is not in parentheses.
+    fn skip_pattern(&self) -> String {
+        let exact = |case: &&str| format!("|^{}$", case.replace('/', "$/^"));
+        SKIPPED.to_owned() + &self.skipped.iter().map(exact).collect::<String>()
     }
 
     fn log(&self) -> PathBuf {
