@@ -1,7 +1,7 @@
 //! Compares the deployment models on the local cluster.
 //!
 //! Each model runs alone, because two daprd processes would share pages and lower each other's PSS.
-//! The app grows one pod at a time, which gives the start times and the memory. It then shrinks
+//! The app grows, which gives the start times and the memory. It then shrinks
 //! again while a second app in the same model measures calls.
 
 mod measure;

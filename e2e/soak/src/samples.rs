@@ -64,7 +64,7 @@ impl Samples {
 
     /// Returns a Markdown table with the two medians of each service and resource.
     pub(crate) fn table(&self) -> String {
-        let names = MEASURED.map(|service| short_name(service));
+        let names = MEASURED.map(short_name);
         let mut table = format!("| Resource | {} |\n", names.join(" | "));
         let _ = writeln!(table, "|---|{}", "--:|".repeat(names.len()));
         for resource in Resource::ALL {

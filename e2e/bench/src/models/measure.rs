@@ -1,6 +1,10 @@
 //! Measures the start time, the memory and the calls of an app in one model.
 
-use std::{thread, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    thread,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
@@ -19,6 +23,10 @@ use super::model::Model;
 pub(super) const MAX_PODS: u8 = 30;
 pub(super) const SIZES: [u8; 3] = [1, 6, MAX_PODS];
 
+/// The app grows one pod at a time up to this size, and then in steps of this many pods.
+const SINGLE_STEPS: u8 = 12;
+const LARGE_STEP: usize = 6;
+
 const APP: &str = "measured";
 const CALLER: &str = "caller";
 const RELAY: &str = "trilby-relay";
@@ -32,8 +40,8 @@ pub(super) struct Measured {
     pub(super) model: Model,
     /// Median time from the request for one more pod until that pod has read state, in seconds.
     pub(super) start: f64,
-    /// PSS of all daprd processes, proxies and relays with 1 to [`MAX_PODS`] pods, in MiB.
-    pub(super) memory: Vec<f64>,
+    /// PSS of all daprd processes, proxies and relays in MiB, by the number of pods.
+    pub(super) memory: BTreeMap<u8, f64>,
     /// Anonymous memory of the largest relay after the calls, in MiB.
     pub(super) relay_memory: f64,
     /// The calls at each of [`SIZES`]. Empty without Dapr.
@@ -52,16 +60,21 @@ pub(super) struct Calls {
 pub(super) fn all(apps: &Apps<'_>, model: Model) -> Result<Measured> {
     let app = model.deploy(apps, APP)?;
     let mut starts = Vec::new();
-    let mut memory = Vec::new();
-    for pods in 1..=MAX_PODS {
-        if pods > 1 {
-            starts.push(add_pod(apps, &app, pods)?);
+    let mut memory = BTreeMap::new();
+    let mut known = BTreeSet::new();
+    for pods in (1..SINGLE_STEPS).chain((SINGLE_STEPS..=MAX_PODS).step_by(LARGE_STEP)) {
+        let requested = Timestamp::now();
+        app.scale(apps, pods)?;
+        rolled_out(apps, &format!("deployment/{APP}"))?;
+        let added = new_pods(apps, &mut known)?;
+        if let ([pod], 2..) = (&added[..], pods) {
+            starts.push(seconds_until_listening(apps, pod, requested)?);
         }
         if model != Model::WithoutDapr {
-            warm_up(apps)?;
+            added.iter().try_for_each(|pod| warm_up(apps, pod))?;
         }
         let pss = read_memory(apps, &["daprd", "proxy", RELAY], usage::proportional_memory)?;
-        memory.push(pss.iter().fold(0.0, |total, size| total + size));
+        memory.insert(pods, pss.iter().fold(0.0, |total, size| total + size));
     }
     starts.sort_by(f64::total_cmp);
     let calls = calls_while_shrinking(apps, model, &app)?;
@@ -75,38 +88,30 @@ pub(super) fn all(apps: &Apps<'_>, model: Model) -> Result<Measured> {
     })
 }
 
-/// Returns the seconds until the new pod listens. The time is that of the app's first log line,
-/// because the kubelet updates a pod's status only once a second.
-fn add_pod(apps: &Apps<'_>, app: &TestApp<'_>, pods: u8) -> Result<f64> {
-    let requested = Timestamp::now();
-    app.scale(apps, pods)?;
-    rolled_out(apps, &format!("deployment/{APP}"))?;
-    let pod = newest_pod(apps)?;
-    let log = apps
-        .kube
-        .run(&["logs", &pod, "--container=app", "--timestamps"])?;
-    let (time, _) = log.split_once(' ').context("the app has logged nothing")?;
-    Ok(time
-        .parse::<Timestamp>()?
-        .duration_since(requested)
-        .as_secs_f64())
-}
-
-fn newest_pod(apps: &Apps<'_>) -> Result<String> {
+/// Returns the names of the app's pods that are not in `known`, and adds them.
+fn new_pods(apps: &Apps<'_>, known: &mut BTreeSet<String>) -> Result<Vec<String>> {
     let pods = apps.kube.pods(&format!("app={APP}"))?;
-    let newest = pods
+    let names = pods
         .iter()
-        .max_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str());
-    let name = newest.and_then(|pod| pod["metadata"]["name"].as_str());
-    Ok(name.context("the app has no pod")?.to_owned())
+        .filter_map(|pod| pod["metadata"]["name"].as_str());
+    let names = names.map(str::to_owned);
+    Ok(names.filter(|name| known.insert(name.clone())).collect())
 }
 
-/// Lets the newest pod save state for a second, because an unused daprd needs less memory.
-fn warm_up(apps: &Apps<'_>) -> Result<()> {
+/// Takes the time from the app's first log line, because the kubelet updates a pod's status only once
+/// a second.
+fn seconds_until_listening(apps: &Apps<'_>, pod: &str, since: Timestamp) -> Result<f64> {
+    let arguments = ["logs", pod, "--container=app", "--timestamps"];
+    let log = apps.kube.run(&arguments)?;
+    let (time, _) = log.split_once(' ').context("the app has logged nothing")?;
+    let listening: Timestamp = time.parse()?;
+    Ok(listening.duration_since(since).as_secs_f64())
+}
+
+/// Lets a pod save state for a second, because an unused daprd needs less memory.
+fn warm_up(apps: &Apps<'_>, pod: &str) -> Result<()> {
     let load = sequential_calls("state/statestore", 1).to_string();
-    apps.kube
-        .call(&newest_pod(apps)?, "load", Some(&load))
-        .map(drop)
+    apps.kube.call(pod, "load", Some(&load)).map(drop)
 }
 
 /// Returns the memory of each container with one of these names, in MiB. `read` returns KiB.
@@ -141,7 +146,9 @@ fn calls_while_shrinking(apps: &Apps<'_>, model: Model, app: &TestApp<'_>) -> Re
             let left = apps.kube.pods(&format!("app={APP}"))?.len();
             Ok((left == usize::from(pods)).then_some(()))
         })?;
-        thread::sleep(SETTLE_TIME);
+        if model == Model::Sidecars && pods < MAX_PODS {
+            thread::sleep(SETTLE_TIME);
+        }
         calls.push(Calls {
             state: median_millis(apps, APP, "state/statestore")?,
             invocation: median_millis(apps, CALLER, &format!("invoke/{APP}/method/hello"))?,
@@ -152,7 +159,7 @@ fn calls_while_shrinking(apps: &Apps<'_>, model: Model, app: &TestApp<'_>) -> Re
 }
 
 fn median_millis(apps: &Apps<'_>, from: &str, path: &str) -> Result<f64> {
-    let outcome = load::run(apps, from, &sequential_calls(path, 10))?;
+    let outcome = load::run(apps, from, &sequential_calls(path, 5))?;
     ensure!(outcome["failed"] == 0, "calls have failed: {outcome}");
     let median = outcome["median_us"].as_f64();
     Ok(median.context("the report has no median")? / 1000.0)

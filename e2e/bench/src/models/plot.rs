@@ -31,7 +31,7 @@ const fn color(model: Model) -> Option<RGBColor> {
 
 fn draw(image: &DrawingArea<SVGBackend<'_>, Shift>, results: &[Measured]) -> Result<()> {
     image.fill(&WHITE)?;
-    let values = results.iter().flat_map(|measured| &measured.memory);
+    let values = results.iter().flat_map(|measured| measured.memory.values());
     let top = values.copied().fold(1.0, f64::max) * 1.05;
     let mut chart = ChartBuilder::on(image)
         .margin(16)
@@ -50,7 +50,8 @@ fn draw(image: &DrawingArea<SVGBackend<'_>, Shift>, results: &[Measured]) -> Res
         let Some(style) = color(measured.model).map(|color| color.stroke_width(3)) else {
             continue;
         };
-        let points = (1..).zip(measured.memory.iter().copied());
+        let points = measured.memory.iter();
+        let points = points.map(|(pods, size)| (u32::from(*pods), *size));
         chart
             .draw_series(LineSeries::new(points, style))?
             .label(measured.model.name())

@@ -80,5 +80,5 @@ pub(super) fn goals(results: &[Measured]) -> Result<String> {
 }
 
 fn memory(measured: &Measured, pods: u8) -> f64 {
-    measured.memory[usize::from(pods) - 1]
+    measured.memory[&pods]
 }
