@@ -40,6 +40,8 @@ pub(super) fn job(apps: &Apps<'_>) -> Result<String> {
 
 /// Moves an app from a sidecar to a shared instance while another app calls it.
 pub(super) fn change(apps: &Apps<'_>) -> Result<String> {
+    // An earlier step has deleted the caller.
+    apps.up()?;
     let before = TestApp {
         delays_sidecar: true,
         grace_period: 30,
