@@ -331,8 +331,11 @@ impl Forwarder {
             self.dispatcher.deliver(parts, body, &Route::Event).await?
         };
         // daprd discards an event after status 404 (Dapr: `pkg/runtime/subscription/postman`). The
-        // event must be delivered again if the endpoint may lack a route that another one has.
-        let may_lack_route = self.kind != AppKind::Pods || is_tunnel(delivered.permit.address);
+        // event must be delivered again if the endpoint may lack a route that another one has, or that
+        // it has once it is ready.
+        let may_lack_route = self.kind != AppKind::Pods
+            || is_tunnel(delivered.permit.address)
+            || self.counts().ready == 0;
         if may_lack_route && delivered.is_not_found() {
             return Err(Failure::NotFound);
         }

@@ -3,7 +3,7 @@ use std::time::Duration;
 use trilby_proxy_core::endpoint::{Endpoint, State};
 
 use crate::{
-    backend::{Backend, echo, unused_address},
+    backend::{Backend, echo, reply, unused_address},
     client::{Caller, FullResponse, Http},
     setup::{ForwarderOptions, Forwarding, bare, forwarder_for, forwarding, until},
 };
@@ -58,6 +58,18 @@ async fn only_events_go_to_a_pod_that_is_not_ready() {
     let pod = Backend::at(address, echo).await;
     assert_eq!(job.await.unwrap().status, 207);
     assert_eq!(pod.paths(), ["POST /job/nightly"]);
+}
+
+/// daprd would discard the message after status 404.
+#[tokio::test]
+async fn message_is_kept_if_a_pod_that_is_not_ready_lacks_its_route() {
+    let pod = Backend::start(|_| std::future::ready(reply(404, ""))).await;
+    let proxy = forwarder_for(&[]).await;
+    proxy.forwarder.set_endpoints(vec![Endpoint {
+        state: State::Unready,
+        ..Endpoint::bare(pod.address)
+    }]);
+    assert_eq!(spawn(&proxy, "POST", "/orders").await.unwrap().status, 503);
 }
 
 #[tokio::test]
