@@ -108,17 +108,23 @@ fn controller_cannot_change_or_delete_other_objects() {
     let cluster = Cluster::start(&[]);
     for kind in ["Deployment", "Secret", "Service"] {
         let mut object = own(kind);
+        // This object keeps its label. Otherwise, the policy for pods could refuse it first.
+        object["metadata"]["name"] = "database".into();
+        cluster.api.create(kind, &object.to_string()).unwrap();
+        let command = format!("annotate {kind} database dapr.io/key=value");
+        let result = cluster.as_controller(&command);
+        assert_refused(result, "the name and the label", &command);
+
+        let mut object = own(kind);
         object["metadata"]["labels"].take();
         cluster.api.create(kind, &object.to_string()).unwrap();
         let name = object["metadata"]["name"].as_str().unwrap();
         for command in [
             format!("label {kind} {name} trilby.dev/instance=shop"),
-            format!("annotate {kind} {name} dapr.io/key=value"),
             format!("delete {kind} {name}"),
         ] {
             let result = cluster.as_controller(&command);
-            // More than one policy can refuse, and the API server reports any one of them.
-            assert_refused(result, "the shared instances controller may", &command);
+            assert_refused(result, "the name and the label", &command);
         }
     }
 }
