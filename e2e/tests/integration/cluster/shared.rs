@@ -79,6 +79,13 @@ pub(crate) fn live(apps: &Apps<'_>, selector: &str) -> Vec<Value> {
     pods
 }
 
+/// Restarts a workload such as `deployment/shop`, and waits until its old pods are gone.
+fn restart(apps: &Apps<'_>, workload: &str) {
+    apps.kube.run(&["rollout", "restart", workload]).unwrap();
+    trilby_e2e::modes::rolled_out(apps, workload).unwrap();
+    super::stage::wait_for_terminations(apps.kube);
+}
+
 /// Creates a user-managed `SharedInstance` with this spec.
 pub(crate) fn instance(apps: &Apps<'_>, name: &str, spec: &Value) {
     let object = json!({

@@ -5,14 +5,10 @@ use std::{collections::BTreeSet, thread, time::Duration};
 
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_e2e::{
-    Apps,
-    modes::{TestApp, rolled_out},
-    steps::post,
-};
+use trilby_e2e::{Apps, modes::TestApp, steps::post};
 
 use super::{
-    SHARED, broker, instance, instances, ledger, wait_until,
+    SHARED, broker, instance, instances, ledger, restart, wait_until,
     workflows::{self, APP},
 };
 use crate::cluster::{
@@ -98,12 +94,6 @@ fn start<'a>(apps: &Apps<'_>, mode: Option<&'a str>, replicas: u8) -> TestApp<'a
     app.up(apps).unwrap();
     load::wait_for_response(apps, "front", "api/actors/flow/0/method/save", TIMEOUT);
     app
-}
-
-fn restart(apps: &Apps<'_>, workload: &str) {
-    apps.kube.run(&["rollout", "restart", workload]).unwrap();
-    rolled_out(apps, workload).unwrap();
-    wait_for_terminations(apps.kube);
 }
 
 /// Evicts one replica of the instance, as `kubectl drain` does, and waits until it is gone.

@@ -15,10 +15,10 @@ use trilby_e2e::{
     pod,
 };
 
-use super::{SHARED, broker, instance, live, wait_until};
+use super::{SHARED, broker, instance, live, restart, wait_until};
 use crate::cluster::{
     load::{self, DAPR},
-    stage::{wait_for_terminations, with_apps},
+    stage::with_apps,
 };
 
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -37,13 +37,6 @@ fn start(apps: &Apps<'_>, replicas: u8) {
     load::wait_for_response(apps, "front", "api/actors/spread/0/method/save", TIMEOUT);
 }
 
-fn restart_instance(apps: &Apps<'_>) {
-    let workload = "deployment/spread-shared";
-    apps.kube.run(&["rollout", "restart", workload]).unwrap();
-    rolled_out(apps, workload).unwrap();
-    wait_for_terminations(apps.kube);
-}
-
 /// Returns the payloads that the app's pods have received.
 fn received(apps: &Apps<'_>) -> Vec<Value> {
     let data = apps.kube.call("ledger", "received/data", None).unwrap();
@@ -58,7 +51,9 @@ fn actors_save_their_state_also_while_the_instance_restarts() {
         let urls: Vec<_> = (0..ACTORS).map(url).collect();
         let outcome = load::call(apps, "front", &urls, 50, 4);
         assert_eq!(outcome["failed"], 0, "{outcome}");
-        let outcome = load::while_calling(apps, &urls, 25, || restart_instance(apps));
+        let outcome = load::while_calling(apps, &urls, 25, || {
+            restart(apps, "deployment/spread-shared");
+        });
         println!("{} calls during the restart", outcome.calls);
     });
 }
@@ -119,7 +114,7 @@ fn configuration_updates_reach_their_subscriber_also_after_the_instance_restarts
         let id = call("subscribe?key=color")["id"].take();
         for value in ["red", "green", "blue", "black"] {
             if value == "blue" {
-                restart_instance(apps);
+                restart(apps, "deployment/spread-shared");
             }
             set_color(apps, value);
             let is_update = |data: &Value| data["update"]["items"]["color"]["value"] == value;
