@@ -88,11 +88,12 @@ pub struct AppFlags {
     /// Stop daprd this long after the last pod of an app that has moved to sidecars begins to terminate
     #[arg(long, default_value = "3s")]
     pub handover_delay: GoDuration,
-    /// Maximum number of calls that may wait while the app has no ready pod
+    /// Reject invocations and actor calls once this many calls wait for a ready pod
     #[arg(long, default_value_t = 1_000)]
     pub hold_limit: usize,
-    /// Maximum time that a call waits while the app has no ready pod
-    #[arg(long, default_value = "60s")]
+    /// Maximum time that an invocation or an actor call waits for a ready pod. If an event has waited
+    /// this long and no pod listens, daprd is restarted. Keep it below the timeout of the broker
+    #[arg(long, default_value = "45s")]
     pub hold_timeout: GoDuration,
     /// Maximum waiting time for the calls that daprd makes only once. These calls read the app's
     /// subscriptions, bindings and configuration

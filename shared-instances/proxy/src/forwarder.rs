@@ -29,7 +29,7 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderValue, Request, Response, StatusCode, request::Parts, uri::Authority};
+use http::{HeaderValue, Method, Request, Response, StatusCode, request::Parts, uri::Authority};
 use hyper::body::Incoming;
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -183,6 +183,12 @@ impl Forwarder {
         self.balancer.lock().hold_queue.held()
     }
 
+    /// Returns true while daprd takes events that the app cannot receive, because no pod listens. The
+    /// value becomes false when a new daprd sends its startup requests.
+    pub(crate) fn is_stranded(&self) -> watch::Receiver<bool> {
+        self.balancer.is_stranded.subscribe()
+    }
+
     /// Returns the connected clients, oldest first.
     pub fn clients(&self) -> watch::Receiver<Vec<Client>> {
         self.balancer.clients()
@@ -236,6 +242,7 @@ impl Forwarder {
         match call {
             AppCall::Health => Ok(self.health(grpc)),
             AppCall::Startup(route) => {
+                self.balancer.is_stranded.send_replace(false);
                 let delivered = self.deliver_startup_request(&parts, &body, &route).await;
                 self.config.record(&parts, delivered).await
             }
@@ -256,10 +263,13 @@ impl Forwarder {
                 let own = self.own.map(|ip| ip.to_string());
                 Ok(Response::new(own.unwrap_or_default().into()))
             }
-            AppCall::Other(route) => {
-                let delivered = self.dispatcher.deliver(&parts, &body, &route).await?;
-                Ok(delivered.into_response())
-            }
+            AppCall::Other(route) => match self.dispatcher.deliver(&parts, &body, &route).await {
+                // The actor has ended with its pod.
+                Err(Failure::Held(HoldError::ActorGone)) if parts.method == Method::DELETE => {
+                    Ok(acknowledgment(grpc))
+                }
+                delivered => Ok(delivered?.into_response()),
+            },
         }
     }
 
@@ -373,7 +383,7 @@ impl App for Arc<Forwarder> {
     }
 }
 
-/// Returns the response to an event that another instance delivers.
+/// Returns a successful response to a call that this replica does not need to deliver.
 fn acknowledgment(grpc: bool) -> Response<Body> {
     if grpc {
         response::done(true)

@@ -1,4 +1,4 @@
-//! Follows the app's pods. Next to sidecars, daprd may run only while a bound pod can take its calls.
+//! Follows the app's pods, and stops daprd when no bound pod is left to take its calls.
 //!
 //! daprd gives up its actors and subscriptions only when it exits, so it must exit before the last
 //! bound pod does. Other apps keep calling its address for 20 seconds, and retry only that address
@@ -9,7 +9,7 @@ use std::{io, net::SocketAddr, pin::pin, time::Duration};
 
 use futures::{
     Stream, StreamExt,
-    future::{Either, join, join_all, join3},
+    future::{Either, join, join_all, join4},
     stream,
 };
 use tokio::{
@@ -30,6 +30,9 @@ const BIND_INTERVAL: Duration = Duration::from_millis(1);
 const EXIT_TIMEOUT: Duration = Duration::from_mins(1);
 /// Delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Time for which the proxy keeps daprd's port. It covers the caches of DNS and of other daprd processes.
+/// If the pod still exists after that, daprd must get its port back, or its restarts would slow down.
+const PASS_ON_TIME: Duration = Duration::from_mins(1);
 /// Maximum number of connections that are passed on at once.
 const MAX_CONNECTIONS: usize = 4_096;
 
@@ -65,12 +68,23 @@ pub async fn follow(
         wait_for_app(awaited, replicas.settings().connect).await;
         may_start.cancel();
     };
-    join3(
-        track,
-        start,
-        retire_while_replaced(replicas, successors, delay),
-    )
-    .await;
+    let retire = retire_while_replaced(replicas, successors, delay);
+    join4(track, start, retire, restart_when_stranded(replicas)).await;
+}
+
+/// Restarts daprd if no pod listens for its events, because brokers repeat or discard a message that stays
+/// unacknowledged. The new daprd takes no work until the app has responded to its startup requests, so
+/// the work stays in the broker and the scheduler, as it does for an app that has no sidecar running.
+async fn restart_when_stranded(replicas: &Replicas) {
+    let mut is_stranded = replicas.forwarder().is_stranded();
+    // The channel stays open, because the forwarder owns its sender.
+    while is_stranded.wait_for(|is| *is).await.is_ok() {
+        tracing::info!("restarting daprd, so that it takes no work until a pod listens");
+        replicas.stop_daprd().await;
+        if is_stranded.wait_for(|is| !is).await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Waits until one of the awaited pods listens, or until none is awaited.
@@ -127,7 +141,7 @@ async fn retire(replicas: &Replicas, successors: &Successors) -> io::Result<()> 
             Some((accept(&listener).await, listener))
         });
         let pass_on = |(number, client)| pass_on(client, number, successors, settings.connect);
-        let clients = clients.enumerate();
+        let clients = clients.take_until(sleep(PASS_ON_TIME)).enumerate();
         clients.for_each_concurrent(MAX_CONNECTIONS, pass_on).await;
         Ok(())
     };

@@ -10,14 +10,28 @@ use crate::pool::Unavailable;
 
 /// How long a call may wait while all endpoints refuse connections.
 pub const REFUSED_TIMEOUT: Duration = Duration::from_secs(10);
+/// Interval between the attempts of an overdue event, unless the endpoints change earlier.
+const OVERDUE_INTERVAL: Duration = Duration::from_mins(1);
+
+/// What happens to a call that fails. This determines how long the call may wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallKind {
+    /// A caller receives the error, and can retry.
+    Request,
+    /// daprd makes the call only once, so it would run without the app's configuration.
+    Once,
+    /// A message, a job, a reminder or the event of a binding, which may be discarded. It waits until
+    /// daprd cancels it, as it would wait for a slow app. daprd's sources limit the number of events.
+    Event,
+}
 
 /// Limits for calls that wait for an endpoint. The proxy does not read the body of a waiting call.
 /// Such a call uses memory only for its headers and for at most one flow-control window of data.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Maximum number of calls that may wait for an endpoint.
+    /// Number of waiting calls at which further requests are rejected.
     pub calls: usize,
-    /// Maximum time that a call waits for an endpoint.
+    /// Maximum time that a request waits for an endpoint. An event is overdue after this time.
     pub call: Duration,
     /// Maximum waiting time for calls that daprd makes only once and does not retry.
     pub once: Duration,
@@ -33,7 +47,7 @@ pub struct HoldQueue {
 /// Tracks how long one call has been waiting for an endpoint.
 #[derive(Debug)]
 pub struct HoldTimer {
-    once: bool,
+    kind: CallKind,
     started: Instant,
     /// The start of the current period in which all endpoints refuse connections.
     refused_since: Option<Instant>,
@@ -77,13 +91,12 @@ impl HoldQueue {
         Self { bounds, held: 0 }
     }
 
-    /// Adds a call to the queue. `once` is true for a call that daprd makes only once. Such calls
-    /// are rare and are exempt from the queue's size limit.
+    /// Adds a call to the queue.
     ///
     /// # Errors
-    /// Returns [`HoldError::Full`] if the queue is full.
-    pub fn enter(&mut self, once: bool) -> Result<(), HoldError> {
-        if self.held >= self.bounds.calls && !once {
+    /// Returns [`HoldError::Full`] for a [`CallKind::Request`] if the queue is full.
+    pub fn enter(&mut self, kind: CallKind) -> Result<(), HoldError> {
+        if self.held >= self.bounds.calls && kind == CallKind::Request {
             return Err(HoldError::Full);
         }
         self.held += 1;
@@ -104,14 +117,18 @@ impl HoldQueue {
     /// if the endpoints change.
     ///
     /// # Errors
-    /// Fails if the call's timeout has expired.
+    /// Fails if the call's timeout has expired. An event has no timeout.
     pub fn wait(
         &self,
         timer: &mut HoldTimer,
         reason: Reason,
         now: Instant,
     ) -> Result<Instant, HoldError> {
-        let deadline = timer.started + self.timeout(timer.once);
+        let deadline = match timer.kind {
+            CallKind::Once => timer.started + self.bounds.once,
+            CallKind::Event if self.is_overdue(timer, now) => now + OVERDUE_INTERVAL,
+            CallKind::Request | CallKind::Event => timer.started + self.bounds.call,
+        };
         match reason {
             Reason::ActorBusy => before(deadline, now, HoldError::ActorBusy),
             Reason::Unavailable(Unavailable::Empty) => {
@@ -124,22 +141,18 @@ impl HoldQueue {
             }
             Reason::Unavailable(Unavailable::Refusing { until }) => {
                 let since = *timer.refused_since.get_or_insert(now);
-                let deadline = if timer.once {
-                    deadline
-                } else {
-                    deadline.min(since + REFUSED_TIMEOUT)
+                let deadline = match timer.kind {
+                    CallKind::Request => deadline.min(since + REFUSED_TIMEOUT),
+                    CallKind::Once | CallKind::Event => deadline,
                 };
                 before(deadline, now, HoldError::Refused).map(|deadline| deadline.min(until))
             }
         }
     }
 
-    fn timeout(&self, once: bool) -> Duration {
-        if once {
-            self.bounds.once
-        } else {
-            self.bounds.call
-        }
+    /// Returns true for an event that has waited as long as a request may.
+    pub fn is_overdue(&self, timer: &HoldTimer, now: Instant) -> bool {
+        timer.kind == CallKind::Event && now >= timer.started + self.bounds.call
     }
 }
 
@@ -164,13 +177,17 @@ impl fmt::Display for Reason {
 // === impl HoldTimer ===
 
 impl HoldTimer {
-    /// Starts the timer for a call that begins to wait at `now`. `once` is true if daprd does not
-    /// retry the call.
-    pub fn new(once: bool, now: Instant) -> Self {
+    /// Starts the timer for a call that begins to wait at `now`.
+    pub fn new(kind: CallKind, now: Instant) -> Self {
         Self {
-            once,
+            kind,
             started: now,
             refused_since: None,
         }
+    }
+
+    /// Returns the kind of the call.
+    pub fn kind(&self) -> CallKind {
+        self.kind
     }
 }

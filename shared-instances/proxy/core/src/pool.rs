@@ -307,6 +307,11 @@ impl Pool {
             .is_some_and(|member| std::mem::replace(&mut member.healthy, healthy) != healthy)
     }
 
+    /// Returns true if the pool has no endpoint, in any state.
+    pub fn is_empty(&self) -> bool {
+        self.members.is_empty()
+    }
+
     /// Returns true if the endpoint is in the pool, in any state.
     pub fn knows(&self, address: SocketAddr) -> bool {
         self.index(address).is_some()

@@ -8,6 +8,7 @@ use percent_encoding::percent_decode_str;
 use crate::{
     actors::Turn,
     api::{table::TASK_HUB, target},
+    hold_queue::CallKind,
     rendezvous,
 };
 
@@ -117,6 +118,8 @@ pub struct ActorCall<'a> {
     pub actor: u64,
     /// How the call relates to the actor's current turn.
     pub turn: Turn,
+    /// True if the call delivers a reminder.
+    pub is_reminder: bool,
 }
 
 /// Path at which daprd reads the actor types of an HTTP app.
@@ -134,6 +137,7 @@ const GRPC_INVOKE: &str = "/dapr.proto.runtime.v1.Dapr/InvokeService";
 const SHUTDOWN: [&str; 2] = ["v1.0", "shutdown"];
 const ACTORS: &str = "/actors/";
 const METHOD: &str = "/method/";
+const REMINDER: &str = "remind/";
 
 /// Classifies a request from daprd to the app. `health` is the path of daprd's health checks. It is
 /// set only if the proxy responds to these checks.
@@ -153,7 +157,11 @@ pub fn app_call<'a>(
         {
             return AppCall::Locate;
         }
-        Some(call) => Route::Actor(call),
+        Some(call) => Route::Actor(ActorCall {
+            // An invocation must not escape the limits for waiting requests.
+            is_reminder: call.is_reminder && !is_invoked,
+            ..call
+        }),
         None if !is_invoked && is_configuration_update(method, path) => {
             return AppCall::ConfigurationUpdate;
         }
@@ -194,7 +202,8 @@ fn actor_call<'a>(method: &str, path: &'a str, reentrant: bool) -> Option<ActorC
     let rest = path.strip_prefix(ACTORS)?;
     // The type is split off first, because the ID itself may be `method`.
     let (kind, after_kind) = rest.split_once('/')?;
-    let (id, turn) = match (after_kind.split_once(METHOD), method) {
+    let id_and_name = after_kind.split_once(METHOD);
+    let (id, turn) = match (id_and_name, method) {
         (Some((id, _)), _) if reentrant => (id, Turn::Reentrant),
         (Some((id, _)), _) => (id, Turn::New),
         (None, "DELETE") => (after_kind, Turn::Deactivation),
@@ -202,7 +211,26 @@ fn actor_call<'a>(method: &str, path: &'a str, reentrant: bool) -> Option<ActorC
     };
     let path = &rest[..kind.len() + "/".len() + id.len()];
     let actor = rendezvous::hash(&[&decoded(kind), &decoded(id)]);
-    (!kind.is_empty() && !id.is_empty()).then_some(ActorCall { path, actor, turn })
+    (!kind.is_empty() && !id.is_empty()).then_some(ActorCall {
+        path,
+        actor,
+        turn,
+        is_reminder: id_and_name.is_some_and(|(_, name)| name.starts_with(REMINDER)),
+    })
+}
+
+// === impl Route ===
+
+impl Route<'_> {
+    /// Returns the kind of the call, which determines how long it may wait for an endpoint.
+    pub fn call_kind(&self) -> CallKind {
+        match self {
+            Self::Once => CallKind::Once,
+            Self::Event => CallKind::Event,
+            Self::Actor(call) if call.is_reminder => CallKind::Event,
+            Self::Any | Self::Pod(_) | Self::Actor(_) => CallKind::Request,
+        }
+    }
 }
 
 // === impl ActorCall ===

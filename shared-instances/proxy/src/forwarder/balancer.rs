@@ -14,6 +14,7 @@ use trilby_proxy_core::{
     endpoint::Endpoint,
     hold_queue::{Bounds, HoldQueue},
     pool::{Counts, Pool},
+    route::Route,
     streams::Streams,
     tunnels::Tunnels,
 };
@@ -29,6 +30,8 @@ pub(super) struct Balancer {
     state: Mutex<State>,
     changes: watch::Sender<()>,
     clients: watch::Sender<Vec<Client>>,
+    /// True if daprd takes events that the app cannot receive, because no pod listens.
+    pub(super) is_stranded: watch::Sender<bool>,
     pub(super) metrics: Metrics,
     pub(super) problems: Problems,
 }
@@ -47,6 +50,18 @@ pub(super) struct State {
     pub(super) hold_queue: HoldQueue,
 }
 
+// === impl State ===
+
+impl State {
+    /// Returns true if an event that must wait shows that no pod listens. A reminder can also wait for
+    /// one pod of many, and daprd takes no work by itself while the app is unhealthy.
+    pub(super) fn lacks_pod_for(&self, route: &Route<'_>) -> bool {
+        (*route == Route::Event || self.pool.is_empty()) && self.pool.app_is_healthy()
+    }
+}
+
+// === impl Balancer ===
+
 impl Balancer {
     pub(super) fn new(pool: Pool, hold: Bounds, metrics: Metrics) -> Arc<Self> {
         let state = State {
@@ -63,6 +78,7 @@ impl Balancer {
             state: Mutex::new(state),
             changes: watch::Sender::new(()),
             clients: watch::Sender::default(),
+            is_stranded: watch::Sender::default(),
             metrics,
             problems: Problems::default(),
         })

@@ -6,7 +6,7 @@ use std::{net::SocketAddr, sync::Arc, time::Instant};
 use tokio::{sync::watch, time::sleep_until};
 use trilby_proxy_core::{
     actors::{CallStep, Turn},
-    hold_queue::{HoldError, HoldTimer, Reason},
+    hold_queue::{CallKind, HoldError, HoldTimer, Reason},
     route::{ActorCall, Route},
 };
 
@@ -44,6 +44,8 @@ pub(super) struct ActorMove {
 pub(super) struct HeldCall {
     balancer: Arc<Balancer>,
     timer: HoldTimer,
+    /// True while an event waits because no pod listens.
+    is_stranded: bool,
     changes: watch::Receiver<()>,
     _pending: GaugeGuard,
 }
@@ -171,12 +173,13 @@ impl HeldCall {
     ///
     /// # Errors
     /// Fails if the queue is full.
-    pub(super) fn new(balancer: &Arc<Balancer>, once: bool) -> Result<Self, HoldError> {
-        balancer.lock().hold_queue.enter(once)?;
+    pub(super) fn new(balancer: &Arc<Balancer>, kind: CallKind) -> Result<Self, HoldError> {
+        balancer.lock().hold_queue.enter(kind)?;
         balancer.metrics.held.inc();
         Ok(Self {
             balancer: balancer.clone(),
-            timer: HoldTimer::new(once, Instant::now()),
+            timer: HoldTimer::new(kind, Instant::now()),
+            is_stranded: false,
             changes: balancer.changes(),
             _pending: GaugeGuard::new(balancer.metrics.pending.clone()),
         })
@@ -186,10 +189,18 @@ impl HeldCall {
     ///
     /// # Errors
     /// Fails if the call's timeout has expired.
-    pub(super) async fn wait(&mut self, reason: Reason) -> Result<(), HoldError> {
+    pub(super) async fn wait(
+        &mut self,
+        route: &Route<'_>,
+        reason: Reason,
+    ) -> Result<(), HoldError> {
         let now = Instant::now();
         let until = {
             let state = self.balancer.lock();
+            self.is_stranded = self.timer.kind() == CallKind::Event && state.lacks_pod_for(route);
+            if self.is_stranded && state.hold_queue.is_overdue(&self.timer, now) {
+                self.balancer.is_stranded.send_replace(true);
+            }
             state.hold_queue.wait(&mut self.timer, reason, now)?
         };
         tokio::select! {
@@ -197,6 +208,7 @@ impl HeldCall {
             _ = self.changes.changed() => {}
             () = sleep_until(until.into()) => {}
         }
+        self.is_stranded = false;
         Ok(())
     }
 }
@@ -204,5 +216,9 @@ impl HeldCall {
 impl Drop for HeldCall {
     fn drop(&mut self) {
         self.balancer.lock().hold_queue.leave();
+        // daprd has given up on the event, and would do the same with further events.
+        if self.is_stranded {
+            self.balancer.is_stranded.send_replace(true);
+        }
     }
 }

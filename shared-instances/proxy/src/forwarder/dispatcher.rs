@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 use trilby_model::shared::Problem;
 use trilby_proxy_core::{
-    actors::Turn,
+    actors::{Presence, Turn},
     hold_queue::HoldError,
     route::{ActorCall, Route, TOKEN},
     tunnels::is_tunnel,
@@ -84,15 +84,15 @@ impl Dispatcher {
     ) -> Result<Delivered, Failure> {
         let read = body.repeatable(MAX_REPEATED_BYTES).await;
         let Some(body) = read.map_err(|error| Failure::Broken(error.into()))? else {
-            return self.deliver(parts, body, &Route::Any).await;
+            return self.deliver(parts, body, &Route::Event).await;
         };
         for _ in 0..MAX_REPETITIONS {
-            match self.deliver(parts, &body, &Route::Any).await {
+            match self.deliver(parts, &body, &Route::Event).await {
                 Err(Failure::TunnelBroken) => self.balancer.metrics.retries.inc(),
                 delivered => return delivered,
             };
         }
-        self.deliver(parts, &body, &Route::Any).await
+        self.deliver(parts, &body, &Route::Event).await
     }
 
     /// Sends a call to the app. Retries only if the request was not sent. If no endpoint is
@@ -120,12 +120,15 @@ impl Dispatcher {
                 (Ok(Step::Move(call, actor_move)), _) => {
                     self.move_actor(parts, call, actor_move).await;
                 }
-                (Err(reason), Some(held)) => held.wait(reason).await?,
+                (Err(_), _) if self.deactivates_absent_actor(route) => {
+                    return Err(HoldError::ActorGone.into());
+                }
+                (Err(reason), Some(held)) => held.wait(route, reason).await?,
                 // Enter the hold queue and retry immediately, so that no change in between is
                 // missed.
                 (Err(reason), None) => {
                     tracing::debug!(%reason, "a call waits for an endpoint");
-                    held = Some(HeldCall::new(&self.balancer, *route == Route::Once)?);
+                    held = Some(HeldCall::new(&self.balancer, route.call_kind())?);
                 }
             }
         }
@@ -144,6 +147,15 @@ impl Dispatcher {
         let upstream = self.connection(permit.connection);
         let response = upstream.send(permit.address, parts, body).await.ok()?;
         Some(Delivered { response, permit })
+    }
+
+    /// daprd waits for its deactivations before it exits, so they must not wait for a new pod.
+    fn deactivates_absent_actor(&self, route: &Route<'_>) -> bool {
+        let Route::Actor(call) = route else {
+            return false;
+        };
+        call.turn == Turn::Deactivation
+            && self.balancer.lock().actors.presence(call.actor) == Presence::Absent
     }
 
     fn connection(&self, number: usize) -> Upstream {

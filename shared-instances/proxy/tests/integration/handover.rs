@@ -1,4 +1,4 @@
-//! Tests of the start and the end of a daprd that runs next to the app's sidecars.
+//! Tests of when the proxy lets daprd start, and when it stops daprd.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -6,7 +6,11 @@ use std::{
 };
 
 use futures::{StreamExt, stream};
-use tokio::net::{TcpListener, TcpStream};
+use rstest::rstest;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    time::{sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 use trilby_proxy::handover;
 use trilby_proxy_core::endpoint::{Endpoint, State};
@@ -14,7 +18,7 @@ use trilby_proxy_core::endpoint::{Endpoint, State};
 use crate::{
     backend::{Backend, echo, unused_address},
     client::{Caller, Http},
-    setup::{bare, forwarder_for, replicas, until},
+    setup::{DEADLINE, ForwarderOptions, bare, forwarder_for, forwarding, replicas, until},
 };
 
 const DELAY: Duration = Duration::from_millis(100);
@@ -68,8 +72,50 @@ async fn daprd_starts_only_when_a_bound_pod_listens() {
     let token = may_start.clone();
     tokio::spawn(async move { handover::follow(&replicas, bound, sidecars, token, DELAY).await });
 
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    sleep(Duration::from_millis(300)).await;
     assert!(!may_start.is_cancelled());
     let _pod = Backend::at(address, echo).await;
     until("daprd may start", async || may_start.is_cancelled()).await;
+}
+
+/// `patience` is the time after which daprd cancels the event.
+#[rstest]
+#[case::overdue(&[], DELAY, DEADLINE, 1)]
+#[case::canceled_by_daprd(&[], DEADLINE, DELAY, 1)]
+#[case::pod_never_listens(&[State::Unready], DELAY, DEADLINE, 1)]
+#[case::pod_may_still_start(&[State::Unready], DEADLINE, DEADLINE, 0)]
+#[tokio::test]
+async fn restarts_daprd_once_if_no_pod_listens_for_its_events(
+    #[case] pods: &[State],
+    #[case] hold: Duration,
+    #[case] patience: Duration,
+    #[case] restarts: usize,
+) {
+    let daprd = Backend::echo().await;
+    let options = ForwarderOptions {
+        hold,
+        ..ForwarderOptions::default()
+    };
+    let proxy = forwarding(options).await;
+    let replicas = replicas(daprd.address, "token", None, proxy.forwarder.clone());
+    let closed = Endpoint::bare(unused_address().await);
+    let in_state = |state: &State| Endpoint {
+        state: *state,
+        ..closed.clone()
+    };
+    let pods: Vec<_> = pods.iter().map(in_state).collect();
+    proxy.forwarder.set_endpoints(pods.clone());
+    let bound = stream::iter([pods]).chain(stream::pending());
+    tokio::spawn(async move {
+        let may_start = CancellationToken::new();
+        handover::follow(&replicas, bound, stream::pending(), may_start, DELAY).await;
+    });
+    for path in ["/orders", "/job/nightly"] {
+        let as_daprd = Caller::new(proxy.address, Http::One);
+        tokio::spawn(async move { timeout(patience, as_daprd.call("POST", path, &[], "")).await });
+    }
+
+    until("daprd exits", async || daprd.requests().len() >= restarts).await;
+    sleep(4 * DELAY).await;
+    assert_eq!(daprd.paths(), vec!["POST /v1.0/shutdown"; restarts]);
 }

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use rstest::rstest;
 use trilby_proxy_core::endpoint::{Endpoint, State};
 
 use crate::{
@@ -79,7 +80,7 @@ async fn returns_retryable_error_after_hold_timeout() {
         ..ForwarderOptions::default()
     })
     .await;
-    let response = spawn(&proxy, "POST", "/event").await.unwrap();
+    let response = spawn(&proxy, "GET", "/orders").await.unwrap();
     assert_eq!(response.status, 503);
     assert_eq!(response.headers["retry-after"], "1");
     assert_eq!(proxy.forwarder.pending(), 0);
@@ -92,30 +93,33 @@ async fn rejects_calls_beyond_hold_limit() {
         ..ForwarderOptions::default()
     })
     .await;
-    let _held = [spawn(&proxy, "POST", "/a"), spawn(&proxy, "POST", "/b")];
+    let _held = [spawn(&proxy, "GET", "/a"), spawn(&proxy, "GET", "/b")];
     pending(&proxy, 2).await;
-    assert_eq!(spawn(&proxy, "POST", "/c").await.unwrap().status, 503);
+    assert_eq!(spawn(&proxy, "GET", "/c").await.unwrap().status, 503);
 }
 
+/// daprd sends a startup request only once, and may discard an event that fails.
+#[rstest]
+#[case::startup_requests([("GET", "/dapr/subscribe"), ("GET", "/dapr/config")])]
+#[case::events([("POST", "/job/nightly"), ("PUT", "/actors/a/1/method/remind/tick")])]
 #[tokio::test]
-async fn holds_one_time_calls_longer() {
+async fn limits_do_not_apply_to_calls_that_would_be_lost(
+    #[case] calls: [(&'static str, &'static str); 2],
+) {
     let proxy = forwarding(ForwarderOptions {
         hold: SHORT,
         held: 0,
         ..ForwarderOptions::default()
     })
     .await;
-    let once = [
-        spawn(&proxy, "GET", "/dapr/subscribe"),
-        spawn(&proxy, "GET", "/dapr/config"),
-    ];
+    let calls = calls.map(|(method, path)| spawn(&proxy, method, path));
     pending(&proxy, 2).await;
     tokio::time::sleep(2 * SHORT).await;
     assert_eq!(proxy.forwarder.pending(), 2);
     proxy
         .forwarder
         .set_endpoints(bare(&[Backend::echo().await.address]));
-    for call in once {
+    for call in calls {
         assert_eq!(call.await.unwrap().status, 207);
     }
 }
@@ -138,4 +142,16 @@ async fn waits_for_an_endpoint_that_does_not_listen_yet() {
     let backend = Backend::at(address, echo).await;
     assert_eq!(call.await.unwrap().status, 207);
     assert_eq!(backend.requests().len(), 1);
+}
+
+/// daprd cannot exit while a deactivation is held.
+#[tokio::test]
+async fn actor_of_a_pod_that_is_gone_is_deactivated_at_once() {
+    let pod = Backend::echo().await;
+    let proxy = forwarder_for(&[pod.address]).await;
+    let call = spawn(&proxy, "PUT", "/actors/cart/1/method/add");
+    assert_eq!(call.await.unwrap().status, 207);
+    proxy.forwarder.set_endpoints(Vec::new());
+    let deactivation = spawn(&proxy, "DELETE", "/actors/cart/1");
+    assert_eq!(deactivation.await.unwrap().status, 200);
 }

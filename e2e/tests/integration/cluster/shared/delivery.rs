@@ -135,8 +135,8 @@ fn count_calls_per_pod(apps: &Apps<'_>, app: &str) -> BTreeMap<String, usize> {
 #[test]
 fn event_for_app_scaled_to_zero_is_held_and_delivered_once() {
     with_apps(|_, apps| {
-        // Use the proxy's hold time as the redelivery timeout. An event whose timeout expires just
-        // as the app starts is delivered twice.
+        // Use the default redelivery timeout. An event whose timeout expires just as the app starts
+        // is delivered twice.
         broker_with_timeout(apps, "60s");
         let app = TestApp::new("sleeper", SHARED);
         app.up(apps).unwrap();

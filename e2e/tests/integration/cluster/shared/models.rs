@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use trilby_e2e::{Apps, modes::TestApp, steps::post};
 
 use super::{
-    SHARED, broker, instance, instances, ledger, restart, wait_until,
+    SHARED, broker, broker_with_timeout, instance, instances, ledger, restart, wait_until,
     workflows::{self, APP},
 };
 use crate::cluster::{
@@ -17,9 +17,18 @@ use crate::cluster::{
 };
 
 const TIMEOUT: Duration = Duration::from_mins(2);
+/// A second subscription of the app, with a dead letter topic.
+const DEAD_LETTERS: &str = "\
+apiVersion: dapr.io/v2alpha1
+kind: Subscription
+metadata: {name: flow}
+spec: {pubsubname: broker, topic: mail, routes: {default: /events}, deadLetterTopic: dead}
+scopes: [flow]";
 const ACTORS: usize = 5;
 /// Number of workflows and of jobs that wait during each change.
 const WAITING: u32 = 5;
+/// Time for which an app has no pod. It is longer than the time for which the proxy holds a call.
+const OUTAGE: Duration = Duration::from_secs(100);
 
 /// The two cases cover all six directions. A sidecar needs its shutdown delay, without which any
 /// rollout fails calls.
@@ -78,6 +87,46 @@ fn no_actor_call_fails_with_three_daprd_processes(
         println!("without a restart: {} calls", outcome["calls"]);
         let outcome = load::while_calling(apps, &urls, 50, || restart(apps, workload));
         println!("during a restart: {outcome}");
+    });
+}
+
+/// The first case is the control. A single failed delivery would lose each kind of work: daprd
+/// moves the message to the dead letter topic, and the job and the reminder have no retries.
+#[rstest]
+#[case::sidecars(Some("sidecar"))]
+#[case::instance(SHARED)]
+fn work_waits_for_an_app_without_pods(#[case] mode: Option<&str>) {
+    with_apps(|_, apps| {
+        // This is the default timeout.
+        broker_with_timeout(apps, "60s");
+        apps.kube.apply(DEAD_LETTERS).unwrap();
+        let app = TestApp {
+            actors: true,
+            ..TestApp::new(APP, mode)
+        };
+        app.up(apps).unwrap();
+        load::wait_for_response(apps, "front", "api/actors/flow/0/method/save", TIMEOUT);
+        let job = json!({"dueTime": "25s", "failure_policy": {"drop": {}}});
+        post(apps, APP, "/v1.0-alpha1/jobs/nightly", &job).unwrap();
+        let reminder = json!({"dueTime": "25s", "failurePolicy": {"drop": {}}});
+        post(apps, APP, "/v1.0/actors/flow/0/reminders/wake", &reminder).unwrap();
+        app.scale(apps, 0).unwrap();
+        wait_until(apps, "the app has no pod", || {
+            apps.kube.pods("app=flow").unwrap().is_empty()
+        });
+        let messages = publish(apps, "mail", 1, 0)
+            .map(|number| (number, 1))
+            .collect();
+        thread::sleep(OUTAGE);
+
+        app.scale(apps, 1).unwrap();
+        wait_until(apps, "the job and the reminder have run", || {
+            let received = apps.kube.call("ledger", "received", None).unwrap();
+            received.contains(r#""job":"nightly""#) && received.contains(r#""reminder":"wake""#)
+        });
+        wait_until(apps, "each message has arrived once", || {
+            ledger(apps) == messages
+        });
     });
 }
 
@@ -144,7 +193,7 @@ fn change_under_traffic(apps: &Apps<'_>, round: u32, change: impl FnOnce() + Sen
         thread::scope(|scope| {
             let change = scope.spawn(change);
             while !change.is_finished() {
-                published.extend(publish(apps, round, published.len()));
+                published.extend(publish(apps, APP, round, published.len()));
             }
         });
     });
@@ -159,9 +208,14 @@ fn change_under_traffic(apps: &Apps<'_>, round: u32, change: impl FnOnce() + Sen
 }
 
 /// Publishes ten messages, and returns their numbers.
-fn publish(apps: &Apps<'_>, round: u32, sent: usize) -> impl Iterator<Item = u64> + use<> {
+fn publish(
+    apps: &Apps<'_>,
+    topic: &str,
+    round: u32,
+    sent: usize,
+) -> impl Iterator<Item = u64> + use<> {
     let prefix = u64::from(round) * 100_000 + sent as u64;
-    let url = format!("{DAPR}/publish/broker/{APP}");
+    let url = format!("{DAPR}/publish/broker/{topic}");
     let load = json!({"urls": [url], "body": format!("{prefix}#"), "rate": 5, "seconds": 2});
     let outcome: Value = load::run(apps, "front", &load);
     assert_eq!(outcome["failed"], 0, "{outcome}");

@@ -1,7 +1,11 @@
 use std::time::{Duration, Instant};
 
 use trilby_proxy_core::{
-    hold_queue::{Bounds, HoldError, HoldQueue, HoldTimer, REFUSED_TIMEOUT, Reason},
+    hold_queue::{
+        Bounds,
+        CallKind::{Event, Once, Request},
+        HoldError, HoldQueue, HoldTimer, REFUSED_TIMEOUT, Reason,
+    },
     pool::Unavailable,
 };
 
@@ -26,36 +30,36 @@ fn refusing(until: Instant) -> Reason {
 #[test]
 fn rejects_calls_when_full() {
     let mut queue = queue();
-    assert_eq!(queue.enter(false), Ok(()));
-    assert_eq!(queue.enter(false), Ok(()));
-    assert_eq!(queue.enter(false), Err(HoldError::Full));
+    assert_eq!(queue.enter(Request), Ok(()));
+    assert_eq!(queue.enter(Request), Ok(()));
+    assert_eq!(queue.enter(Request), Err(HoldError::Full));
     assert_eq!(
-        queue.enter(true),
+        queue.enter(Once),
         Ok(()),
         "one-time calls are exempt from the limit"
     );
     assert_eq!(queue.held(), 3);
     queue.leave();
     queue.leave();
-    assert_eq!(queue.enter(false), Ok(()));
+    assert_eq!(queue.enter(Request), Ok(()));
 }
 
 #[test]
 fn held_call_times_out() {
     let queue = queue();
     let started = now();
-    let wait = |once, after| queue.wait(&mut HoldTimer::new(once, started), EMPTY, started + after);
-    assert_eq!(wait(false, Duration::ZERO), Ok(started + CALL));
-    assert_eq!(wait(false, CALL), Err(HoldError::NoEndpoint));
-    assert_eq!(wait(true, CALL), Ok(started + ONCE));
-    assert_eq!(wait(true, ONCE), Err(HoldError::NoEndpoint));
+    let wait = |kind, after| queue.wait(&mut HoldTimer::new(kind, started), EMPTY, started + after);
+    assert_eq!(wait(Request, Duration::ZERO), Ok(started + CALL));
+    assert_eq!(wait(Request, CALL), Err(HoldError::NoEndpoint));
+    assert_eq!(wait(Once, CALL), Ok(started + ONCE));
+    assert_eq!(wait(Once, ONCE), Err(HoldError::NoEndpoint));
 }
 
 #[test]
 fn refused_timeout_starts_at_first_refused_connection() {
     let queue = queue();
     let started = now();
-    let mut timer = HoldTimer::new(false, started);
+    let mut timer = HoldTimer::new(Request, started);
     let woken = started + CALL / 2;
     let again = woken + Duration::from_secs(1);
     assert_eq!(queue.wait(&mut timer, refusing(again), woken), Ok(again));
@@ -72,7 +76,22 @@ fn refused_timeout_starts_at_first_refused_connection() {
 fn call_to_busy_actor_times_out() {
     let queue = queue();
     let started = now();
-    let mut timer = HoldTimer::new(false, started);
+    let mut timer = HoldTimer::new(Request, started);
     let wait = queue.wait(&mut timer, Reason::ActorBusy, started + CALL);
     assert_eq!(wait, Err(HoldError::ActorBusy));
+}
+
+#[test]
+fn event_is_never_rejected() {
+    let mut queue = queue();
+    assert!((0..5).all(|_| queue.enter(Event).is_ok()));
+    let started = now();
+    let mut timer = HoldTimer::new(Event, started);
+    for waited in [Duration::ZERO, REFUSED_TIMEOUT, CALL, 100 * ONCE] {
+        let now = started + waited;
+        for reason in [EMPTY, Reason::ActorBusy, refusing(now + CALL)] {
+            assert!(queue.wait(&mut timer, reason, now).unwrap() > now);
+        }
+        assert_eq!(queue.is_overdue(&timer, now), waited >= CALL);
+    }
 }

@@ -2,6 +2,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use rstest::rstest;
 use trilby_proxy_core::{
     actors::Turn,
+    hold_queue::CallKind,
     route::{ApiCall, AppCall, Route, api_call, app_call},
 };
 
@@ -70,6 +71,22 @@ fn invocation_cannot_pose_as_a_request_that_is_sent_once(
 ) {
     let call = app_call("GET", path, &header("dapr-caller-app-id"), HEALTH);
     assert_eq!(call, AppCall::Other(Route::Any));
+}
+
+#[rstest]
+#[case::reminder("remind/tick", HeaderMap::new(), CallKind::Event)]
+#[case::method("reminder", HeaderMap::new(), CallKind::Request)]
+#[case::invocation("remind/tick", header("dapr-caller-app-id"), CallKind::Request)]
+fn only_a_reminder_waits_like_an_event(
+    #[case] method: &str,
+    #[case] headers: HeaderMap,
+    #[case] expected: CallKind,
+) {
+    let path = format!("/actors/Counter/1/method/{method}");
+    let AppCall::Other(route) = app_call("PUT", &path, &headers, HEALTH) else {
+        panic!("{path} is not an actor call");
+    };
+    assert_eq!(route.call_kind(), expected);
 }
 
 #[test]
