@@ -147,6 +147,7 @@ impl Reconciler<'_> {
         let accounts = plan.accounts().iter();
         outcome.warnings = warnings
             .chain(accounts.filter_map(|account| plan.account_warning(account)))
+            .chain(plan.priority_warning())
             .chain(plan.missing_configuration_warning(configured))
             .collect();
         let host = plan.names.host(&plan.namespace, &outcome.domain);

@@ -2350,6 +2350,7 @@ spec:
     - name: suffixes
       expression: >-
         {'secrets': ['-shared-token'], 'configmaps': ['-shared-usage'],
+        'roles': ['-shared.trilby.dev'], 'rolebindings': ['-shared.trilby.dev'],
         'services': ['-shared', '-shared-app', '-sidecars', '-dapr']}[?variables.resource].orValue(['-shared'])
     - name: labeled
       expression: >-
@@ -2378,8 +2379,10 @@ spec:
       message: the shared instances controller may write only objects with the name and the label of an instance
       reason: Forbidden
     - expression: >-
-        variables.newOwners.all(owner, owner.apiVersion.startsWith('trilby.dev/'))
-        && (request.operation != 'CREATE' || variables.isLeaderLease || size(variables.newOwners) > 0)
+        variables.newOwners.all(owner, owner.apiVersion == 'trilby.dev/v1alpha1'
+        && owner.kind in ['SharedInstance', 'ApiKey'])
+        && (object == null || variables.isLeaderLease || has(object.metadata.ownerReferences)
+        || oldObject != null && !has(oldObject.metadata.ownerReferences))
       message: the shared instances controller may give an object only a SharedInstance or an ApiKey as its owner
       reason: Forbidden
 ---
@@ -2407,6 +2410,7 @@ spec:
       - {apiGroups: ["policy"], apiVersions: ["*"], resources: [poddisruptionbudgets], operations: [CREATE, UPDATE]}
       - {apiGroups: ["rbac.authorization.k8s.io"], apiVersions: ["*"], resources: [roles, rolebindings], operations: [CREATE, UPDATE]}
       - {apiGroups: [trilby.dev], apiVersions: ["*"], resources: [sharedinstances, apikeys], operations: [CREATE, UPDATE]}
+      - {apiGroups: [events.k8s.io], apiVersions: [v1], resources: [events], operations: [CREATE, UPDATE]}
   matchConditions:
     - name: by-the-control-plane
       expression: >-
@@ -2515,11 +2519,12 @@ spec:
         ['hostNetwork', 'hostPID', 'hostIPC', 'nodeName', 'runtimeClassName', 'resourceClaims'].all(field,
         !(field in variables.pod))
         && variables.pod.securityContext.all(field, field in ['runAsNonRoot', 'seccompProfile'])
+        && variables.pod.securityContext.?seccompProfile.?type.orValue('RuntimeDefault') == 'RuntimeDefault'
         && variables.containers.all(each, each.?ports.orValue([]).all(port, !has(port.hostPort))
         && each.?securityContext.orValue({}).all(field, field in ['allowPrivilegeEscalation', 'capabilities',
         'readOnlyRootFilesystem', 'runAsGroup', 'runAsNonRoot', 'runAsUser', 'seccompProfile'])
         && !each.?securityContext.?allowPrivilegeEscalation.orValue(true)
-        && each.?securityContext.?runAsNonRoot.orValue(false)
+        && each.?securityContext.?runAsNonRoot.orValue(false) && each.?securityContext.?runAsUser.orValue(1) != 0
         && each.?securityContext.?seccompProfile.?type.orValue('') == 'RuntimeDefault'
         && 'ALL' in each.?securityContext.?capabilities.?drop.orValue([])
         && !each.?securityContext.?capabilities.?add.hasValue())
@@ -2552,8 +2557,10 @@ spec:
         {'trilby.dev/apikeys': ['list', 'watch'], 'discovery.k8s.io/endpointslices': ['list', 'watch'],
         '/secrets': ['get', 'list'], '/configmaps': ['patch'],
         'coordination.k8s.io/leases': ['get', 'list', 'watch', 'update']}
+    - name: instance
+      expression: "object.metadata.?labels[?'trilby.dev/instance'].orValue('') + '-shared'"
     - name: names
-      expression: "{'configmaps': [object.metadata.name + '-usage'], 'leases': [string(object.metadata.name)]}"
+      expression: "{'configmaps': [variables.instance + '-usage'], 'leases': [string(variables.instance)]}"
     - name: rules
       expression: "dyn(object).?rules.orValue(null) == null ? [] : dyn(object).rules"
   validations:
@@ -2563,11 +2570,12 @@ spec:
         && rule.?resourceNames.orValue([]) == variables.names[?resource].orValue([]))))
       message: the shared instances controller may grant only the permissions of an instance
       reason: Forbidden
+    # A policy cannot read the Role, so only its name shows that the controller has created it.
     - expression: >-
         request.resource.resource != 'rolebindings'
         || dyn(object).roleRef.kind == 'Role' && dyn(object).roleRef.name == object.metadata.name
         && dyn(object).?subjects.orValue([]).all(subject, subject.kind == 'ServiceAccount'
-        && subject.?namespace.orValue('') == request.namespace && subject.name == object.metadata.name)
+        && subject.?namespace.orValue('') == request.namespace && subject.name == variables.instance)
       message: the shared instances controller may bind only the Role of an instance, and only to its service account
       reason: Forbidden
 ---
@@ -2608,7 +2616,8 @@ spec:
         variables.resource != 'services' || variables.isUnchanged
         || !has(variables.spec.externalIPs) && !has(variables.spec.loadBalancerIP)
         && (variables.spec.?clusterIP.orValue('') == 'None' && variables.spec.type == 'ClusterIP'
-        || variables.spec.?selector.orValue({}) == variables.own && variables.spec.type != 'ExternalName')
+        || variables.spec.?selector.orValue({}) == variables.own && variables.spec.type != 'ExternalName'
+        && !object.metadata.name.endsWith('-dapr'))
       message: the shared instances controller may create only headless Services and Services for the pods of an instance
       reason: Forbidden
     - expression: >-
@@ -2679,6 +2688,36 @@ spec:
     - expression: >-
         request.resource.resource != 'configmaps' || size(variables.written) == 0 && !has(dyn(object).binaryData)
       message: the shared instances controller may not write data to a ConfigMap
+      reason: Forbidden
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dapr-shared-instances-reports
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [configmaps], operations: [UPDATE]}
+      - {apiGroups: [coordination.k8s.io], apiVersions: [v1], resources: [leases], operations: [UPDATE]}
+  matchConditions:
+    - name: by-these-users
+      expression: request.userInfo.username.matches('^system:serviceaccount:[^:]+:.+-shared$')
+  validations:
+    - expression: >-
+        !oldObject.metadata.?labels[?'trilby.dev/instance'].hasValue()
+        || ['labels', 'finalizers', 'ownerReferences'].all(field,
+        dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])
+        && object.metadata.?annotations.orValue({}).all(key, key.startsWith('trilby.dev/')
+        || object.metadata.?annotations[?key] == oldObject.metadata.?annotations[?key])
+      message: a shared instance may not change the metadata of its ConfigMap or its Lease
       reason: Forbidden
 ---
 # Source: dapr/charts/dapr_rbac/templates/policies.yaml
@@ -2862,4 +2901,19 @@ metadata:
     app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
   policyName: dapr-shared-instances-data
+  validationActions: [Deny]
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances-reports
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances-reports
   validationActions: [Deny]

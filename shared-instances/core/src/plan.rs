@@ -67,6 +67,11 @@ pub struct Plan {
     pub(crate) inputs: StatusInputs,
 }
 
+/// Returns true for a priority class that the chart's admission policy refuses.
+fn is_system_class(name: &str) -> bool {
+    name.starts_with("system-")
+}
+
 // === impl Plan ===
 
 impl Plan {
@@ -143,10 +148,12 @@ impl Plan {
             proxy_resources: spec.proxy_resources.clone(),
             pull_secrets: self.pull_secrets(),
             secret_volumes: self.pods.secret_volumes.clone(),
-            priority_class: spec
-                .priority_class_name
-                .clone()
-                .or_else(|| self.pods.priority_class.clone()),
+            priority_class: spec.priority_class_name.clone().or_else(|| {
+                self.pods
+                    .priority_class
+                    .clone()
+                    .filter(|class| !is_system_class(class))
+            }),
             node_selector: self.node_selector(),
             tolerations: spec
                 .tolerations
@@ -226,6 +233,18 @@ impl Plan {
                  Components cannot use the app's cloud identity or permissions; if they need them, \
                  set spec.serviceAccountName and spec.podLabels on SharedInstance {}",
                 self.names.instance(),
+                self.name,
+            )
+        })
+    }
+
+    /// Returns a warning if the instance does not inherit the priority class of its app.
+    pub fn priority_warning(&self) -> Option<String> {
+        let class = self.pods.priority_class.as_deref()?;
+        (is_system_class(class) && self.spec.priority_class_name.is_none()).then(|| {
+            format!(
+                "the app has the priority class {class}, which a shared daprd may not use, so daprd \
+                 can be preempted before the app; set spec.priorityClassName on SharedInstance {}",
                 self.name,
             )
         })

@@ -12,6 +12,7 @@ use trilby_test_tools::ApiServer;
 use crate::chart::{objects, of_kind, parsed, workspace};
 
 const CONTROLLER: &str = "--as=system:serviceaccount:dapr-system:dapr-shared-instances";
+const INSTANCE: &str = "--as=system:serviceaccount:default:shop-shared";
 const OWN_OBJECTS: &str = include_str!("confinement.yaml");
 const ATTACKS: &str = include_str!("attacks.yaml");
 
@@ -47,10 +48,10 @@ impl Cluster {
         output(kubectl.arg("--filename").arg(file))
     }
 
-    fn as_controller(&self, command: &str) -> Result<String> {
+    fn run_as(&self, user: &str, command: &str) -> Result<String> {
         let mut kubectl = self.api.kubectl();
         kubectl.args(command.split(' '));
-        output(kubectl.args([CONTROLLER, "--dry-run=server"]))
+        output(kubectl.args([user, "--dry-run=server"]))
     }
 }
 
@@ -60,6 +61,7 @@ fn own(kind: &str) -> Value {
     let name = match kind {
         "Secret" => "shop-shared-token",
         "ConfigMap" => "shop-shared-usage",
+        "Role" | "RoleBinding" => "shop-shared.trilby.dev",
         _ => "shop-shared",
     };
     let owner = json!({"apiVersion": "trilby.dev/v1alpha1", "kind": "SharedInstance", "name": "shop", "uid": "u"});
@@ -112,7 +114,7 @@ fn controller_cannot_change_or_delete_other_objects() {
         object["metadata"]["name"] = "database".into();
         cluster.api.create(kind, &object.to_string()).unwrap();
         let command = format!("annotate {kind} database dapr.io/key=value");
-        let result = cluster.as_controller(&command);
+        let result = cluster.run_as(CONTROLLER, &command);
         assert_refused(result, "the name and the label", &command);
 
         let mut object = own(kind);
@@ -123,9 +125,59 @@ fn controller_cannot_change_or_delete_other_objects() {
             format!("label {kind} {name} trilby.dev/instance=shop"),
             format!("delete {kind} {name}"),
         ] {
-            let result = cluster.as_controller(&command);
+            let result = cluster.run_as(CONTROLLER, &command);
             assert_refused(result, "the name and the label", &command);
         }
+    }
+}
+
+#[test]
+fn controller_cannot_bind_another_role_or_expose_the_service_of_sidecars() {
+    let cluster = Cluster::start(&[]);
+    let mut binding = changed("RoleBinding", "/metadata/name", json!("shop-shared"));
+    binding["roleRef"]["name"] = "shop-shared".into();
+    let mut service = changed("Service", "/metadata/name", json!("shop-dapr"));
+    service["spec"]["type"] = "LoadBalancer".into();
+    for (object, message) in [
+        (binding, "the name and the label"),
+        (service, "only headless Services"),
+    ] {
+        assert_refused(cluster.create(&object, CONTROLLER), message, message);
+        cluster.create(&object, "--as=other").unwrap();
+    }
+}
+
+#[test]
+fn objects_of_an_instance_keep_their_metadata() {
+    let cluster = Cluster::start(&[]);
+    for (kind, name) in [("ConfigMap", "shop-shared-usage"), ("Lease", "shop-shared")] {
+        cluster.api.create(kind, &own(kind).to_string()).unwrap();
+        let patch = |user, metadata: Value| {
+            let patch = json!({"metadata": metadata});
+            cluster.run_as(
+                user,
+                &format!("patch {kind} {name} --type=merge --patch={patch}"),
+            )
+        };
+        let orphan = || json!({"ownerReferences": null});
+        assert_refused(patch(CONTROLLER, orphan()), "as its owner", kind);
+        for metadata in [
+            orphan(),
+            json!({"labels": {"grafana_datasource": "1"}}),
+            json!({"annotations": {"example.com/reload": "1"}}),
+            json!({"finalizers": ["example.com/forever"]}),
+        ] {
+            assert_refused(
+                patch(INSTANCE, metadata),
+                "may not change the metadata",
+                kind,
+            );
+        }
+        patch(
+            INSTANCE,
+            json!({"annotations": {"trilby.dev/revision": "1"}}),
+        )
+        .unwrap();
     }
 }
 

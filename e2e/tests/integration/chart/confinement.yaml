@@ -45,7 +45,7 @@ rules:
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: shop-shared}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: shop-shared.trilby.dev}
 subjects: [{kind: ServiceAccount, name: shop-shared, namespace: default}]
 ---
 apiVersion: networking.k8s.io/v1

@@ -67,6 +67,12 @@ impl Names {
         format!("{}{TOKEN_SECRET}", self.app_id)
     }
 
+    /// Returns the name of the instance's Role and `RoleBinding`. The controller may bind any Role with
+    /// such a name, so it is one that users do not choose for their own Roles.
+    pub fn role(&self) -> String {
+        format!("{}-shared.trilby.dev", self.app_id)
+    }
+
     /// Returns the name of the `ConfigMap` in which the instance's pods report the use of API keys
     /// and their connected clients.
     pub fn usage(&self) -> String {

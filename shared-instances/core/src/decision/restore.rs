@@ -59,16 +59,19 @@ fn orphans<'a>(
     app: &App<'a>,
     names: &Names,
 ) -> impl Iterator<Item = (LocalObjectKey, &'a ObservedObject)> {
-    let others = [
-        (ObjectKind::ConfigMap, names.usage()),
-        (ObjectKind::Service, names.app_service()),
-        (ObjectKind::Service, names.sidecar_service()),
-        (ObjectKind::Service, names.dapr_service()),
+    let name_of = |kind| match kind {
+        ObjectKind::ConfigMap => names.usage(),
+        ObjectKind::Role | ObjectKind::RoleBinding => names.role(),
+        _ => names.instance(),
+    };
+    let services = [
+        names.app_service(),
+        names.sidecar_service(),
+        names.dapr_service(),
     ];
-    let kinds = ObjectKind::ALL
-        .into_iter()
-        .filter(|kind| *kind != ObjectKind::ConfigMap);
-    let keys = kinds.map(|kind| (kind, names.instance())).chain(others);
+    let services = services.map(|name| (ObjectKind::Service, name));
+    let keys = ObjectKind::ALL.map(|kind| (kind, name_of(kind)));
+    let keys = keys.into_iter().chain(services);
     keys.filter_map(|(kind, name)| {
         let object = app.registry.object(app.name, kind, &name)?;
         let key = LocalObjectKey::new(kind, &name);

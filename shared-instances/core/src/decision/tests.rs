@@ -524,3 +524,17 @@ fn instance_pods_inherit_pull_secrets_and_scheduling_from_app() {
     assert_eq!(spec["nodeSelector"], json!({"kubernetes.io/os": "linux"}));
     assert_eq!(spec.get("tolerations"), None);
 }
+
+/// The admission policy would refuse the instance's pods, and the app would have no daprd.
+#[test]
+fn instance_pods_do_not_inherit_a_system_priority_class() {
+    let mut registry = Registry::default();
+    let mut web = shared("web", 10);
+    web.pods = PodSettings::read(&json!({"priorityClassName": "system-node-critical"}));
+    registry.apply_workload(web);
+    registry.apply_instance(instance(&json!({})));
+    let plan = planned(crate::decide(&registry, &key(), at(1_000_000)));
+    assert_eq!(template(&plan).spec.unwrap().priority_class_name, None);
+    let warning = plan.priority_warning().unwrap();
+    assert!(warning.contains("spec.priorityClassName"), "{warning}");
+}

@@ -59,7 +59,7 @@ pub(super) fn role(plan: &Plan, inputs: &TemplateInputs) -> Role {
         rules.push(rule("", "secrets", inputs.secret_verbs));
     }
     Role {
-        metadata: metadata(plan, plan.names.instance()),
+        metadata: metadata(plan, plan.names.role()),
         rules: Some(rules),
     }
 }
@@ -67,11 +67,11 @@ pub(super) fn role(plan: &Plan, inputs: &TemplateInputs) -> Role {
 pub(super) fn binding(plan: &Plan) -> RoleBinding {
     let account = plan.spec.service_account_name.clone();
     RoleBinding {
-        metadata: metadata(plan, plan.names.instance()),
+        metadata: metadata(plan, plan.names.role()),
         role_ref: RoleRef {
             api_group: GROUP.to_owned(),
             kind: "Role".to_owned(),
-            name: plan.names.instance(),
+            name: plan.names.role(),
         },
         subjects: Some(vec![Subject {
             kind: "ServiceAccount".to_owned(),

@@ -46,7 +46,11 @@ fn find<'a>(objects: &'a [DesiredObject], kind: ObjectKind, name: &str) -> Optio
 }
 
 fn get(objects: &[DesiredObject], kind: ObjectKind) -> Value {
-    find(objects, kind, "checkout-shared").unwrap().clone()
+    let name = match kind {
+        ObjectKind::Role | ObjectKind::RoleBinding => "checkout-shared.trilby.dev",
+        _ => "checkout-shared",
+    };
+    find(objects, kind, name).unwrap().clone()
 }
 
 fn labels() -> Value {

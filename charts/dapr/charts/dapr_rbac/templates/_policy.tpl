@@ -1,5 +1,6 @@
 {{- /* Renders a ValidatingAdmissionPolicy and its binding. The policy applies only to the given
-service accounts. Takes a dict with root, name, accounts, and the YAML texts rules and checks. */}}
+service accounts. Takes a dict with root, name, accounts, and the YAML texts rules and checks.
+Instead of accounts, it can have users, which is a regular expression for their names. */}}
 {{- define "rbac.policy" -}}
 {{- $name := include "trilby.clusterScopedName" (list .root .name) }}
 {{- $users := list }}
@@ -18,9 +19,14 @@ spec:
     resourceRules:
       {{- .rules | nindent 6 }}
   matchConditions:
+    {{- if .users }}
+    - name: by-these-users
+      expression: request.userInfo.username.matches('{{ .users }}')
+    {{- else }}
     - name: by-the-control-plane
       expression: >-
         request.userInfo.username in [{{ join ", " $users }}]
+    {{- end }}
   {{- .checks | nindent 2 }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -8,6 +8,8 @@ with root and images. The parent chart includes this template, because it knows 
 ---
 {{ include "rbac.policy" (dict "root" $.root "name" (print "dapr-shared-instances-" $subject) "accounts" (list "dapr-shared-instances") "rules" $rules "checks" $checks) }}
 {{- end }}
+---
+{{ include "rbac.policy" (dict "root" .root "name" "dapr-shared-instances-reports" "users" "^system:serviceaccount:[^:]+:.+-shared$" "rules" (include "shared.confinement.reports.rules" .) "checks" (include "shared.confinement.reports.checks" .)) }}
 {{- end }}
 
 {{- /* The controller may write only objects with the names and the label of an instance. */}}
@@ -37,6 +39,7 @@ variables:
   - name: suffixes
     expression: >-
       {'secrets': ['-shared-token'], 'configmaps': ['-shared-usage'],
+      'roles': ['-shared.trilby.dev'], 'rolebindings': ['-shared.trilby.dev'],
       'services': ['-shared', '-shared-app', '-sidecars', '-dapr']}[?variables.resource].orValue(['-shared'])
   - name: labeled
     expression: >-
@@ -65,8 +68,10 @@ validations:
     message: the shared instances controller may write only objects with the name and the label of an instance
     reason: Forbidden
   - expression: >-
-      variables.newOwners.all(owner, owner.apiVersion.startsWith('trilby.dev/'))
-      && (request.operation != 'CREATE' || variables.isLeaderLease || size(variables.newOwners) > 0)
+      variables.newOwners.all(owner, owner.apiVersion == 'trilby.dev/v1alpha1'
+      && owner.kind in ['SharedInstance', 'ApiKey'])
+      && (object == null || variables.isLeaderLease || has(object.metadata.ownerReferences)
+      || oldObject != null && !has(oldObject.metadata.ownerReferences))
     message: the shared instances controller may give an object only a SharedInstance or an ApiKey as its owner
     reason: Forbidden
 {{- end }}
@@ -75,6 +80,7 @@ validations:
 {{- define "shared.confinement.metadata.rules" -}}
 {{ include "shared.confinement.objects.rules" . | replace ", DELETE" "" }}
 - {apiGroups: [trilby.dev], apiVersions: ["*"], resources: [sharedinstances, apikeys], operations: [CREATE, UPDATE]}
+- {apiGroups: [events.k8s.io], apiVersions: [v1], resources: [events], operations: [CREATE, UPDATE]}
 {{- end }}
 
 {{- define "shared.confinement.metadata.checks" -}}
@@ -180,11 +186,12 @@ validations:
       ['hostNetwork', 'hostPID', 'hostIPC', 'nodeName', 'runtimeClassName', 'resourceClaims'].all(field,
       !(field in variables.pod))
       && variables.pod.securityContext.all(field, field in ['runAsNonRoot', 'seccompProfile'])
+      && variables.pod.securityContext.?seccompProfile.?type.orValue('RuntimeDefault') == 'RuntimeDefault'
       && variables.containers.all(each, each.?ports.orValue([]).all(port, !has(port.hostPort))
       && each.?securityContext.orValue({}).all(field, field in ['allowPrivilegeEscalation', 'capabilities',
       'readOnlyRootFilesystem', 'runAsGroup', 'runAsNonRoot', 'runAsUser', 'seccompProfile'])
       && !each.?securityContext.?allowPrivilegeEscalation.orValue(true)
-      && each.?securityContext.?runAsNonRoot.orValue(false)
+      && each.?securityContext.?runAsNonRoot.orValue(false) && each.?securityContext.?runAsUser.orValue(1) != 0
       && each.?securityContext.?seccompProfile.?type.orValue('') == 'RuntimeDefault'
       && 'ALL' in each.?securityContext.?capabilities.?drop.orValue([])
       && !each.?securityContext.?capabilities.?add.hasValue())
@@ -204,8 +211,10 @@ variables:
       {'trilby.dev/apikeys': ['list', 'watch'], 'discovery.k8s.io/endpointslices': ['list', 'watch'],
       '/secrets': ['get', 'list'], '/configmaps': ['patch'],
       'coordination.k8s.io/leases': ['get', 'list', 'watch', 'update']}
+  - name: instance
+    expression: "object.metadata.?labels[?'trilby.dev/instance'].orValue('') + '-shared'"
   - name: names
-    expression: "{'configmaps': [object.metadata.name + '-usage'], 'leases': [string(object.metadata.name)]}"
+    expression: "{'configmaps': [variables.instance + '-usage'], 'leases': [string(variables.instance)]}"
   - name: rules
     expression: "dyn(object).?rules.orValue(null) == null ? [] : dyn(object).rules"
 validations:
@@ -215,12 +224,13 @@ validations:
       && rule.?resourceNames.orValue([]) == variables.names[?resource].orValue([]))))
     message: the shared instances controller may grant only the permissions of an instance
     reason: Forbidden
+  # A policy cannot read the Role, so only its name shows that the controller has created it.
   - expression: >-
       request.resource.resource != 'rolebindings'
       || dyn(object).roleRef.kind == 'Role' && dyn(object).roleRef.name == object.metadata.name
       && dyn(object).?subjects.orValue([]).all(subject, subject.kind == 'ServiceAccount'
       && subject.?namespace.orValue('') == request.namespace
-      {{- if not .root.Values.confinement.allowServiceAccountName }} && subject.name == object.metadata.name{{ end }})
+      {{- if not .root.Values.confinement.allowServiceAccountName }} && subject.name == variables.instance{{ end }})
     message: the shared instances controller may bind only the Role of an instance, and only to its service account
     reason: Forbidden
 {{- end }}
@@ -249,7 +259,8 @@ validations:
       variables.resource != 'services' || variables.isUnchanged
       || !has(variables.spec.externalIPs) && !has(variables.spec.loadBalancerIP)
       && (variables.spec.?clusterIP.orValue('') == 'None' && variables.spec.type == 'ClusterIP'
-      || variables.spec.?selector.orValue({}) == variables.own && variables.spec.type != 'ExternalName')
+      || variables.spec.?selector.orValue({}) == variables.own && variables.spec.type != 'ExternalName'
+      && !object.metadata.name.endsWith('-dapr'))
     message: the shared instances controller may create only headless Services and Services for the pods of an instance
     reason: Forbidden
   - expression: >-
@@ -307,5 +318,24 @@ validations:
   - expression: >-
       request.resource.resource != 'configmaps' || size(variables.written) == 0 && !has(dyn(object).binaryData)
     message: the shared instances controller may not write data to a ConfigMap
+    reason: Forbidden
+{{- end }}
+
+{{- /* The controller can run a pod as the account of an instance. That account must not be able to set
+the metadata that the controller may not set. */}}
+{{- define "shared.confinement.reports.rules" -}}
+- {apiGroups: [""], apiVersions: [v1], resources: [configmaps], operations: [UPDATE]}
+- {apiGroups: [coordination.k8s.io], apiVersions: [v1], resources: [leases], operations: [UPDATE]}
+{{- end }}
+
+{{- define "shared.confinement.reports.checks" -}}
+validations:
+  - expression: >-
+      !oldObject.metadata.?labels[?'trilby.dev/instance'].hasValue()
+      || ['labels', 'finalizers', 'ownerReferences'].all(field,
+      dyn(object.metadata)[?field] == dyn(oldObject.metadata)[?field])
+      && object.metadata.?annotations.orValue({}).all(key, key.startsWith('trilby.dev/')
+      || object.metadata.?annotations[?key] == oldObject.metadata.?annotations[?key])
+    message: a shared instance may not change the metadata of its ConfigMap or its Lease
     reason: Forbidden
 {{- end }}
