@@ -386,8 +386,8 @@ impl Registry {
     }
 
     /// Returns the apps that are affected when this item changes. An item that belongs to no app
-    /// affects all apps in its namespace. The control plane's Configuration affects all apps in the
-    /// cluster.
+    /// affects all apps in its namespace, except that a Configuration affects only the apps that name it.
+    /// The control plane's Configuration affects all apps in the cluster.
     fn affected(&self, key: &ObjectKey<WatchedKind>, item: &Item) -> Apps {
         let settings = &self.settings;
         let is_system = key.kind == WatchedKind::Configurations
@@ -401,7 +401,13 @@ impl Registry {
             None if is_system => self.apps(),
             None => {
                 let apps = self.apps.keys().filter(|app| app.namespace == *namespace);
-                apps.cloned().collect()
+                let is_affected = |app: &&NamespacedName| {
+                    key.kind != WatchedKind::Configurations
+                        || self
+                            .items(app)
+                            .any(|(_, item)| item.names_configuration(&key.name))
+                };
+                apps.filter(is_affected).cloned().collect()
             }
         }
     }

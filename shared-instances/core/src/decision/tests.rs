@@ -538,3 +538,20 @@ fn instance_pods_do_not_inherit_a_system_priority_class() {
     let warning = plan.priority_warning().unwrap();
     assert!(warning.contains("spec.priorityClassName"), "{warning}");
 }
+
+/// One `kubectl apply` can change hundreds of Configurations, and each reconciliation makes requests.
+#[test]
+fn configuration_affects_only_the_apps_that_name_it() {
+    let mut registry = Registry::default();
+    let mut web = shared("web", 10);
+    web.settings
+        .insert("dapr.io/config".into(), "of-workload".into());
+    registry.apply_workload(web);
+    let annotations = json!({"dapr.io/config": "of-instance"});
+    registry.apply_instance(instance(&json!({"annotations": annotations})));
+    for (name, apps) in [("of-workload", 1), ("of-instance", 1), ("other", 0)] {
+        let object = json!({"metadata": {"name": name, "namespace": "shop"}, "spec": {}});
+        let affected = registry.apply(crate::WatchedKind::Configurations, &object);
+        assert_eq!(affected.len(), apps, "{name}");
+    }
+}

@@ -16,6 +16,8 @@ use super::binding::Binding;
 use super::exclusive::Component;
 use super::observed::ObservedObject;
 use super::quota::ResourceFields;
+use crate::instance::workload_configuration;
+use crate::plan::CONFIGURATION;
 use crate::watched::WatchedKind;
 
 /// A watched Kubernetes object, reduced to the fields that affect shared instances.
@@ -92,6 +94,23 @@ impl Item {
         match self {
             Self::Resources(fields) => Some(fields),
             _ => None,
+        }
+    }
+
+    /// Returns true if the item can make its app's daprd use the Configuration with this name.
+    pub(crate) fn names_configuration(&self, name: &str) -> bool {
+        let is_named = |found: Option<&String>| found.is_some_and(|found| found == name);
+        match self {
+            Self::Workload(workload) => is_named(workload.settings.get(CONFIGURATION)),
+            Self::Instance(instance) => {
+                let annotations = instance
+                    .spec
+                    .as_ref()
+                    .and_then(|spec| spec.annotations.as_ref());
+                is_named(annotations.and_then(|all| all.get(CONFIGURATION)))
+                    || is_named(workload_configuration(instance))
+            }
+            _ => false,
         }
     }
 
