@@ -40,7 +40,7 @@ fn draw(image: &DrawingArea<SVGBackend<'_>, Shift>, results: &[Measured]) -> Res
         .build_cartesian_2d(1..u32::from(MAX_PODS), 0.0..top)?;
     chart
         .configure_mesh()
-        .max_light_lines(0)
+        .light_line_style(TRANSPARENT)
         .y_label_formatter(&f64::to_string)
         .x_desc("Pods of the app")
         .y_desc("Memory for Dapr (PSS), MiB")
@@ -64,4 +64,22 @@ fn draw(image: &DrawingArea<SVGBackend<'_>, Shift>, results: &[Measured]) -> Res
         .label_font(FONT)
         .draw()?;
     Ok(image.present()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plot_names_each_model_that_has_a_line() {
+        let measured = Model::ALL.map(|model| Measured {
+            model,
+            start: 1.0,
+            memory: [(1, 71.0), (MAX_PODS, 585.0)].into(),
+            relay_memory: 1.0,
+            calls: Vec::new(),
+        });
+        let svg = render(&measured).unwrap();
+        assert!(svg.contains("Sidecars") && !svg.contains("DaemonSet"));
+    }
 }
