@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use arc_swap::ArcSwap;
+use jiff::{SignedDuration, Timestamp};
 use tracing::Instrument;
 use trilby_runtime::reconcile_span;
 use trilby_sentry_core::{
@@ -17,6 +18,8 @@ use crate::{metrics::Metrics, random::SystemRandom, store::Store};
 /// Maximum number of attempts to reconcile the CA. When several replicas write concurrently, one
 /// succeeds and the others read the store again.
 const MAX_ATTEMPTS: usize = 5;
+/// The `Date` header has whole seconds, so it can be this much behind a correct clock.
+const DATE_PRECISION: SignedDuration = SignedDuration::from_secs(1);
 
 /// Holds the active CA. Request handlers read the CA without locking, even while the CA is being
 /// replaced.
@@ -107,10 +110,7 @@ impl Context {
             if in_use.is_some() {
                 self.store.ensure_not_just_deleted(&objects)?;
             }
-            let now = trilby_runtime::now();
-            let plan = {
-                // The inputs are not `Send` because of the random source, so drop them before the
-                // next await.
+            let plan_at = |now| {
                 let inputs = Inputs {
                     config: &self.config,
                     in_use,
@@ -119,8 +119,16 @@ impl Context {
                     now,
                     random: &SystemRandom,
                 };
-                reconcile::plan(&observed, &inputs)?
+                reconcile::plan(&observed, &inputs)
             };
+            let mut now = trilby_runtime::now();
+            let mut plan = plan_at(now)?;
+            if !plan.store.is_empty()
+                && let Some(earlier) = self.earlier_time(now).await?
+            {
+                now = earlier;
+                plan = plan_at(now)?;
+            }
             if plan.origin == Origin::New {
                 self.store.ensure_no_earlier_ca(&objects, now).await?;
             }
@@ -130,6 +138,24 @@ impl Context {
             }
         }
         bail!("failed to write the trust bundle: too many conflicting updates")
+    }
+
+    /// Returns the API server's time if `now` is ahead of it by more than the allowed skew.
+    ///
+    /// A change of the CA cannot be undone, and a CA from the future is invalid everywhere. A clock
+    /// that is behind only delays a rotation, so the earlier of the two clocks is the safe one.
+    async fn earlier_time(&self, now: Timestamp) -> Result<Option<Timestamp>> {
+        let skew = SignedDuration::from_nanos(self.config.profile.skew.as_nanos());
+        let is_earlier = |time: &Timestamp| now.duration_since(*time) > skew.max(DATE_PRECISION);
+        let earlier = self.store.time().await?.filter(is_earlier);
+        if let Some(api_server_time) = earlier {
+            tracing::warn!(
+                %api_server_time,
+                "this node's clock is ahead of the API server's, so the CA follows the API server's \
+                 clock; synchronize both with NTP"
+            );
+        }
+        Ok(earlier)
     }
 
     async fn notify(&self, plan: &Plan, in_use: Option<&Ca>) {

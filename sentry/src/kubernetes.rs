@@ -1,6 +1,7 @@
 //! The Kubernetes validator and sentry's other Kubernetes-only tasks. The validator authenticates
 //! service account tokens with the API server.
 
+mod clock;
 mod pods;
 mod reachable;
 mod retry;
@@ -8,7 +9,8 @@ mod wait;
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
+use futures::{FutureExt as _, future::try_join};
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec};
 use kube::{Api, Client, api::PostParams};
 use tokio::time::timeout;
@@ -18,11 +20,14 @@ use trilby_identity_core::{SpiffeId, TrustDomain};
 use trilby_net::{Quota, SourceAddress};
 use trilby_sentry_core::validator::{
     Grant, SigningCaller,
-    kubernetes::{self, ControlPlane, LEGACY_AUDIENCE, ServiceAccount, TrustDomainSource},
+    kubernetes::{
+        self, ControlPlane, LEGACY_AUDIENCE, PodIdentity, ServiceAccount, TrustDomainSource,
+    },
 };
 
 use retry::with_retries;
 
+pub(crate) use clock::api_server_time;
 pub use pods::{Namespaces, Pods};
 pub(crate) use pods::{Sidecar, dependent_pod};
 pub(crate) use reachable::monitor_api_server;
@@ -46,6 +51,12 @@ pub struct Kubernetes {
     pods: Arc<Pods>,
     own: ControlPlane,
     audiences: Vec<String>,
+}
+
+/// A caller's pod, and the trust domain that its Configuration sets.
+struct Workload {
+    pod: PodIdentity,
+    configured: Result<TrustDomain>,
 }
 
 // === impl Kubernetes ===
@@ -76,7 +87,19 @@ impl Kubernetes {
     ) -> Result<Grant> {
         caller.check()?;
         let name = kubernetes::pod_name(token, &self.audiences, trilby_runtime::now())?;
-        let account = self.review(token, source).await?;
+        let permit = timeout(REVIEW_TIMEOUT, self.reviews.take(source.into())).await;
+        let busy = "token review failed: too many concurrent requests from this address";
+        let permit = permit.map_err(|_| Unavailable(busy.to_owned()))?;
+        // daprd allows three seconds for the call, so the requests to the API server must overlap. The
+        // result for the claimed namespace is used only if the review confirms it.
+        let claimed = ServiceAccount {
+            namespace: caller.namespace.to_owned(),
+            name: String::new(),
+            pod_uid: None,
+        };
+        let early = self.workload(&claimed, &name).map(Ok);
+        let (account, early) = try_join(self.review(token), early).await?;
+        drop(permit);
         tracing::debug!(
             namespace = account.namespace,
             pod = name,
@@ -84,23 +107,35 @@ impl Kubernetes {
             app_id = caller.app_id,
             "authenticated token"
         );
-        let pod = self.pods.find(&account, &name).await;
-        let failed = "failed to get pod of identity";
-        let pod = pod.context(failed)?.context(failed)?;
+        let is_confirmed = account.namespace == claimed.namespace;
+        let Workload { pod, configured } = match early {
+            Ok(found) if is_confirmed && found.pod.matches_token(&account) => found,
+            _ => self.workload(&account, &name).await?,
+        };
         let trust_domain = match kubernetes::authorize(caller, &account, &pod, &self.own)? {
             TrustDomainSource::Known(trust_domain) => trust_domain,
-            TrustDomainSource::Configuration(name) => {
-                self.configured_trust_domain(caller.namespace, &name)
-                    .await?
-            }
+            TrustDomainSource::Configuration(name) => configured.inspect_err(|_| {
+                let namespace = caller.namespace;
+                tracing::warn!(namespace, name, "failed to read the app's Configuration");
+            })?,
         };
         Ok(pod.grant(trust_domain))
     }
 
-    async fn review(&self, token: &str, source: IpAddr) -> Result<ServiceAccount> {
-        let permit = timeout(REVIEW_TIMEOUT, self.reviews.take(source.into())).await;
-        let busy = "token review failed: too many concurrent requests from this address";
-        let _permit = permit.map_err(|_| Unavailable(busy.to_owned()))?;
+    async fn workload(&self, account: &ServiceAccount, name: &str) -> Result<Workload> {
+        let failed = "failed to get pod of identity";
+        // The namespace may be unauthenticated, and goes into the URL path unescaped.
+        ensure!(is_subdomain(&account.namespace), failed);
+        let pod = self.pods.find(account, name).await;
+        let pod = pod.context(failed)?.context(failed)?;
+        let configured = match (&pod.control_plane, &pod.configuration) {
+            (None, Some(name)) => self.configured_trust_domain(&pod.namespace, name).await,
+            _ => Ok(kubernetes::configured_trust_domain("")?),
+        };
+        Ok(Workload { pod, configured })
+    }
+
+    async fn review(&self, token: &str) -> Result<ServiceAccount> {
         let review = TokenReview {
             spec: TokenReviewSpec {
                 token: Some(token.to_owned()),
@@ -126,14 +161,7 @@ impl Kubernetes {
         ensure!(is_subdomain(name), failed);
         let configurations = Api::<Configuration>::namespaced(self.client.clone(), namespace);
         let found = with_retries(|| configurations.get_opt(name)).await;
-        let Some(found) = found.context(failed)? else {
-            tracing::warn!(
-                namespace,
-                name,
-                "failed to get Configuration: it does not exist"
-            );
-            bail!(failed);
-        };
+        let found = found.context(failed)?.context(failed)?;
         let access = found.spec.and_then(|spec| spec.access_control);
         let name = access
             .and_then(|access| access.trust_domain)

@@ -107,7 +107,9 @@ impl ServerCert {
     /// same rule to renew their certificates.
     fn is_due(&self) -> bool {
         let svid = self.identity.current();
-        svid.is_none_or(|svid| SystemTime::from(trilby_runtime::now()) >= svid.renew_at())
+        let now = SystemTime::from(trilby_runtime::now());
+        // After the clock is set back, the certificate may not be valid yet.
+        svid.is_none_or(|svid| !(svid.not_before()..svid.renew_at()).contains(&now))
     }
 
     fn issue(&self) -> Result<()> {

@@ -46,6 +46,14 @@ impl Store {
         }
     }
 
+    /// Returns the time on the store's own clock, if it has one.
+    pub(crate) async fn time(&self) -> Result<Option<Timestamp>> {
+        match self {
+            Self::Files(_) => Ok(None),
+            Self::Secret(secret) => secret.time().await,
+        }
+    }
+
     /// Fails if the Secret was deleted so recently that another client may be about to create it.
     pub(crate) fn ensure_not_just_deleted(&self, objects: &Objects) -> Result<()> {
         match (self, objects) {

@@ -1,6 +1,7 @@
 //! Obtains this process's SVID (workload certificate) from sentry and renews it.
 
 use std::{
+    ops::Range,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -17,7 +18,7 @@ use crate::{Identity, Request, TrustAnchors, sentry, tls};
 const SENTRY: &str = "dapr-sentry";
 /// Maximum interval between two reads of the wall clock during the wait for a certificate renewal.
 /// The wall clock is read repeatedly because it may jump.
-const CLOCK_INTERVAL: Duration = Duration::from_mins(1);
+const CLOCK_INTERVAL: Duration = Duration::from_secs(10);
 /// Initial and maximum backoff between attempts to get the first SVID (workload certificate). The
 /// maximum is short, because a long backoff would delay the control plane's readiness on a first
 /// install.
@@ -108,8 +109,9 @@ impl Provider {
                 Ok(svid) => {
                     tracing::info!(spiffe_id = %svid.spiffe_id(), "obtained an identity from sentry");
                     let renew_at = renewal(svid.renew_at(), svid.not_after(), now().into());
+                    let not_before = svid.not_before();
                     self.identity.set(svid);
-                    sleep_until(renew_at).await;
+                    wait_for_renewal(not_before..renew_at, || now().into()).await;
                 }
                 Err(error) => {
                     let error = chain(&error);
@@ -139,9 +141,18 @@ fn renewal(half: SystemTime, end: SystemTime, now: SystemTime) -> SystemTime {
     half.max(now + (left / 3).max(MIN_RENEWAL_INTERVAL))
 }
 
-async fn sleep_until(time: SystemTime) {
-    while let Ok(left) = time.duration_since(now().into()) {
+/// Waits until `clock` is outside `usable`, which lasts from the start of a certificate's validity
+/// until its renewal.
+///
+/// The clock is before that start if sentry's clock was ahead when it issued the certificate. Peers
+/// reject such a certificate, so it is replaced without waiting for the regular renewal.
+async fn wait_for_renewal(usable: Range<SystemTime>, clock: impl Fn() -> SystemTime) {
+    while let Ok(left) = usable.end.duration_since(clock()) {
         sleep(left.min(CLOCK_INTERVAL)).await;
+        if clock() < usable.start {
+            tracing::warn!("certificate is not valid yet, so a clock is wrong; renewing it");
+            return;
+        }
     }
 }
 
@@ -160,5 +171,15 @@ mod tests {
         assert_eq!(back_dated, now + minutes(3));
         let expired = renewal(now - minutes(9), now - minutes(1), now);
         assert_eq!(expired, now + seconds(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn renews_a_certificate_that_is_not_valid_yet() {
+        let start = tokio::time::Instant::now();
+        let issued = SystemTime::now();
+        let usable = issued..issued + Duration::from_hours(12);
+        let corrected = || issued - Duration::from_hours(2) + start.elapsed();
+        wait_for_renewal(usable, corrected).await;
+        assert_eq!(start.elapsed(), CLOCK_INTERVAL);
     }
 }

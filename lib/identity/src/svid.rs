@@ -130,6 +130,11 @@ impl Svid {
         &self.spiffe_id
     }
 
+    /// Returns the time at which the leaf certificate becomes valid.
+    pub fn not_before(&self) -> SystemTime {
+        self.not_before
+    }
+
     /// Returns the time at which the leaf certificate expires.
     pub fn not_after(&self) -> SystemTime {
         self.not_after

@@ -20,8 +20,9 @@ use super::{Event, watch};
 pub use candidate::{Candidate, Step};
 pub use leader::{Leadership, LeaseError, campaign};
 
-/// Timeout for one write of the Lease. A write that times out is retried.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for one write of the Lease. A write that times out is retried. controller-runtime, which
+/// Dapr's operator uses, allows the same time.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before retrying a failed write of the Lease.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 

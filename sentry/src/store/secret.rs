@@ -20,7 +20,7 @@ use trilby_sentry_core::{
     rotation::BundleEvent,
 };
 
-use crate::kubernetes::{Namespaces, dependent_pod};
+use crate::kubernetes::{Namespaces, api_server_time, dependent_pod};
 
 /// Name of both the Secret and the `ConfigMap`.
 pub(super) const NAME: &str = "dapr-trust-bundle";
@@ -99,6 +99,10 @@ impl Secret {
             config_map = self.get().await?;
         }
         Ok(true)
+    }
+
+    pub(super) async fn time(&self) -> Result<Option<Timestamp>> {
+        api_server_time(&self.client).await
     }
 
     /// Fails if `secret` was deleted less than [`RECREATION_DELAY`] ago. The periodic

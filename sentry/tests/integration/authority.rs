@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
+use rstest::rstest;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trilby_sentry_core::{Bundle, Parts};
@@ -209,4 +210,22 @@ async fn stores_ca_in_owner_only_files() {
     std::fs::remove_file(folder.path().join("issuer.crt")).unwrap();
     let partial = open_files(&folder, config()).await.err().unwrap();
     assert!(partial.to_string().contains("issuer.crt missing"));
+}
+
+/// The first case is the control, in which both clocks have reached the time of the rotation.
+#[rstest]
+#[case::both_clocks_agree(250, false)]
+#[case::only_sentry_is_ahead(0, true)]
+#[tokio::test(start_paused = true)]
+async fn clock_that_is_ahead_does_not_replace_the_ca(#[case] api_days: u64, #[case] is_kept: bool) {
+    let days = |days: u64| Duration::from_hours(24 * days);
+    let cluster = Cluster::new(None);
+    let authority = cluster.open().await.unwrap();
+    let before = cluster.parts();
+    cluster.set_clock(Timestamp::now() + days(api_days));
+    tokio::time::advance(days(250)).await;
+    authority.rotate(Some(&[])).await.unwrap();
+    assert_eq!(cluster.parts() == before, is_kept);
+    cluster.open().await.unwrap();
+    assert_eq!(cluster.parts() == before, is_kept);
 }

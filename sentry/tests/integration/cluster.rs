@@ -1,9 +1,10 @@
 //! Test fixtures for sentry's stores: an in-memory API server and temporary files.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use anyhow::Result;
-use jiff::{SignedDuration, Timestamp};
+use http::{HeaderValue, header::DATE};
+use jiff::{SignedDuration, Timestamp, fmt::rfc2822::DateTimePrinter};
 use k8s_openapi::ByteString;
 use kube::Client;
 use serde_json::{Value, json};
@@ -90,6 +91,22 @@ pub(crate) struct Cluster {
     /// The client that all replicas in a test share.
     pub(crate) client: Client,
     requests: Mutex<Vec<Request>>,
+    /// The `Date` header of the responses.
+    date: Arc<Mutex<Option<HeaderValue>>>,
+}
+
+fn with_date(client: Client, date: Arc<Mutex<Option<HeaderValue>>>) -> Client {
+    let service = tower::service_fn(move |request| {
+        let client = client.clone();
+        let date = date.lock().unwrap().clone();
+        async move {
+            let mut response = client.send(request).await?;
+            response.headers_mut().remove(DATE);
+            response.headers_mut().extend(date.map(|date| (DATE, date)));
+            Ok::<_, kube::Error>(response)
+        }
+    });
+    Client::new(service, "default")
 }
 
 impl Cluster {
@@ -97,14 +114,22 @@ impl Cluster {
     /// in the Secret.
     pub(crate) fn new(parts: Option<&Parts>) -> Self {
         let server = ApiServer::new();
+        let date = Arc::default();
         let cluster = Self {
-            client: server.client(),
+            client: with_date(server.client(), Arc::clone(&date)),
+            date,
             server,
             requests: Mutex::default(),
         };
         cluster.replace(parts);
         cluster.publish("");
         cluster
+    }
+
+    /// Stops the API server's clock at `time`.
+    pub(crate) fn set_clock(&self, time: Timestamp) {
+        let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&time);
+        *self.date.lock().unwrap() = Some(date.unwrap().parse().unwrap());
     }
 
     /// Replaces the whole Secret, like a tool that is unaware of the rotation state.

@@ -3,8 +3,10 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use anyhow::Result;
-use futures::future::join_all;
+use futures::{FutureExt as _, future::join_all};
+use rstest::rstest;
 use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
 use trilby_fake_kube::{ApiServer, Reaction, Request};
 use trilby_identity_core::{SpiffeId, TrustDomain};
 use trilby_sentry::kubernetes::{Kubernetes, Pods, Unavailable};
@@ -202,9 +204,9 @@ async fn rejects_request_when_token_review_fails() {
 async fn authenticates_despite_a_transient_error() {
     for path in ["/tokenreviews", "/configurations/"] {
         let server = cluster(Some(pod("appconfig")), &accepted());
-        let started = tokio::time::Instant::now() + Duration::from_secs(1);
+        let started = Instant::now() + Duration::from_secs(1);
         server.react(move |request| {
-            if request.path.contains(path) && tokio::time::Instant::now() < started {
+            if request.path.contains(path) && Instant::now() < started {
                 return Some(Reaction::Respond(403, json!({"code": 403})));
             }
             let review = json!({"status": accepted()});
@@ -228,4 +230,28 @@ async fn flood_from_one_address_does_not_delay_others() {
     });
     let busy: Vec<_> = busy.collect();
     assert_eq!(busy, [false, false, false, false, true, false]);
+}
+
+/// daprd gives up after three seconds. A pod without the label of sidecars is not in the cache.
+#[rstest]
+#[case::cached_pod_with_configuration("appconfig", json!({"dapr.io/sidecar-injected": "true"}))]
+#[case::uncached_pod("", json!({}))]
+#[tokio::test(start_paused = true)]
+async fn waits_for_one_round_trip_to_a_slow_api_server(
+    #[case] configuration: &str,
+    #[case] labels: Value,
+) {
+    const ROUND_TRIP: Duration = Duration::from_millis(2500);
+    let mut pod = pod(configuration);
+    pod["metadata"]["labels"] = labels;
+    let server = cluster(Some(pod), &accepted());
+    server.react(|request| {
+        let review = Reaction::Respond(201, json!({"status": accepted()}));
+        let response = is_review(request).then_some(review);
+        let is_watch = request.path.ends_with("/pods");
+        (!is_watch).then(|| Reaction::Later(sleep(ROUND_TRIP).map(|()| response).boxed()))
+    });
+    let start = Instant::now();
+    authenticate(&server, "cart", "shop", TOKEN).await.unwrap();
+    assert_eq!(start.elapsed().as_secs(), ROUND_TRIP.as_secs());
 }

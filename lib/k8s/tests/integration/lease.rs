@@ -144,6 +144,16 @@ async fn leader_survives_short_outages() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn leader_keeps_the_lease_with_a_slow_api_server() {
+    let server = ApiServer::new();
+    server.react(|request| is_by(request, "one").then_some(Reaction::Delay(4 * SECOND)));
+    let mut one = Replica::start(&server, "one");
+    one.leads().await;
+    sleep(300 * SECOND).await;
+    assert!(!one.leading.has_changed().unwrap());
+}
+
+#[tokio::test(start_paused = true)]
 async fn steady_leader_sends_only_renewals_and_watches() {
     let server = ApiServer::new();
     let mut one = Replica::start(&server, "one");
@@ -252,8 +262,8 @@ async fn at_most_one_leader_under_random_failures() {
     let server = ApiServer::new();
     let mut replicas = ["a", "b", "c"].map(|identity| Replica::start(&server, identity));
     let mut terms = 0;
-    // Simulate an hour of deterministic, pseudo-random failures.
-    for step in 0_u32..360 {
+    // Simulate two hours of deterministic, pseudo-random failures.
+    for step in 0_u32..720 {
         let roll = step.wrapping_mul(2_654_435_761) >> 24;
         server.network().set(match roll {
             0..=3 => Condition::Silent,

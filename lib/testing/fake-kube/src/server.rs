@@ -13,13 +13,14 @@ use std::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use futures::{StreamExt, future::BoxFuture, stream};
-use http::{Response, StatusCode, header};
+use http::{HeaderValue, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{
     body::{Frame, Incoming},
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
+use jiff::fmt::rfc2822::DateTimePrinter;
 use kube::{Client, Config};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
@@ -294,7 +295,7 @@ impl ApiServer {
         };
         let service = service_fn(move |request| {
             let server = self.clone();
-            async move { server.handle(request).await }
+            async move { server.handle(request).await.map(with_date) }
         });
         let http = Windows::CLIENT.server();
         let _ = http.serve_connection(TokioIo::new(stream), service).await;
@@ -586,4 +587,14 @@ fn truncated(body: Body) -> Body {
     let half = first.map(|data| data.map(|data| Frame::data(data.slice(..data.len() / 2))));
     let end = stream::once(async { Err(io::ErrorKind::ConnectionReset.into()) });
     StreamBody::new(half.chain(end)).boxed_unsync()
+}
+
+/// Adds the `Date` header. hyper's own header would not follow a paused clock.
+fn with_date(mut response: Response<Body>) -> Response<Body> {
+    let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&trilby_runtime::now());
+    let date = date.ok().and_then(|date| date.parse().ok());
+    response
+        .headers_mut()
+        .extend(date.map(|date: HeaderValue| (header::DATE, date)));
+    response
 }
