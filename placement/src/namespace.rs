@@ -192,7 +192,12 @@ impl Task {
             match command {
                 Command::Send { stream, order } => self.send(stream, order),
                 Command::Close { stream, timeout } => {
-                    tracing::warn!("closing unresponsive stream: {timeout}");
+                    tracing::warn!(
+                        "closing unresponsive stream: {timeout}. If the host is still draining long \
+                         actor calls, its actors can now run twice; lower the app's \
+                         drainOngoingCallTimeout, or raise --disseminate-timeout or \
+                         --unreachable-host-timeout"
+                    );
                     if let Some(queue) = self.queues.remove(&stream) {
                         queue.end(Status::deadline_exceeded(timeout.to_string()));
                     }

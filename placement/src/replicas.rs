@@ -21,6 +21,7 @@
 //! Replicas that have restarted can elect a leader that lacks committed entries. A replica that
 //! still has such entries discards its log and starts again, as after a restart.
 
+mod connections;
 mod error;
 mod leader_loop;
 mod log;
@@ -47,6 +48,7 @@ use trilby_runtime::{Health, LoopMonitor};
 
 pub use self::error::ReplicasError;
 use self::{
+    connections::Connections,
     leader_loop::LeaderLoop,
     log::Log,
     migration::Migration,
@@ -176,9 +178,9 @@ impl Replicas {
         let own = self.peers.own().to_owned();
         let config = Arc::clone(&self.config);
         let log = Log::new(self.peers.ids().map(ToOwned::to_owned).collect());
+        let tls = self.tls.as_ref().map(|tls| tls.client.clone());
         let clients = PeerClients {
-            tls: self.tls.as_ref().map(|tls| tls.client.clone()),
-            migration: self.migration.clone(),
+            connections: Connections::new(tls, self.migration.clone()),
             health: self.health.clone(),
             log: log.clone(),
         };
@@ -257,7 +259,12 @@ mod tests {
         vote::RaftLeaderId,
     };
     use rstest::rstest;
-    use tokio::{net::TcpStream, sync::watch, time::timeout};
+    use tokio::{
+        io::copy_bidirectional,
+        net::{TcpListener, TcpStream},
+        sync::watch,
+        time::timeout,
+    };
     use trilby_test_process::Wait;
 
     use super::{
@@ -335,6 +342,41 @@ mod tests {
         let _stalled = replicas[leader].health.monitor("test").iteration();
         let next = sole_leader(&roles, Some(leader)).await;
         assert!(replicas[next].health.is_live());
+    }
+
+    /// The relays make a new connection take longer than a request may, as a slow link does.
+    #[tokio::test]
+    async fn leader_is_elected_although_connecting_is_slow() {
+        let direct = Cluster::new();
+        let mut relays = JoinSet::new();
+        let mut relayed = Vec::new();
+        for entry in &direct.entries {
+            let (id, address) = entry.split_once('=').unwrap();
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            relayed.push(format!("{id}={}", listener.local_addr().unwrap()));
+            relays.spawn(relay_slowly(listener, address.to_owned()));
+        }
+        let replicas = [0, 1, 2].map(|own| {
+            let mut entries: [String; 3] = relayed.clone().try_into().unwrap();
+            entries[own].clone_from(&direct.entries[own]);
+            Cluster { entries }.start(IDS[own])
+        });
+        sole_leader(
+            &replicas.each_ref().map(|replica| replica.role.clone()),
+            None,
+        )
+        .await;
+    }
+
+    async fn relay_slowly(listener: TcpListener, to: String) {
+        let mut connections = JoinSet::new();
+        while let Ok((mut client, _)) = listener.accept().await {
+            let to = to.clone();
+            connections.spawn(async move {
+                tokio::time::sleep(2 * HEARTBEAT_INTERVAL).await;
+                copy_bidirectional(&mut client, &mut TcpStream::connect(to).await?).await
+            });
+        }
     }
 
     /// Sends an append request to replica `b`, and repeats it until Raft has handled it.

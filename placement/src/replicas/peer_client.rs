@@ -1,8 +1,7 @@
 //! Sends requests to the other replicas.
 
-use std::{io, sync::Arc};
+use std::io;
 
-use futures::{SinkExt, StreamExt};
 use openraft::{
     EmptyNode, RaftNetworkFactory, RaftNetworkV2,
     alias::{SnapshotOf, VoteOf},
@@ -13,31 +12,27 @@ use openraft::{
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
-use rustls::ClientConfig;
 use tokio::time::timeout;
-use trilby_identity::Socket;
-use trilby_placement_core::{Peers, Roster};
+use trilby_placement_core::Roster;
 use trilby_runtime::Health;
 
 use super::{
+    connections::Connections,
     log::Log,
-    message::{self, MessageStream, Reply, Request},
-    migration::{DaprConnection, Migration},
+    message::{Reply, Request},
     timing::HEARTBEAT_INTERVAL,
     types::Types,
 };
 
 /// Creates the Raft clients for the other replicas.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct PeerClients {
-    pub(super) tls: Option<Arc<ClientConfig>>,
-    pub(super) migration: Migration,
+    pub(super) connections: Connections,
     pub(super) health: Health,
     pub(super) log: Log,
 }
 
-/// The Raft client for one replica. It connects on the first request, and reconnects after a
-/// failure.
+/// The Raft client for one replica.
 pub(super) struct PeerClient {
     target: String,
     clients: PeerClients,
@@ -45,12 +40,6 @@ pub(super) struct PeerClient {
     /// client that sends heartbeats.
     logs: bool,
     failed: bool,
-    connection: Option<Connection>,
-}
-
-enum Connection {
-    Trilby(MessageStream<Box<dyn Socket>>),
-    Dapr(DaprConnection),
 }
 
 // === impl PeerClients ===
@@ -64,7 +53,6 @@ impl RaftNetworkFactory<Types> for PeerClients {
             clients: self.clone(),
             logs: false,
             failed: false,
-            connection: None,
         }
     }
 
@@ -91,7 +79,8 @@ impl PeerClient {
         if !self.clients.health.is_live() {
             return Err(unreachable(&io::Error::other("a main loop is stalled")));
         }
-        let reply = timeout(option.hard_ttl(), self.round_trip(&request)).await;
+        let reply = self.clients.connections.send(self.target.clone(), request);
+        let reply = timeout(option.hard_ttl(), reply).await;
         let reply = reply.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         self.log_reachability(reply.as_ref().err());
         match reply {
@@ -117,61 +106,6 @@ impl PeerClient {
             }
         }
         self.failed = failure.is_some();
-    }
-
-    /// Sends a request and reads the response. The connection is dropped after an error or a
-    /// timeout, because a late response would be mistaken for the response to the next request.
-    async fn round_trip(&mut self, request: &Request) -> io::Result<Reply> {
-        let (mut connection, is_new) = match self.connection.take() {
-            Some(connection) => (connection, false),
-            None => (self.connect(request).await?, true),
-        };
-        let directory = &self.clients.migration.directory;
-        let reply = connection.send(request, directory.peers()).await;
-        if is_new {
-            // Dapr and Trilby replicas both close a connection that uses the other's protocol, so a
-            // failure means that the next attempt should use the other protocol.
-            let is_dapr = matches!(connection, Connection::Dapr(_)) == reply.is_ok();
-            directory.set_dapr(&self.target, is_dapr);
-        }
-        self.connection = reply.is_ok().then_some(connection);
-        reply
-    }
-
-    async fn connect(&self, request: &Request) -> io::Result<Connection> {
-        let directory = &self.clients.migration.directory;
-        let address = directory.address(&self.target);
-        let socket = trilby_identity::dial(&address, self.clients.tls.as_ref()).await?;
-        let is_dapr = directory.is_dapr(&self.target);
-        Ok(match request {
-            Request::Append(..) if is_dapr => Connection::Dapr(DaprConnection::new(socket)),
-            _ => Connection::Trilby(message::framed(socket)),
-        })
-    }
-}
-
-// === impl Connection ===
-
-impl Connection {
-    async fn send(&mut self, request: &Request, peers: &Peers) -> io::Result<Reply> {
-        match self {
-            Self::Trilby(messages) => {
-                messages.send(message::write(request)?).await?;
-                message::read(
-                    &messages
-                        .next()
-                        .await
-                        .ok_or(io::ErrorKind::UnexpectedEof)??,
-                )
-            }
-            // A Dapr replica stores no entries, which to Raft looks like a Trilby replica that
-            // restarts.
-            Self::Dapr(dapr) => Ok(if dapr.heartbeat(peers.own_address()).await? {
-                Reply::Append(Ok(request.last_log_id()))
-            } else {
-                Reply::Failed("the Dapr replica has already voted for another Dapr replica".into())
-            }),
-        }
     }
 }
 

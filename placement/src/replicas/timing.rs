@@ -13,6 +13,9 @@ pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 /// The minimum time that a follower waits after [`VOTE_HOLDOFF`] before it starts an election. The
 /// actual delay is random.
 pub(super) const MIN_ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
+/// The time after which a connection that has not delivered a response is closed. It includes the time
+/// to connect.
+pub(super) const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time after which an idle connection from another replica is closed.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time in which another replica must complete its TLS handshake, as with Dapr's placement.
