@@ -14,11 +14,11 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::{
     StreamExt, TryStreamExt,
+    future::join,
     stream::{BoxStream, Empty},
 };
-use jiff::Timestamp;
 use prost::Message;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 use trilby_net::{Peer, holding, streaming};
@@ -29,16 +29,19 @@ use trilby_proto::scheduler::v1::{
     ScheduleJobResponse, WatchHostsRequest, WatchHostsResponse, WatchJobsRequest,
     WatchJobsResponse, scheduler_server::Scheduler,
 };
-use trilby_scheduler_core::{Priority, commit_queue::FINISH_DELAY, name, record, usage::size};
+use trilby_scheduler_core::{
+    Priority, commit_queue::FINISH_DELAY, name, partition_id, record, usage::size,
+};
 
 use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},
     caller::{Caller, IfExists},
     messages::{convert, job, named_job, spec, target, unknown, validate_actor_types},
-    watch_hosts::next_hosts,
+    watch_hosts::{QUORUM_TIMEOUT, next_hosts},
     watch_jobs::Watcher,
 };
 use crate::{
+    clock::JumpDetector,
     dispatcher::DispatcherHandle,
     metrics::{Metrics, SidecarError},
     store::{Hosts, REDIRECT_DELAY, Store},
@@ -53,6 +56,7 @@ pub(crate) struct Api {
     budgets: Arc<Budgets>,
     hosts: Hosts,
     has_tls: bool,
+    clock: JumpDetector,
     watcher: Watcher,
 }
 
@@ -97,8 +101,14 @@ impl Api {
             budgets: Arc::new(budgets),
             hosts: hosts.clone(),
             has_tls,
+            clock: JumpDetector::default(),
             watcher: Watcher::new(dispatcher, hosts, metrics, stopping, memory),
         }
+    }
+
+    /// Makes the service redirect new jobs to other replicas while `clock` reports a jump.
+    pub(crate) fn with_clock(self, clock: JumpDetector) -> Self {
+        Self { clock, ..self }
     }
 
     /// Waits until the replicas have a quorum. Fails with `CANCELLED`, because only that status
@@ -109,7 +119,7 @@ impl Api {
         match self.watcher.stopping.run_until_cancelled(ready).await {
             Some(Some(_)) => Ok(()),
             Some(None) => Err(Status::cancelled(
-                "this replica cannot reach the other replicas",
+                "this replica is not ready: it is waiting for its job store, or for other replicas",
             )),
             None => {
                 if self
@@ -154,7 +164,12 @@ impl Api {
         let isolated = async {
             let mut hosts = self.hosts.clone();
             while hosts.wait_for(Option::is_none).await.is_ok() {
-                self.ready().await?;
+                let (ready, mark) =
+                    join(self.ready(), timeout(QUORUM_TIMEOUT, self.store.mark())).await;
+                // A store that responds will also complete the request, even if that takes long.
+                if !matches!(mark, Ok(Ok(_))) || self.watcher.stopping.is_cancelled() {
+                    ready?;
+                }
             }
             Err(Status::cancelled("server is closing"))
         };
@@ -222,9 +237,10 @@ impl Api {
             ttl = requested.ttl,
             "received job"
         );
-        let now = Timestamp::now();
-        let job =
-            record::Job::new(spec(requested, metadata)?, now, rand::random()).map_err(unknown)?;
+        let now = self.clock.now();
+        let now = now.map_err(|_| Status::cancelled("the clock of this replica has jumped"))?;
+        let id = partition_id(&composed, rand::random());
+        let job = record::Job::new(spec(requested, metadata)?, now, id).map_err(unknown)?;
         let priority = Priority::of(metadata, &request.name);
         let record = Bytes::from(job.encode_to_vec());
         drop(job);

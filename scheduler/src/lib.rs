@@ -21,6 +21,7 @@ mod address;
 mod admin;
 mod api;
 mod backlog;
+mod clock;
 mod dispatcher;
 mod events;
 mod flags;

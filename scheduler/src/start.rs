@@ -20,6 +20,7 @@ use crate::{
     admin::{self, Exporter, Pause},
     api::{Api, Budgets},
     backlog::{self, BacklogApi, Collector},
+    clock::JumpDetector,
     dispatcher::{Dispatcher, DispatcherHandle},
     flags::Flags,
     inventory::Inventory,
@@ -46,6 +47,7 @@ struct Scheduler {
     metrics: Metrics,
     pod_events: PodEvents,
     address: String,
+    clock: JumpDetector,
     /// The size of each namespace's jobs.
     usage: Arc<Mutex<Usage>>,
 }
@@ -93,6 +95,7 @@ pub async fn start(process: Process, flags: Flags) -> Result<()> {
         client,
         security,
         metrics,
+        clock: JumpDetector::default(),
         usage: Arc::default(),
     };
     scheduler.run(&serving).await
@@ -175,6 +178,7 @@ impl Scheduler {
                 id: self.flags.id.clone(),
                 address: self.address.clone(),
                 health: self.process.health().clone(),
+                clock: self.clock.clone(),
                 pod_events: self.pod_events.clone(),
             },
             port: self.flags.port,
@@ -248,6 +252,7 @@ impl Scheduler {
             self.metrics.clone(),
             self.process.stopping(),
         )
+        .with_clock(self.clock.clone())
     }
 
     /// Returns the admission state for requests, and starts to report each namespace's usage.

@@ -249,9 +249,11 @@ reasons! { findings {
         "if the namespaces do not trust each other, check their usage and set the Helm value \
          `dapr_scheduler.tenantLimits.enabled=true`";
     ActorsMayRunTwice Advice
-        "an actor can run in two pods if its sidecar is cut off from placement, as with Dapr",
+        "as with Dapr, an actor can run in two pods if its sidecar is cut off from placement, or if \
+         a call outlasts placement's timeout of 8 seconds while another pod of the app starts",
         "set the Helm value `global.actors.unreachableHostTimeout=2m` if your actors must never run \
-         twice. The actors of a failed node are then unavailable for that long";
+         twice. The actors of a failed node are then unavailable for that long. For long calls, it \
+         is enough to keep the app's `drainOngoingCallTimeout` below 8 seconds";
     SchedulerVolumeSmall Warning
         "a scheduler volume is smaller than the recommended 16Gi. When the volume is full, the \
          scheduler rejects new jobs. Before 1.17.7, Dapr's chart requested only 1Gi",
@@ -318,8 +320,8 @@ reasons! { findings {
         "store the CA directly in the Secret `dapr-trust-bundle`, and remove `dapr_sentry.tls` \
          from the Helm values; see docs/concepts/certificates.md";
     ClockSkewed Warning
-        "a node's clock differs from the API server's clock. New certificates and tokens may be \
-         invalid on that node, and jobs may run early or late",
+        "a node's clock differs from that of the API server or of a scheduler replica. New \
+         certificates and tokens may be invalid on that node, and jobs may run early or late",
         "synchronize the node's clock with NTP";
 
     // Sidecar presence and health.
@@ -1120,10 +1122,10 @@ reasons! { findings {
         "if the Event repeats, check etcd's errors in the pod's log, and run `trilby scheduler \
          recover --dry-run` to find out whether the volume is corrupt";
     MembershipLost Warning
-        "a scheduler replica lost its etcd lease or stalled. The other replicas take over its \
-         jobs",
-        "if the Event repeats, check the network between the replicas, their CPU and their \
-         volumes";
+        "a scheduler replica lost its etcd lease or stalled, or its clock jumped. The other replicas \
+         take over its jobs",
+        "if the Event repeats, check the network between the replicas, their CPU, their volumes \
+         and their clocks";
     EtcdRestarted Warning
         "the etcd member of a scheduler replica exited or hung, and is being restarted",
         "if the Event repeats, check etcd's errors in the pod's log";

@@ -41,7 +41,7 @@ pub mod usage;
 pub use engine::{Engine, StoredCounter, StoredJob, Trigger, Version, Write, WriteResult};
 pub use job::Outcome;
 pub use load::Load;
-pub use partition::{Partition, Quorum};
+pub use partition::{Partition, Quorum, partition_id};
 pub use priority::Priority;
 pub use record::{JobMetadata, Spec};
 pub use restore::Restore;

@@ -1,5 +1,24 @@
 //! Divides the jobs and the concurrency limits among replicas that all fire jobs.
 
+use crate::name;
+
+/// A multiple of every number of replicas up to six.
+const WORKFLOW_BUCKETS: u64 = 60;
+
+/// Returns the partition ID for a new version of the job with this composed name.
+///
+/// The ID is `random`, except that all steps of one workflow get the same owner. Only that owner knows
+/// whether the workflow is paused.
+pub fn partition_id(name: &str, random: u64) -> u64 {
+    let Some(instance) = name::workflow_instance(name) else {
+        return random;
+    };
+    // Every replica must compute the same hash, which the standard library does not promise.
+    let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+    let bucket = (instance.bytes().fold(0xcbf2_9ce4_8422_2325, mix) >> 8) % WORKFLOW_BUCKETS;
+    random % (u64::MAX / WORKFLOW_BUCKETS) * WORKFLOW_BUCKETS + bucket
+}
+
 /// The membership that all replicas have agreed on, as seen by one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
@@ -58,7 +77,27 @@ mod tests {
 
     use super::*;
 
+    fn step(instance: u32, reminder: &str) -> String {
+        format!("actorreminder||ns||dapr.internal.ns.app.workflow||order-{instance}||{reminder}")
+    }
+
+    #[test]
+    fn workflows_are_spread_over_the_replicas() {
+        for owner in 0..3 {
+            let ids = (0..900).map(|instance| partition_id(&step(instance, "start"), 0));
+            let owned = ids.filter(|id| id % 3 == owner).count();
+            assert!((250..350).contains(&owned), "{owned}");
+        }
+    }
+
     proptest! {
+        #[test]
+        fn steps_of_a_workflow_have_one_owner(instance: u32, random: [u64; 2], count in 1_u64..7) {
+            let start = partition_id(&step(instance, "start"), random[0]);
+            let event = partition_id(&step(instance, "new-event"), random[1]);
+            prop_assert_eq!(start % count, event % count);
+        }
+
         #[test]
         fn exactly_one_partition_owns_each_job(partition_id: u64, count in 1_u64..9) {
             let parts = (0..count).map(|index| Partition { index, count });

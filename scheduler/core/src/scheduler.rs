@@ -211,12 +211,21 @@ impl Scheduler {
                 self.streams.set_share(now, quorum.share);
                 if quorum.hosts.len() > 1 {
                     self.reconnection_pause.start(now);
-                    self.workflow_pause.pause_all(now);
+                    self.workflow_pause.begin_load(now);
                 }
             }
             PartitionEvent::QuorumLost => self.jobs.engine.stop(),
-            PartitionEvent::Put(job) => self.jobs.put(job),
-            PartitionEvent::Loaded => self.jobs.engine.finish_load(),
+            PartitionEvent::Put(job) => {
+                let name = job.name.clone();
+                self.jobs.put(job);
+                if let Some((_, due)) = self.jobs.engine.state(&name) {
+                    self.workflow_pause.loaded(&name, due);
+                }
+            }
+            PartitionEvent::Loaded => {
+                self.jobs.engine.finish_load();
+                self.workflow_pause.finish_load(now);
+            }
             PartitionEvent::Restore(restore) => self.jobs.engine.set_restore(restore),
         }
     }
@@ -224,7 +233,8 @@ impl Scheduler {
     fn handle_leader(&mut self, now: Timestamp, event: LeaderEvent) {
         let Mode::Leader(_) = self.mode else { return };
         if let LeaderEvent::Elected { is_first: false } = event {
-            self.workflow_pause.pause_all(now);
+            // A leader reads its jobs gradually, so this pause runs for its full time.
+            self.workflow_pause.begin_load(now);
         }
         self.with_horizon(|leader| leader.handle(now, event));
     }

@@ -12,7 +12,7 @@ use crate::store::{Hosts, Store};
 
 /// How long a replica waits for a quorum before it redirects sidecars to other replicas. Reaching a
 /// quorum at startup or after a failover normally takes less time.
-const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Streams the list of replica addresses. The list is sent again only if it has changed, because
 /// each new list makes the sidecar reconnect. The stream ends if this replica has no list, or only

@@ -8,7 +8,7 @@ use trilby_k8s::PodEvents;
 use trilby_runtime::{Health, Process};
 use trilby_scheduler_core::Usage;
 
-use crate::{metrics::Metrics, security::Security};
+use crate::{clock::JumpDetector, metrics::Metrics, security::Security};
 
 /// The properties of a store that the process needs before it opens the store.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +49,7 @@ pub(crate) struct Member {
     /// The address at which the replica's gRPC server is reachable.
     pub(crate) address: String,
     pub(crate) health: Health,
+    pub(crate) clock: JumpDetector,
     pub(crate) pod_events: PodEvents,
 }
 
@@ -61,6 +62,7 @@ impl Member {
             id: "scheduler".to_owned(),
             address: "localhost:50006".to_owned(),
             health: Health::default(),
+            clock: JumpDetector::default(),
             pod_events: PodEvents::default(),
         }
     }

@@ -97,7 +97,8 @@ impl Replica {
         self.quorum(keys).map(Step::Quorum)
     }
 
-    fn value(&self, total: usize) -> Vec<u8> {
+    /// Returns the value of this replica's key while it counts `total` replicas.
+    pub fn value(&self, total: usize) -> Vec<u8> {
         let host = Host {
             address: self.address.clone(),
         };

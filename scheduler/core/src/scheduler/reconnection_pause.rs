@@ -9,21 +9,30 @@ use jiff::{SignedDuration, Timestamp};
 /// (`pkg/runtime/scheduler/internal/clients/wrapper`). If a job had already finished by then, the
 /// repeated call would create it again.
 const DURATION: SignedDuration = SignedDuration::from_millis(500);
+/// The longest pause that a series of changes can cause. Jobs then fire for at least [`DURATION`].
+const MAX_DURATION: SignedDuration = SignedDuration::from_millis(1500);
 
-/// The start of the latest pause.
+/// The latest series of changes whose pauses overlap.
 #[derive(Debug, Default)]
-pub(super) struct ReconnectionPause(Option<Timestamp>);
+pub(super) struct ReconnectionPause {
+    first: Timestamp,
+    /// The end of the pause for the last change.
+    end: Timestamp,
+}
 
 impl ReconnectionPause {
-    /// Starts a pause. Call this when sidecars get a new list of replicas.
+    /// Starts or extends a pause. Call this when sidecars get a new list of replicas.
     pub(super) fn start(&mut self, now: Timestamp) {
-        self.0 = Some(now);
+        let series = self.first..self.end.min(self.first + MAX_DURATION + DURATION);
+        if !series.contains(&now) {
+            self.first = now;
+        }
+        self.end = now + DURATION;
     }
 
     /// Returns the end of the pause, if it is in effect. A clock that is set back does not prolong it.
     pub(super) fn end(&self, now: Timestamp) -> Option<Timestamp> {
-        let start = self.0?;
-        let end = start + DURATION;
-        (start..end).contains(&now).then_some(end)
+        let end = self.end.min(self.first + MAX_DURATION);
+        (self.first..end).contains(&now).then_some(end)
     }
 }

@@ -2,9 +2,10 @@
 //!
 //! daprd cancels the jobs of a stream that it closes, and it closes all streams when it gets a list
 //! of replicas. The app keeps working on a canceled workflow step. If that workflow is triggered
-//! again meanwhile, daprd 1.18.2 can mix up the two results, and the workflow fails or stalls
-//! (`pkg/actors/targets/workflow/orchestrator/run.go`). Other jobs are only repeated, so they wait
-//! only for the reconnection.
+//! again meanwhile, daprd can mix up the two results, and the workflow stalls (docs/adr/0027).
+//!
+//! One replica owns all steps of a workflow. It pauses the workflow only if a step may be running:
+//! the step's stream has closed, or the step was already due when the replicas changed.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -18,8 +19,10 @@ const DURATION: SignedDuration = SignedDuration::from_secs(3);
 /// The ends of the current pauses, and the triggers that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct WorkflowPause {
-    /// The end of the pause of all workflows.
+    /// The end of the pause of all steps, which lasts until the due steps are known.
     all: Option<Timestamp>,
+    /// The times of the recent changes of replicas, oldest first.
+    changes: Vec<Timestamp>,
     /// The end of the pause of single workflows, by [`name::workflow_instance`].
     instances: HashMap<String, Timestamp>,
     /// The time at which the ended pauses are removed from `instances` again.
@@ -38,10 +41,35 @@ fn is_active(end: Timestamp, now: Timestamp) -> bool {
 // === impl WorkflowPause ===
 
 impl WorkflowPause {
-    /// Pauses all workflows. Call this when jobs have moved between replicas, because this replica
-    /// does not know which steps the others have sent.
-    pub(super) fn pause_all(&mut self, now: Timestamp) {
+    /// Pauses all steps until [`Self::finish_load`]. Call this when jobs have moved between replicas,
+    /// because this replica does not know which steps the others have sent.
+    pub(super) fn begin_load(&mut self, now: Timestamp) {
         self.all = Some(now + DURATION);
+        self.changes
+            .retain(|change| is_active(*change + DURATION, now));
+        self.changes.push(now);
+    }
+
+    /// Pauses the workflow of a loaded job, if the job is a step that was due at a recent change. The
+    /// pause counts from the first such change, so that frequent changes cannot stop a workflow.
+    pub(super) fn loaded(&mut self, name: &str, due: Timestamp) {
+        if self.all.is_some()
+            && let Some(instance) = name::workflow_instance(name)
+            && let Some(change) = self.changes.iter().find(|change| due <= **change)
+        {
+            let end = self.instances.entry(instance.to_owned()).or_default();
+            *end = (*change + DURATION).max(*end);
+        }
+    }
+
+    /// Ends the pause of all steps.
+    pub(super) fn finish_load(&mut self, now: Timestamp) {
+        if self.all.take().is_some() {
+            let held = std::mem::take(&mut self.held).into_iter();
+            self.held = held
+                .map(|((_, arrival), trigger)| ((now, arrival), trigger))
+                .collect();
+        }
     }
 
     /// Pauses the workflow of a trigger whose stream has closed. Does nothing unless the trigger is a
@@ -89,11 +117,8 @@ impl WorkflowPause {
     }
 
     fn end_for(&self, now: Timestamp, trigger: &Trigger) -> Option<Timestamp> {
-        if !name::is_workflow(trigger.consumer()) {
-            return None;
-        }
-        let instance = name::workflow_instance(&trigger.version.name);
-        let own = instance.and_then(|instance| self.instances.get(instance).copied());
+        let instance = name::workflow_instance(&trigger.version.name)?;
+        let own = self.instances.get(instance).copied();
         let ends = self.all.into_iter().chain(own);
         ends.filter(|end| is_active(*end, now)).max()
     }

@@ -13,6 +13,13 @@ pub(super) fn etcd_restarted(events: &PodEvents, cause: &str) {
     events.publish("Store", Reason::EtcdRestarted, note);
 }
 
+/// Publishes a Kubernetes Event about clocks that disagree. etcd has already logged the difference.
+pub(super) fn clock_skewed(events: &PodEvents) {
+    let note = "the clock of this replica is ahead of another replica's, so jobs fire early or late; \
+                synchronize the nodes' clocks with NTP";
+    events.publish("Store", Reason::ClockSkewed, note);
+}
+
 pub(super) fn cluster_rebuilt(events: &PodEvents, original: &Path) {
     let note = format!(
         "rebuilt the etcd cluster from the data of this replica; the original data is kept in {}",

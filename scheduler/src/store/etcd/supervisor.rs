@@ -163,7 +163,9 @@ impl Server {
         let mut backoff = Backoff::new(RESTART_INTERVALS[0], RESTART_INTERVALS[1]);
         while !stopping.is_cancelled() {
             let started = Instant::now();
-            let exit = self.run_once(&ready, &mut backoff, shutdown).await;
+            let exit = self
+                .run_once(&ready, &pod_events, &mut backoff, shutdown)
+                .await;
             ready.unready();
             if stopping.is_cancelled() {
                 return;
@@ -186,6 +188,7 @@ impl Server {
     async fn run_once(
         &self,
         ready: &Target,
+        pod_events: &PodEvents,
         backoff: &mut Backoff,
         shutdown: &Shutdown,
     ) -> io::Result<ExitStatus> {
@@ -210,7 +213,7 @@ impl Server {
         self.set_runs_etcd(true);
         let log = child.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let monitoring = self.monitor(child, ready, backoff, shutdown);
-        let (exit, is_removed) = tokio::join!(monitoring, log::forward(log));
+        let (exit, is_removed) = tokio::join!(monitoring, log::forward(log, pod_events));
         if is_removed && !data_dir::is_empty(&self.data)? {
             self.set_removed_data_aside()?;
         }

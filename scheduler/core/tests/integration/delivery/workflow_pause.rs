@@ -1,5 +1,6 @@
 //! Tests for the pause of workflows after daprd may have canceled their steps.
 
+use jiff::SignedDuration;
 use trilby_scheduler_core::{
     Event, Outcome, Partition, PartitionEvent, Quorum, StreamId, Subscription, streams::Limit,
 };
@@ -29,19 +30,58 @@ fn after_quorum(replicas: usize) -> (Fixture, StreamId) {
 }
 
 #[test]
-fn all_jobs_wait_for_sidecars_to_reconnect_and_workflows_wait_longer() {
+fn all_jobs_wait_for_sidecars_to_reconnect_and_steps_wait_for_the_load() {
     let (mut replica, stream) = after_quorum(3);
-    replica.put("step", reminder(WORKFLOW, None));
     replica.put("job", job("app"));
-    replica.put("reminder", reminder("cart", None));
+    replica.put("activity", reminder(ACTIVITY, None));
     assert_eq!(replica.names(), []);
     replica.wait(1);
-    let others = [(stream, "job".into()), (stream, "reminder".into())];
+    replica.put("step", reminder(WORKFLOW, None));
+    let others = [(stream, "job".into()), (stream, "activity".into())];
     assert_eq!(replica.names(), others);
+    replica.handle(PartitionEvent::Loaded);
+    assert_eq!(replica.names(), [(stream, "step".into())]);
+}
+
+#[test]
+fn only_a_workflow_with_a_due_step_waits_after_a_change() {
+    let (mut replica, stream) = after_quorum(3);
+    replica.put("running", reminder_of(WORKFLOW, "interrupted"));
+    replica.handle(PartitionEvent::Loaded);
     replica.wait(1);
+    replica.put("event", reminder_of(WORKFLOW, "interrupted"));
+    replica.put("start", reminder_of(WORKFLOW, "new"));
+    assert_eq!(replica.names(), [(stream, "start".into())]);
+    replica.wait(2);
+    let waited = ["running", "event"].map(|name| (stream, name.into()));
+    assert_eq!(replica.names(), waited);
+}
+
+#[test]
+fn frequent_changes_do_not_prolong_the_pause() {
+    let (mut replica, stream) = after_quorum(2);
+    let step = replica.put("step", reminder(WORKFLOW, None));
+    replica.handle(PartitionEvent::Loaded);
+    replica.wait(2);
+    reach_quorum(&mut replica, 3);
+    replica.handle(PartitionEvent::Put(step));
+    replica.handle(PartitionEvent::Loaded);
     assert_eq!(replica.names(), []);
     replica.wait(1);
     assert_eq!(replica.names(), [(stream, "step".into())]);
+}
+
+#[test]
+fn jobs_fire_while_the_replicas_change_several_times_a_second() {
+    let (mut replica, stream) = after_quorum(3);
+    let job = replica.store("job", job("app"));
+    for _ in 0..5 {
+        assert_eq!(replica.names(), []);
+        replica.now += SignedDuration::from_millis(300);
+        reach_quorum(&mut replica, 3);
+        replica.handle(PartitionEvent::Put(job.clone()));
+    }
+    assert_eq!(replica.names(), [(stream, "job".into())]);
 }
 
 #[test]

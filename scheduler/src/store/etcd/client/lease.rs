@@ -1,11 +1,11 @@
 //! etcd leases, which show that a replica is alive. When the replica stops renewing its lease, etcd
 //! deletes the keys that are attached to the lease.
 
-use std::{pin::pin, time::Duration};
+use std::{future::ready, pin::pin, time::Duration};
 
-use futures::stream;
-use tokio::time::{Instant, sleep, timeout};
-use tonic::Status;
+use futures::{Stream, StreamExt, stream};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
+use tonic::{Code, Status};
 use trilby_proto::etcd::{
     KeyValue, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
     lease_client::LeaseClient,
@@ -16,8 +16,10 @@ use super::{Client, credentials::Authenticated};
 /// Time to live of a lease. If a replica crashes, its jobs wait this long before another replica
 /// takes over. Dapr uses 20 s.
 const TTL: Duration = Duration::from_secs(10);
-/// Delay before a failed renewal is retried. The retry must happen before the lease expires.
-const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval between renewals. It does not depend on their responses, which a slow disk delays.
+const RENEW_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between attempts to revoke a lease. etcd loses a request if its leader changes.
+const REVOKE_INTERVAL: Duration = Duration::from_secs(1);
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An etcd lease.
@@ -88,20 +90,18 @@ impl Lease {
     /// after each renewal.
     pub(crate) async fn lost(&self, renewed: impl Fn(Duration)) {
         let mut expiry = Instant::now() + TTL;
-        while Instant::now() < expiry {
-            let sent_at = Instant::now();
-            match timeout(TTL / 3, self.renew()).await {
+        let renew = || async { (Instant::now(), timeout(TTL, self.renew()).await) };
+        let mut renewals = pin!(overlapping(RENEW_INTERVAL, renew));
+        while let Ok(Some((sent_at, result))) = timeout_at(expiry, renewals.next()).await {
+            match result {
                 Ok(Ok(true)) => {
-                    expiry = sent_at + TTL;
+                    expiry = expiry.max(sent_at + TTL);
                     renewed(expiry.saturating_duration_since(Instant::now()));
-                    sleep(TTL / 3).await;
-                    continue;
                 }
                 Ok(Ok(false)) => return,
                 Ok(Err(status)) => tracing::warn!(%status, "failed to renew etcd lease"),
                 Err(_) => tracing::warn!("failed to renew etcd lease: request timed out"),
             }
-            sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -114,10 +114,43 @@ impl Lease {
     }
 
     /// Revokes the lease, so that other replicas do not have to wait for it to expire.
-    pub(crate) async fn revoke(mut self) {
-        let revoked = self.client.lease_revoke(LeaseRevokeRequest { id: self.id });
-        if !matches!(timeout(REVOKE_TIMEOUT, revoked).await, Ok(Ok(_))) {
+    pub(crate) async fn revoke(self) {
+        let revoke = || {
+            let mut client = self.client.clone();
+            let request = LeaseRevokeRequest { id: self.id };
+            async move { client.lease_revoke(request).await.err() }
+        };
+        let revoked = overlapping(REVOKE_INTERVAL, revoke)
+            .any(|error| ready(error.is_none_or(|error| error.code() == Code::NotFound)));
+        if timeout(REVOKE_TIMEOUT, revoked).await.is_err() {
             tracing::warn!("failed to revoke etcd lease; it will expire within {TTL:?}");
         }
+    }
+}
+
+/// Starts a request now and after each `period`, without waiting for the earlier ones. Returns the
+/// results as they arrive. The caller must limit the duration of the requests.
+fn overlapping<F: Future>(
+    period: Duration,
+    mut request: impl FnMut() -> F,
+) -> impl Stream<Item = F::Output> {
+    let mut ticks = interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let ticks = stream::poll_fn(move |context| ticks.poll_tick(context).map(Some));
+    ticks.map(move |_| request()).buffer_unordered(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_responses_do_not_lower_the_rate_of_requests() {
+        let start = Instant::now();
+        let responses = overlapping(RENEW_INTERVAL, || sleep(Duration::from_secs(7)));
+        let seconds = responses.map(|()| start.elapsed().as_secs()).take(3);
+        assert_eq!(seconds.collect::<Vec<_>>().await, [7, 8, 9]);
     }
 }

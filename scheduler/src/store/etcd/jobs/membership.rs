@@ -5,10 +5,11 @@
 
 use std::{convert::Infallible, time::Duration};
 
+use jiff::SignedDuration;
 use prost::DecodeError;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -35,11 +36,19 @@ use crate::{
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(3)];
 
 /// How long a replica that restarted after a crash stays out of the cluster. The other replicas
-/// must notice that it has left, and they fire its jobs meanwhile. The delay is shorter than the
-/// pause of workflows, so that the second list of replicas cancels no step.
+/// must publish a list without it, because daprd dials new connections only after a changed list.
 const REJOIN_DELAY: Duration = Duration::from_secs(2);
 /// Interval between checks for stalled tasks in this process.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between the reads that detect a hung etcd member.
+const READ_INTERVAL: Duration = Duration::from_secs(4);
+/// Time after which such a read shows that the member hangs. A slow disk must not exceed it, and the
+/// jobs of a hung member wait for this long plus the TTL of the lease.
+const HANG_TIMEOUT: Duration = Duration::from_secs(18);
+/// Interval between checks for a jump of the clock.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after which a jump that has not been reverted counts as a correction of the clock.
+const JUMP_TIMEOUT: Duration = Duration::from_mins(15);
 
 /// The task that maintains this replica's membership in the scheduler cluster.
 #[derive(Debug)]
@@ -59,6 +68,14 @@ enum Failure {
     Lease,
     #[error("a task is stalled, so the other replicas take over the jobs: {0}")]
     Stalled(String),
+    #[error("etcd has not completed a read in {HANG_TIMEOUT:?}; check the replica's volume")]
+    Hung,
+    #[error(
+        "the clock has jumped by {} s, so the other replicas take over the jobs until it is set \
+         back, for at most {JUMP_TIMEOUT:?}",
+        .0.as_secs()
+    )]
+    Jumped(SignedDuration),
     #[error("etcd request failed: {0}")]
     Etcd(String),
     #[error("a key under {LEADERSHIP} was not written by a scheduler; delete it")]
@@ -116,15 +133,23 @@ impl Membership {
     async fn join(&self, stopping: &CancellationToken) -> Result<(), Failure> {
         let granted = stopping.run_until_cancelled(async {
             self.wait_for_liveness(true).await;
+            self.wait_for_correct_clock().await;
             Lease::grant(&self.etcd).await
         });
         let granted = granted.await;
         let Some(lease) = granted.transpose()? else {
             return Ok(());
         };
-        let renewed = |remaining| self.dispatcher.leased(now() + remaining);
+        // After a jump ahead, the dispatcher's lease has expired by the new time. It must stay so.
+        let renewed = |remaining| {
+            if let Ok(now) = self.member.clock.now() {
+                self.dispatcher.leased(now + remaining);
+            }
+        };
         let result = tokio::select! {
             () = lease.lost(renewed) => return Err(Failure::Lease),
+            () = self.wait_for_hang() => Err(Failure::Hung),
+            jump = self.wait_for_jump() => Err(Failure::Jumped(jump)),
             result = self.participate(lease.id(), stopping) => result,
             () = self.wait_for_liveness(false) => {
                 Err(Failure::Stalled(self.member.health.stalled().join(", ")))
@@ -141,6 +166,45 @@ impl Membership {
         while self.member.health.is_live() != is_live {
             sleep(LIVENESS_INTERVAL).await;
         }
+    }
+
+    /// Waits until etcd stops completing reads. A member whose volume hangs still renews leases,
+    /// because it forwards the renewals to its leader without Raft.
+    async fn wait_for_hang(&self) {
+        while timeout(HANG_TIMEOUT, self.etcd.revision()).await.is_ok() {
+            sleep(READ_INTERVAL).await;
+        }
+    }
+
+    /// Waits until the clock jumps, and returns by how much. The only replica follows every jump.
+    async fn wait_for_jump(&self) -> SignedDuration {
+        let clock = &self.member.clock;
+        let is_alone = |quorum: &Quorum| quorum.hosts.len() == 1;
+        loop {
+            match clock.now() {
+                Ok(time) => clock.accept(time),
+                Err(_) if self.quorum.borrow().as_ref().is_some_and(is_alone) => {
+                    clock.accept(now())
+                }
+                Err(jump) => return jump,
+            }
+            sleep(CLOCK_INTERVAL).await;
+        }
+    }
+
+    /// Waits until a jump of the clock is reverted or has lasted long. Does not wait if no other
+    /// replica fires the jobs, for example because all clocks have jumped.
+    async fn wait_for_correct_clock(&self) {
+        let clock = &self.member.clock;
+        let deadline = Instant::now() + JUMP_TIMEOUT;
+        while clock.now().is_err() && Instant::now() < deadline {
+            let keys = leadership_keys(&self.etcd).await;
+            if keys.is_ok_and(|(keys, _)| keys.is_empty()) {
+                break;
+            }
+            sleep(CLOCK_INTERVAL).await;
+        }
+        clock.accept(now());
     }
 
     async fn participate(&self, lease: i64, stopping: &CancellationToken) -> Result<(), Failure> {
@@ -234,7 +298,8 @@ async fn leadership_keys(etcd: &Client) -> Result<(Vec<LeadershipKey>, i64), Sta
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{advance, pause, resume, timeout};
+    use futures::future::join;
+    use tokio::time::{advance, pause, resume};
     use trilby_runtime::{Health, LoopMonitor};
     use trilby_scheduler_core::Ownership;
 
@@ -279,5 +344,43 @@ mod tests {
             timeout(Duration::from_mins(1), both).await.unwrap();
         })
         .await;
+    }
+
+    #[tokio::test]
+    async fn replica_with_a_wrong_clock_stays_out_while_another_one_fires_the_jobs() {
+        with_test_store(async |etcd| {
+            let wrong = membership(&etcd, &Health::default());
+            let mut other = membership(&etcd, &Health::default());
+            other.member.id = "other".to_owned();
+            let clock = wrong.member.clock.clone();
+            let jump = || clock.accept(now() - Duration::from_hours(24));
+            let [mut wrong_quorum, mut other_quorum] = [wrong.quorum(), other.quorum()];
+            let [stop_wrong, stop_other] = [CancellationToken::new(), CancellationToken::new()];
+            let test = async {
+                wait_for_replicas(&mut other_quorum, 2).await;
+                jump();
+                wait_for_replicas(&mut other_quorum, 1).await;
+                sleep(2 * CLOCK_INTERVAL).await;
+                assert!(wrong_quorum.borrow().is_none());
+
+                clock.accept(now());
+                wait_for_replicas(&mut other_quorum, 2).await;
+                jump();
+                wait_for_replicas(&mut other_quorum, 1).await;
+                stop_other.cancel();
+                wait_for_replicas(&mut wrong_quorum, 1).await;
+                stop_wrong.cancel();
+            };
+            let replicas = join(wrong.run(stop_wrong.clone()), other.run(stop_other.clone()));
+            let all = Box::pin(join(replicas, test));
+            timeout(Duration::from_mins(1), all).await.unwrap();
+        })
+        .await;
+    }
+
+    async fn wait_for_replicas(quorum: &mut watch::Receiver<Option<Quorum>>, count: usize) {
+        let has_count = |quorum: &Quorum| quorum.hosts.len() == count;
+        let reached = quorum.wait_for(|quorum| quorum.as_ref().is_some_and(has_count));
+        reached.await.unwrap();
     }
 }

@@ -152,7 +152,9 @@ impl Rebuild {
             has_quorum.context("etcd did not start in time; see the replica's log")??;
             Ok(())
         };
-        let (started, _) = tokio::join!(started, log::forward(log));
+        // This member has no peers, so its log causes no Events.
+        let no_events = PodEvents::default();
+        let (started, _) = tokio::join!(started, log::forward(log, &no_events));
         started
     }
 }

@@ -1,0 +1,64 @@
+//! Detects jumps of the wall clock.
+//!
+//! A job that has fired early cannot be taken back, and a due time that was computed with a wrong
+//! clock stays wrong. A replica whose clock jumps therefore leaves its work to the other replicas.
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use trilby_runtime::now;
+
+/// The smallest step of the wall clock that counts as a jump.
+const MIN_JUMP: SignedDuration = SignedDuration::from_mins(1);
+
+/// Compares the wall clock with the monotonic clock. Clones share their state.
+///
+/// The detector reports no jump before the first call of [`Self::accept`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct JumpDetector(Arc<Mutex<Option<Reading>>>);
+
+/// The values of both clocks at one moment.
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    wall: Timestamp,
+    monotonic: Instant,
+}
+
+impl JumpDetector {
+    /// Returns the wall-clock time, or the size of the jump if the clock has jumped since the last
+    /// accepted time. The size is positive if the clock is ahead.
+    pub(crate) fn now(&self) -> Result<Timestamp, SignedDuration> {
+        let now = now();
+        let expected = self.0.lock().map(|at| at.wall + at.monotonic.elapsed());
+        match expected.map(|expected| now.duration_since(expected)) {
+            Some(jump) if jump.abs() >= MIN_JUMP => Err(jump),
+            _ => Ok(now),
+        }
+    }
+
+    /// Treats `wall` as the correct time at this moment.
+    pub(crate) fn accept(&self, wall: Timestamp) {
+        let monotonic = Instant::now();
+        *self.0.lock() = Some(Reading { wall, monotonic });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::ahead(120, true)]
+    #[case::behind(-120, true)]
+    #[case::small_step(30, false)]
+    fn reports_only_large_steps(#[case] seconds: i64, #[case] is_jump: bool) {
+        let clock = JumpDetector::default();
+        assert!(clock.now().is_ok());
+        clock.accept(now() - SignedDuration::from_secs(seconds));
+        assert_eq!(clock.now().is_err(), is_jump);
+    }
+}
