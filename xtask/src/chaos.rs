@@ -32,7 +32,13 @@ pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
         )
     };
     if !chaos.options.iter().any(wants_help) {
-        debian::ensure(&[("/usr/sbin/ip", "iproute2")], Progress)?;
+        let packages = [
+            ("/usr/sbin/ip", "iproute2"),
+            ("/usr/sbin/mkfs.ext4", "e2fsprogs"),
+            ("/usr/bin/python3", "python3"),
+            ("/usr/bin/strace", "strace"),
+        ];
+        debian::ensure(&packages, Progress)?;
     }
     if chaos.options.iter().any(|option| option == "--postgres") {
         // The test has no access to the network.

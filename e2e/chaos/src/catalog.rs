@@ -19,6 +19,18 @@ pub(crate) enum Kind {
     CutEtcdLink,
     /// Fill the disk of a scheduler
     FillDisk,
+    /// Delay each fsync of all schedulers by one second
+    SlowDisk,
+    /// Block each fsync of one scheduler
+    HungDisk,
+    /// Cut the power of all schedulers, which discards their unsynced writes
+    PowerFailure,
+    /// Move the clock of a scheduler 250 days ahead
+    ClockAhead,
+    /// Move the clock of a scheduler two hours back
+    ClockBehind,
+    /// Give the links between the schedulers a round trip of 400 ms and a packet loss of 5%
+    LossyEtcdLink,
     /// Cut the network link between a sidecar and a scheduler
     CutSidecarScheduler,
     /// Cut the scheduler leader off from PostgreSQL, but not from the sidecars
@@ -49,6 +61,8 @@ pub(crate) enum Kind {
     IsolatePlacement,
     /// Cut the network link between the placement leader and a follower
     CutPlacementLink,
+    /// Give the links between the placement replicas a round trip of 140 ms, and pause them once
+    SlowPlacementLink,
     /// Cut a sidecar off from all placement replicas, but not from other sidecars
     CutSidecarPlacement,
     /// Kill a sidecar and its app, and keep them down
@@ -68,6 +82,12 @@ impl Kind {
             | Self::FreezeEtcd
             | Self::PartitionEtcd
             | Self::CutEtcdLink
+            | Self::SlowDisk
+            | Self::HungDisk
+            | Self::PowerFailure
+            | Self::ClockAhead
+            | Self::ClockBehind
+            | Self::LossyEtcdLink
             | Self::FillDisk => !postgres,
             Self::CutSchedulerDatabase
             | Self::KillDatabase

@@ -2,6 +2,7 @@
 //! violations and counts events.
 
 mod actors;
+mod availability;
 mod harmless;
 mod jobs;
 mod report;
@@ -11,7 +12,7 @@ mod tests;
 pub(crate) use self::report::{Report, Rule};
 use trilby_testbed::workload::{Entry, Event};
 
-use self::{actors::Actors, harmless::Harmless, jobs::Jobs};
+use self::{actors::Actors, availability::Availability, harmless::Harmless, jobs::Jobs};
 
 /// Checks a test run's history against all rules. The entries must be sorted by the time of their
 /// observation.
@@ -19,6 +20,7 @@ pub(crate) fn check(history: &[Entry]) -> Report {
     let mut jobs = Jobs::default();
     let mut actors = Actors::default();
     let mut harmless = Harmless::default();
+    let mut availability = Availability::default();
     let mut report = Report::default();
     for (time, event) in history {
         report.time = *time;
@@ -26,6 +28,7 @@ pub(crate) fn check(history: &[Entry]) -> Report {
         harmless.observe(event, &mut report);
         jobs.observe(event, &harmless, &mut report);
         actors.observe(event, &mut report);
+        availability.observe(event, &mut report);
     }
     jobs.finish(&mut report);
     report
@@ -35,9 +38,9 @@ fn observe_faults(event: &Event, report: &mut Report) {
     match event {
         Event::Injected { fault, .. } => {
             report.counts.faults += 1;
-            report.fault = Some(fault.clone());
+            report.faults.push(fault.clone());
         }
-        Event::Recovered => report.fault = None,
+        Event::Recovered => report.faults.clear(),
         Event::NotRecovered { reason } => report.violate(Rule::Recovery, reason.clone()),
         Event::Exited { .. } => report.counts.exits += 1,
         _ => {}

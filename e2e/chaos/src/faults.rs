@@ -1,23 +1,33 @@
-//! The fault test, which injects one fault at a time and waits for recovery after each.
+//! The fault test, which injects one or two faults at a time and waits for recovery after each.
 
+mod clock;
 mod database;
 mod fault;
 mod host;
 mod kind;
+mod power;
+mod slow;
 mod transaction;
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
-use tokio::time::{Instant, sleep};
+use anyhow::{Context, Result, bail, ensure};
+use rand::{
+    Rng, SeedableRng,
+    rngs::StdRng,
+    seq::{IndexedRandom, SliceRandom},
+};
+use tokio::{
+    time::{Instant, sleep},
+    try_join,
+};
 use trilby_test_process::summary;
 use trilby_testbed::{
     Node, Testbed, eventually, port, schedulers,
-    workload::{Event, History},
+    workload::{Event, History, Impact},
 };
 
-use self::kind::Roles;
+use self::{fault::Fault, kind::Roles};
 use crate::{
     catalog::Kind,
     check::check,
@@ -32,6 +42,10 @@ const PERIOD: Duration = Duration::from_secs(5);
 /// How long the system must keep working to count as recovered. This time matches the maximum retry
 /// backoff of 10 s, so that all writes delayed by the fault can arrive.
 const STABLE_TIME: Duration = Duration::from_secs(10);
+/// The longest time between the starts of two combined faults.
+const MAX_OFFSET: Duration = Duration::from_secs(20);
+/// The number of attempts to draw a second fault that does not conflict with the first one.
+const MAX_DRAWS: usize = 100;
 
 /// The state that all steps of a fault test share.
 struct Run<'r> {
@@ -64,9 +78,7 @@ pub(crate) async fn run(flags: &Flags, testbed: &Testbed, history: &History) -> 
 }
 
 async fn start(testbed: &Testbed, history: &History) -> Result<Workload> {
-    for scheduler in Node::SCHEDULERS {
-        fault::mount_small_volume(&testbed.volume(scheduler))?;
-    }
+    power::create_volumes(testbed)?;
     testbed.start(&[Node::Sentry]).await?;
     let control_plane = [testbed.schedulers(), &Node::PLACEMENTS].concat();
     testbed.start(&control_plane).await?;
@@ -86,7 +98,7 @@ impl Run<'_> {
         loop {
             kinds.shuffle(&mut self.random);
             for &kind in &kinds {
-                self.inject(kind).await?;
+                self.inject(kind, &kinds).await?;
                 let is_over = || !self.flags.once && Instant::now() >= end;
                 if !self.recover().await || is_over() {
                     return Ok(());
@@ -98,8 +110,33 @@ impl Run<'_> {
         }
     }
 
-    async fn inject(&mut self, kind: Kind) -> Result<()> {
+    /// Injects a fault of this kind. With `--combine`, adds one of `kinds` at a random moment.
+    async fn inject(&mut self, kind: Kind, kinds: &[Kind]) -> Result<()> {
         let fault = kind.fault(&self.draw_roles().await?);
+        if !self.flags.combine {
+            return self.hold(kind, &fault, fault.impact()).await;
+        }
+        let (second_kind, second) = self.draw_second(&fault, kinds).await?;
+        let offset = MAX_OFFSET.mul_f64(self.random.random());
+        let later = async {
+            sleep(offset).await;
+            self.hold(second_kind, &second, Impact::Outage).await
+        };
+        try_join!(self.hold(kind, &fault, Impact::Outage), later).map(drop)
+    }
+
+    async fn draw_second(&mut self, first: &Fault, kinds: &[Kind]) -> Result<(Kind, Fault)> {
+        for _ in 0..MAX_DRAWS {
+            let kind = *kinds.choose(&mut self.random).context("no faults")?;
+            let fault = kind.fault(&self.draw_roles().await?);
+            if !fault.conflicts_with(first) {
+                return Ok((kind, fault));
+            }
+        }
+        bail!("no selected fault can be combined with {first:?}")
+    }
+
+    async fn hold(&self, kind: Kind, fault: &Fault, impact: Impact) -> Result<()> {
         let seconds = self.flags.fault_seconds;
         let duration = seconds.map_or(kind.duration(), Duration::from_secs);
         if let Some(databases) = self.testbed.databases() {
@@ -107,7 +144,7 @@ impl Run<'_> {
         }
         self.history.announce(Event::Injected {
             fault: format!("{}: {fault}", name(&kind)),
-            impact: fault.impact(),
+            impact,
         });
         fault.hold(duration, self.testbed, self.history).await?;
         self.history.announce(Event::Healed);

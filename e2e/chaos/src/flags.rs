@@ -18,6 +18,7 @@ const WAL_SETTING: &str = "max_wal_size = 256MB";
 /// Test real replicas with faults or a hostile tenant
 #[derive(Debug, Parser)]
 #[command(name = "chaos")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct Flags {
     /// Inject faults or run attacks for this many minutes [default: 20, or 10 with --hostile-tenant]
     #[arg(long)]
@@ -25,6 +26,9 @@ pub(crate) struct Flags {
     /// Inject each selected fault once, however long that takes
     #[arg(long, conflicts_with_all = ["minutes", "hostile_tenant"])]
     pub(crate) once: bool,
+    /// Add a second, random fault to each fault
+    #[arg(long, conflicts_with_all = ["postgres", "hostile_tenant"])]
+    pub(crate) combine: bool,
     /// Set the seed that selects the order and the targets of faults [default: random]
     #[arg(long, conflicts_with = "hostile_tenant")]
     pub(crate) seed: Option<u64>,
@@ -35,6 +39,9 @@ pub(crate) struct Flags {
     /// faults]
     #[arg(long, conflicts_with = "hostile_tenant")]
     pub(crate) fault_seconds: Option<u64>,
+    /// Do not hold unreachable hosts. Dapr's programs need this flag, because they have no such option
+    #[arg(long, conflicts_with = "hostile_tenant")]
+    no_holds: bool,
     /// Store the jobs in PostgreSQL instead of etcd
     #[arg(long, conflicts_with = "hostile_tenant")]
     postgres: bool,
@@ -83,8 +90,9 @@ impl Flags {
             setup.scheduler_flags = LIMIT_FLAGS.map(Into::into).into();
         } else {
             setup.placements = Node::PLACEMENTS.into();
-            setup.placement_flags.push(HOLD_FLAG.into());
-            setup.scheduler_flags.push(HOLD_FLAG.into());
+            let hold = (!self.no_holds).then(|| HOLD_FLAG.to_owned());
+            setup.placement_flags.extend(hold.clone());
+            setup.scheduler_flags.extend(hold);
         }
         setup
             .scheduler_flags

@@ -2,6 +2,7 @@
 
 The suite submits work over HTTP. The app appends a line to a shared journal for each piece of work
 that Dapr accepted (`expected KEY`) or refused (`refused KEY`), and for each execution (`ran KEY`).
+In a steady load, the line `delayed MILLISECONDS` reports how long a request took or how late a job was.
 """
 
 import asyncio
@@ -24,6 +25,8 @@ from pydantic import BaseModel
 THREADS = 1000
 # A request that has no response after this many seconds counts as refused.
 SUBMIT_TIMEOUT = 90
+# The due times of the jobs of a steady load, on the monotonic clock.
+due_times = {}
 JOURNAL = os.open(os.environ["JOURNAL"], os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 # A blocking activity waits until this file exists.
 RELEASE_FILE = os.environ["RELEASE_FILE"]
@@ -41,10 +44,14 @@ class Batch(BaseModel):
     size: int = 0
     due_seconds: float = 0
     spread_seconds: float = 0
+    # The requests are spread evenly over this time.
+    submit_seconds: float = 0
     # The remaining fields apply to workflows.
     steps: int = 1
     width: int = 1
     children: int = 0
+    # The time that the app takes for each run of the workflow function.
+    step_seconds: float = 0
     blocks: bool = False
     # If true, the key of a workflow is also its instance ID.
     named: bool = False
@@ -55,6 +62,10 @@ class Batch(BaseModel):
 
 def record(event: str, key: str):
     os.write(JOURNAL, f"{event} {key}\n".encode())
+
+
+def record_delay(since: float):
+    record("delayed", str(max(0, round(1000 * (time.monotonic() - since)))))
 
 
 def payload(key: str, size: int) -> str:
@@ -68,11 +79,16 @@ def receive(key: str, data: str):
 
 def submit_all(batch: Batch, submit):
     """Calls `submit` concurrently with each key and index of a batch."""
+    begun = time.monotonic()
 
     def attempt(index):
         key = f"{batch.name}-{index}"
+        time.sleep(max(0, begun + batch.submit_seconds * index / batch.count - time.monotonic()))
         try:
+            started = time.monotonic()
             submit(key, index)
+            if batch.submit_seconds:
+                record_delay(started)
             record("expected", key)
         except Exception as error:
             print(f"{key} was refused: {error!r}")
@@ -80,7 +96,7 @@ def submit_all(batch: Batch, submit):
 
     pool = ThreadPoolExecutor(min(batch.count, 200))
     attempts = [pool.submit(attempt, index) for index in range(batch.count)]
-    for _ in wait(attempts, timeout=SUBMIT_TIMEOUT).not_done:
+    for _ in wait(attempts, timeout=batch.submit_seconds + SUBMIT_TIMEOUT).not_done:
         record("refused", batch.name)
     pool.shutdown(wait=False, cancel_futures=True)
 
@@ -101,6 +117,7 @@ def finish(_context, key):
 def pipeline(context, request):
     """Runs children, then `steps` times `width` parallel activities, and then reports its end."""
     key, batch = request["key"], Batch(**request["batch"])
+    time.sleep(batch.step_seconds)
     if batch.children:
         child = {**request["batch"], "children": 0}
         requests = [{"key": f"{key}/{n}", "batch": child} for n in range(batch.children)]
@@ -160,6 +177,8 @@ def start_workflows(batch: Batch):
 def schedule_jobs(batch: Batch):
     def schedule(key, index):
         data = Any(value=json.dumps(payload(key, batch.size)).encode())
+        if batch.submit_seconds:
+            due_times[key] = time.monotonic() + batch.due(index).total_seconds()
         client.schedule_job(Job(key, due_time=f"{batch.due(index).total_seconds()}s", data=data))
 
     with DaprClient() as client:
@@ -178,3 +197,5 @@ def register_reminders(batch: Batch):
 @app.post("/job/{name}")
 async def run_job(name: str, request: Request):
     receive(name, await request.json())
+    if name in due_times:
+        record_delay(due_times.pop(name))

@@ -27,11 +27,17 @@ pub(crate) struct Flags {
 
 impl Flags {
     /// Returns the selected scenarios.
-    pub(crate) fn scenarios(&self) -> &[Scenario] {
+    pub(crate) fn scenarios(&self) -> Vec<Scenario> {
+        // The simulated replica of that scenario is a key in etcd.
+        let works = |scenario: &Scenario| !(self.postgres && *scenario == Scenario::Churn);
         match &*self.scenarios {
-            [] if self.quick => Scenario::QUICK,
-            [] => Scenario::value_variants(),
-            selected => selected,
+            [] if self.quick => Scenario::QUICK.into(),
+            [] => Scenario::value_variants()
+                .iter()
+                .copied()
+                .filter(works)
+                .collect(),
+            selected => selected.into(),
         }
     }
 }

@@ -50,7 +50,7 @@ async fn compare_all(flags: &Flags) -> Result<bool> {
         "| Scenario | Dapr | Trilby | Result |\n|---|---|---|---|",
     );
     let mut worse = 0;
-    for &scenario in flags.scenarios() {
+    for scenario in flags.scenarios() {
         let dapr = play(flags, scenario, ControlPlane::Dapr).await?;
         let trilby = play(flags, scenario, ControlPlane::Trilby).await?;
         let mut allowance = scenario.allowance();

@@ -10,6 +10,8 @@ use std::{
 /// runs of the same control plane can differ by this much.
 const NOISE_FACTOR: f64 = 1.25;
 const NOISE: Duration = Duration::from_secs(1);
+/// The delay above which a request or a job of a steady load counts as slow.
+const SLOW: Duration = Duration::from_secs(2);
 
 /// What the apps observed in one scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,6 +26,12 @@ pub(crate) struct Outcome {
     pub(crate) corrupt: usize,
     /// Number of requests that failed.
     refused: usize,
+    /// Number of workflows that did not complete until they were revived.
+    pub(crate) stalled: usize,
+    /// Number of requests and jobs of a steady load that were delayed by more than [`SLOW`].
+    slow: usize,
+    /// The longest such delay.
+    delay: Duration,
     /// Time until the measured work had completed, or until the scenario gave up.
     pub(crate) duration: Duration,
 }
@@ -39,24 +47,40 @@ pub(crate) struct Allowance {
     pub(crate) is_timed: bool,
 }
 
+/// Returns the keys of the work in a journal that was accepted but has not run.
+pub(crate) fn unfinished(journal: &str) -> HashSet<&str> {
+    let keys = |wanted| -> HashSet<_> {
+        let matching = entries(journal).filter(|(event, _)| *event == wanted);
+        matching.map(|(_, key)| key).collect()
+    };
+    &keys("expected") - &keys("ran")
+}
+
+fn entries(journal: &str) -> impl Iterator<Item = (&str, &str)> {
+    journal.lines().filter_map(|line| line.split_once(' '))
+}
+
 impl Outcome {
     /// Evaluates a journal. `e2e/parity/app/main.py` describes its lines.
     pub(crate) fn of(journal: &str) -> Self {
         let mut outcome = Self::default();
-        let mut expected = HashSet::new();
         let mut executions = HashMap::<_, usize>::new();
-        for (event, key) in journal.lines().filter_map(|line| line.split_once(' ')) {
+        for (event, key) in entries(journal) {
             match event {
-                "expected" => expected.extend([key]),
+                "expected" => {}
                 "ran" => *executions.entry(key).or_default() += 1,
                 "refused" => outcome.refused += 1,
+                "delayed" => {
+                    let delay = Duration::from_millis(key.parse().unwrap_or_default());
+                    outcome.slow += usize::from(delay > SLOW);
+                    outcome.delay = outcome.delay.max(delay);
+                }
                 _ => outcome.corrupt += 1,
             }
         }
-        expected.retain(|key| !executions.contains_key(key));
         Self {
             ran: executions.len(),
-            lost: expected.len(),
+            lost: unfinished(journal).len(),
             repeated: executions.values().map(|count| count - 1).sum(),
             ..outcome
         }
@@ -68,6 +92,8 @@ impl Outcome {
         let has_done_less = self.refused > dapr.refused || self.ran < dapr.ran;
         self.lost > dapr.lost
             || self.corrupt > dapr.corrupt
+            || self.stalled > dapr.stalled
+            || self.slow > dapr.slow
             || self.repeated > dapr.repeated + allowance.repeats
             || (has_done_less && !allowance.may_refuse)
             || (is_slower && allowance.is_timed)
@@ -80,6 +106,8 @@ impl Outcome {
             (self.corrupt, "with other data"),
             (self.repeated, "repeated"),
             (self.refused, "refused"),
+            (self.stalled, "stalled"),
+            (self.slow, "slow"),
         ];
         fmt::from_fn(move |f| {
             let mut occurred = faults.iter().filter(|(count, _)| *count > 0);
@@ -91,7 +119,11 @@ impl Outcome {
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.duration.as_secs_f64();
-        write!(f, "{} ran, {seconds:.1} s{}", self.ran, self.faults())
+        write!(f, "{} ran, {seconds:.1} s{}", self.ran, self.faults())?;
+        if !self.delay.is_zero() {
+            write!(f, ", delayed by up to {:.1} s", self.delay.as_secs_f64())?;
+        }
+        Ok(())
     }
 }
 
@@ -105,7 +137,13 @@ mod tests {
     fn each_kind_of_fault_is_worse() {
         let dapr = Outcome::of(HEALTHY);
         assert!(!dapr.is_worse_than(&dapr, Allowance::default()));
-        for fault in ["expected c", "ran a", "refused c", "corrupt a"] {
+        for fault in [
+            "expected c",
+            "ran a",
+            "refused c",
+            "corrupt a",
+            "delayed 2001",
+        ] {
             let trilby = Outcome::of(&format!("{HEALTHY}{fault}\n"));
             assert!(trilby.is_worse_than(&dapr, Allowance::default()), "{fault}");
         }

@@ -14,7 +14,10 @@ use trilby_test_http::Http;
 use trilby_test_process::{Process, Wait};
 use trilby_testbed::{DEADLINE, Node, Setup, Testbed, eventually, port};
 
-use crate::{outcome::Outcome, paths::Paths};
+use crate::{
+    outcome::{Outcome, unfinished},
+    paths::Paths,
+};
 
 const APP_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/app");
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -81,6 +84,16 @@ impl Run {
     pub(crate) async fn submit(&self, kind: &str, batch: Value) -> Result<()> {
         let url = app_url(Node::Sidecar(0), kind);
         self.http.post(&url, &batch).await.map(drop)
+    }
+
+    /// Raises an event for each named workflow that has not completed.
+    pub(crate) async fn revive_workflows(&self) -> Result<()> {
+        for instance in unfinished(&self.read_journal()?) {
+            let path = format!("/v1.0/workflows/dapr/{instance}/raiseEvent/revive");
+            let url = Node::Sidecar(0).url(port::SIDECAR_HTTP, &path);
+            self.http.call("POST", &url, "").await?;
+        }
+        Ok(())
     }
 
     /// Starts the measured time again.

@@ -1,5 +1,6 @@
 //! The list of scenarios, with their settings.
 
+mod changes;
 mod faults;
 mod loads;
 
@@ -48,6 +49,12 @@ pub(crate) enum Scenario {
     CrashAndRollback,
     /// 100 workflows with timers, while one scheduler replica gets SIGKILL and restarts
     SchedulerCrash,
+    /// Two workflows per second with parallel activities, during a rolling restart of the scheduler
+    RollingRestart,
+    /// 500 workflows with parallel activities and slow steps, during restarts and cut connections
+    SlowSteps,
+    /// Jobs and workflows, while a scheduler replica joins and leaves every two seconds
+    Churn,
     /// 40 reminders that are due after one host froze and another was replaced
     FrozenHost,
     /// 200 reminders that are due while a host gets SIGKILL
@@ -86,6 +93,9 @@ impl Scenario {
             Self::FullQuotaWithLimits => return loads::growing_backlog(run).await,
             Self::CrashAndRollback => return faults::crash_and_rollback(run).await,
             Self::SchedulerCrash => return faults::scheduler_crash(run).await,
+            Self::RollingRestart => return changes::rolling_restart(run).await,
+            Self::SlowSteps => return changes::slow_steps(run).await,
+            Self::Churn => return changes::churn(run).await,
             Self::FrozenHost | Self::FrozenHostWithHold => return faults::frozen_host(run).await,
             Self::KilledHost => return faults::killed_host(run).await,
         };

@@ -79,6 +79,7 @@ fn blackhole(verb: &str, one: Node, other: Node) -> Result<()> {
     ip(&format!("rule {verb} from {other} to {one} blackhole"))
 }
 
-fn ip(arguments: &str) -> Result<()> {
+/// Runs `ip` in the router's namespace. `arguments` are separated by spaces.
+pub(crate) fn ip(arguments: &str) -> Result<()> {
     output(Command::new("ip").args(arguments.split(' '))).map(drop)
 }

@@ -31,6 +31,7 @@ mod secrets;
 mod services;
 mod shared;
 mod silent_api_server;
+mod slow_api_server;
 mod stage;
 mod tutorials;
 mod unreachable;

@@ -74,7 +74,7 @@ impl<'h> Harmless<'h> {
 
     fn begin(&mut self, impact: &'h Impact, start: Duration) {
         self.fault = match impact {
-            Impact::Outage => None,
+            Impact::Outage | Impact::Degraded => None,
             Impact::Harmless { exempt_job } => Some(Fault {
                 start,
                 end: None,

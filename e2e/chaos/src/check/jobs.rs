@@ -123,11 +123,12 @@ impl<'h> Job<'h> {
         report.counts.repeats += 1;
         let repeats = self.repeats.entry(report.counts.faults).or_default();
         *repeats += 1;
-        if report.fault.is_none() {
+        let allowed = REPEATS_PER_FAULT * report.faults.len() as u64;
+        if report.faults.is_empty() {
             let detail = "was delivered again or early while no fault was active";
             self.violate(report, Rule::BoundedRepeats, detail);
-        } else if *repeats == REPEATS_PER_FAULT + 1 {
-            let detail = format!("was repeated more than {REPEATS_PER_FAULT} times");
+        } else if *repeats == allowed + 1 {
+            let detail = format!("was repeated more than {allowed} times");
             self.violate(report, Rule::BoundedRepeats, &detail);
         }
     }

@@ -21,6 +21,8 @@ pub(crate) enum Rule {
     BoundedRepeats,
     /// An actor has one active instance.
     SingleActivation,
+    /// While a majority is healthy, no repeating job pauses for long, and some actor calls succeed.
+    Availability,
     /// The system works again after a fault is removed.
     Recovery,
     /// A fault that is not an outage fails no call, delays no other job, and does not end the term.
@@ -64,14 +66,18 @@ pub(crate) struct Report {
     pub(crate) one_shot_lateness: Duration,
     /// The longest delay of a job during a fault that is not an outage.
     pub(super) harmless_delay: Duration,
+    /// The longest time between two deliveries of a repeating job, except in outages.
+    pub(super) job_pause: Duration,
+    /// The longest time without any successful actor call, except in outages.
+    pub(super) actor_pause: Duration,
     /// The delay of the oldest undelivered run among the repeating jobs, measured at the end of the
     /// test.
     pub(crate) backlog: Duration,
     /// The time of the last entry that was checked.
     pub(super) time: Duration,
-    /// The fault that was active at the time of the last checked history entry. A fault counts as
+    /// The faults that were active at the time of the last checked history entry. A fault counts as
     /// active until the system has recovered from it.
-    pub(super) fault: Option<String>,
+    pub(super) faults: Vec<String>,
 }
 
 impl Report {
@@ -85,7 +91,7 @@ impl Report {
         self.violations.push(Violation {
             rule,
             time: self.time,
-            fault: self.fault.clone(),
+            fault: (!self.faults.is_empty()).then(|| self.faults.join("; ")),
             detail,
         });
     }
@@ -142,6 +148,13 @@ impl fmt::Display for Report {
         ] {
             let seconds = lateness.as_secs_f64();
             writeln!(f, "| Worst lateness {label} | {seconds:.2} s |")?;
+        }
+        for (label, pause) in [
+            ("a repeating job", self.job_pause),
+            ("all actor calls", self.actor_pause),
+        ] {
+            let seconds = pause.as_secs_f64();
+            writeln!(f, "| Longest pause of {label} | {seconds:.2} s |")?;
         }
         writeln!(f, "| Violations | {} |", self.violations.len())
     }

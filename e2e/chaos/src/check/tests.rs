@@ -155,10 +155,21 @@ fn each_fault_allows_two_repeats() {
     let fault = |repeats| std::iter::once(injected(10)).chain(vec![delivered(10); repeats]);
     let with = |first, second| {
         let events = [delivered(10)].into_iter();
-        rules(&job(None, events.chain(fault(first)).chain(fault(second))))
+        let events = events.chain(fault(first)).chain([(10, Event::Recovered)]);
+        rules(&job(None, events.chain(fault(second))))
     };
     assert_eq!(with(2, 2), []);
     assert_eq!(with(0, 3), [Rule::BoundedRepeats]);
+}
+
+#[test]
+fn combined_faults_allow_four_repeats() {
+    let with = |repeats| {
+        let events = [delivered(10), injected(10), injected(10)].into_iter();
+        rules(&job(None, events.chain(vec![delivered(10); repeats])))
+    };
+    assert_eq!(with(4), []);
+    assert_eq!(with(5), [Rule::BoundedRepeats]);
 }
 
 #[test]
@@ -228,5 +239,27 @@ fn only_an_outage_may_fail_calls_or_end_the_term() {
         let during = |fault| [term.clone(), fault, term.clone(), (0, symptom.clone())];
         assert_eq!(rules(&report(during(injected(0)))), []);
         assert_eq!(rules(&report(during(harmless(0, None)))), [Rule::NoImpact]);
+    }
+}
+
+#[test]
+fn a_long_pause_is_a_violation_unless_it_falls_into_an_outage() {
+    for (impact, expected) in [
+        (Impact::Degraded, vec![Rule::Availability; 2]),
+        (Impact::Outage, vec![]),
+    ] {
+        let fault = "fault".into();
+        let returned = Event::CallReturned {
+            sidecar: Node::Sidecar(0),
+            succeeded: true,
+        };
+        let events = [
+            delivered(10),
+            (10, returned.clone()),
+            (11, Event::Injected { fault, impact }),
+            delivered(55),
+            (55, returned),
+        ];
+        assert_eq!(rules(&job(Some(45), events)), expected);
     }
 }

@@ -1,26 +1,32 @@
 //! The mechanisms that inject and remove a fault.
 
-use std::{fmt, fs, path::Path, process::Command, time::Duration};
+use std::{fmt, time::Duration};
 
 use anyhow::{Context, Result};
-use tokio::time::{Instant, sleep};
-use trilby_test_process::{Signal, output, signal};
+use jiff::SignedDuration;
+use tokio::{
+    time::{Instant, sleep},
+    try_join,
+};
+use trilby_test_process::{Signal, signal};
 use trilby_testbed::{
-    Node, Testbed,
+    Link, Node, Testbed,
     workload::{Event, History, Impact},
 };
 
 use super::{
+    clock,
     database::DatabaseFault,
     host::{cut, fill, isolate},
+    power,
+    slow::{degrade_links, delay_syncs},
     transaction::{hold_snapshot, lock_row},
 };
 
-/// The size of a scheduler's volume. The volume is stored in memory, so filling it uses this much
-/// of the host's memory.
-const VOLUME_SIZE: &str = "size=1g";
 /// How often etcd is killed. The interval is shorter than the time that etcd needs to start.
 const KILL_INTERVAL: Duration = Duration::from_millis(100);
+/// The time for which a slow link is cut. It is long enough for one request to time out.
+const PAUSE: Duration = Duration::from_millis(600);
 
 /// A fault with its targets.
 #[derive(Debug)]
@@ -30,6 +36,13 @@ pub(super) enum Fault {
     KillEtcd(Node),
     FreezeEtcd(Node),
     FillDisk(Node),
+    /// Delays each fsync of these nodes.
+    SlowDisks(Vec<Node>, Duration),
+    /// Degrades the links between these nodes, and briefly cuts the first node off from the others.
+    SlowLinks([Node; 3], Link),
+    PowerFailure,
+    /// Moves the wall clock of a node.
+    ClockStep(Node, SignedDuration),
     Isolate(Node),
     /// Drops the packets between the first node and each node in the list.
     Cut(Node, Vec<Node>),
@@ -46,7 +59,35 @@ impl Fault {
             Self::LockedRow(job) => Impact::Harmless {
                 exempt_job: Some(job.clone()),
             },
-            _ => Impact::Outage,
+            Self::PowerFailure | Self::Database(..) | Self::Isolate(Node::Database(_)) => {
+                Impact::Outage
+            }
+            _ => Impact::Degraded,
+        }
+    }
+
+    /// Returns true if the two faults cannot be injected at the same time, because one would remove
+    /// the process or the device that the other uses.
+    pub(super) fn conflicts_with(&self, other: &Self) -> bool {
+        let others = other.controlled_nodes();
+        let is_shared = |node| others.contains(node);
+        matches!((self, other), (Self::SlowLinks(..), Self::SlowLinks(..)))
+            || self.controlled_nodes().iter().any(is_shared)
+    }
+
+    /// Returns the nodes whose processes or volumes the fault manipulates.
+    fn controlled_nodes(&self) -> &[Node] {
+        match self {
+            Self::Kill(node)
+            | Self::Freeze(node)
+            | Self::KillEtcd(node)
+            | Self::FreezeEtcd(node)
+            | Self::FillDisk(node)
+            | Self::ClockStep(node, _) => std::slice::from_ref(node),
+            Self::SlowDisks(nodes, _) => nodes,
+            Self::PowerFailure => &Node::SCHEDULERS,
+            Self::Database(..) | Self::LongTransaction(_) | Self::LockedRow(_) => &Node::DATABASES,
+            Self::SlowLinks(..) | Self::Isolate(_) | Self::Cut(..) => &[],
         }
     }
 
@@ -74,6 +115,16 @@ impl Fault {
             Self::KillEtcd(node) => keep_killing_etcd(testbed, node, duration).await,
             Self::FreezeEtcd(node) => freeze(testbed.etcd_pid(node)?, duration).await,
             Self::FillDisk(node) => fill(&testbed.volume(node), duration).await,
+            Self::SlowDisks(ref nodes, delay) => delay_syncs(testbed, nodes, delay, duration).await,
+            Self::SlowLinks(nodes, link) => {
+                let pause = async {
+                    sleep(duration / 5).await;
+                    cut(nodes[0], &nodes[1..], PAUSE).await
+                };
+                try_join!(degrade_links(testbed, &nodes, link, duration), pause).map(drop)
+            }
+            Self::PowerFailure => power::fail(testbed, duration).await,
+            Self::ClockStep(node, offset) => clock::step(testbed, node, offset, duration).await,
             Self::Isolate(node) => isolate(node, duration).await,
             Self::Cut(node, ref others) => cut(node, others, duration).await,
             Self::Database(node, fault) => fault.hold(node, duration, databases()?).await,
@@ -94,22 +145,21 @@ impl fmt::Display for Fault {
             | Self::FreezeEtcd(node)
             | Self::FillDisk(node)
             | Self::Database(node, _)
+            | Self::ClockStep(node, _)
             | Self::LongTransaction(node)
             | Self::Isolate(node) => write!(f, "{node}"),
             Self::LockedRow(job) => write!(f, "{job}"),
-            Self::Cut(node, others) => {
-                let others: Vec<_> = others.iter().map(Node::to_string).collect();
-                write!(f, "{node} from {}", others.join(", "))
-            }
+            Self::PowerFailure => f.write_str(&names(&Node::SCHEDULERS)),
+            Self::SlowDisks(nodes, _) => f.write_str(&names(nodes)),
+            Self::SlowLinks(nodes, _) => f.write_str(&names(nodes)),
+            Self::Cut(node, others) => write!(f, "{node} from {}", names(others)),
         }
     }
 }
 
-/// Creates a directory that [`Fault::FillDisk`] can fill.
-pub(super) fn mount_small_volume(path: &Path) -> Result<()> {
-    fs::create_dir(path)?;
-    let options = ["-t", "tmpfs", "-o", VOLUME_SIZE, "tmpfs"];
-    output(Command::new("mount").args(options).arg(path)).map(drop)
+fn names(nodes: &[Node]) -> String {
+    let names: Vec<_> = nodes.iter().map(Node::to_string).collect();
+    names.join(", ")
 }
 
 async fn freeze(pid: u32, duration: Duration) -> Result<()> {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use trilby_testbed::{Node, workload::repeating_job};
+use jiff::SignedDuration;
+use trilby_testbed::{Link, Node, workload::repeating_job};
 
 use super::{database::DatabaseFault, fault::Fault};
 use crate::catalog::Kind;
@@ -15,6 +16,17 @@ const SCHEDULER_FAULT_DURATION: Duration = Duration::from_secs(70);
 /// `--unreachable-host-timeout` expires. After that timeout, an actor may run on two hosts
 /// (docs/guides/high-availability.md).
 const OTHER_FAULT_DURATION: Duration = Duration::from_secs(40);
+const POWER_FAILURE_DURATION: Duration = Duration::from_secs(5);
+const AHEAD: SignedDuration = SignedDuration::from_hours(250 * 24);
+const BEHIND: SignedDuration = SignedDuration::from_hours(-2);
+const SLOW_LINK: Link = Link {
+    delay: Duration::from_millis(70),
+    loss: 0.0,
+};
+const LOSSY_LINK: Link = Link {
+    delay: Duration::from_millis(200),
+    loss: 0.05,
+};
 
 /// The nodes that a fault can affect. The first node in each list is the target.
 #[derive(Debug)]
@@ -41,6 +53,12 @@ impl Kind {
             Self::PartitionEtcd => Fault::Cut(scheduler, peers.into()),
             Self::CutEtcdLink => Fault::Cut(scheduler, vec![peers[0]]),
             Self::FillDisk => Fault::FillDisk(scheduler),
+            Self::SlowDisk => Fault::SlowDisks(roles.schedulers.into(), Duration::from_secs(1)),
+            Self::HungDisk => Fault::SlowDisks(vec![scheduler], Duration::from_mins(30)),
+            Self::PowerFailure => Fault::PowerFailure,
+            Self::ClockAhead => Fault::ClockStep(scheduler, AHEAD),
+            Self::ClockBehind => Fault::ClockStep(scheduler, BEHIND),
+            Self::LossyEtcdLink => Fault::SlowLinks(roles.schedulers, LOSSY_LINK),
             Self::CutSidecarScheduler => Fault::Cut(sidecar, vec![scheduler]),
             Self::CutSchedulerDatabase => Fault::Cut(scheduler, roles.databases.into()),
             Self::KillDatabase => Fault::Database(primary, DatabaseFault::Kill),
@@ -56,6 +74,7 @@ impl Kind {
             Self::FreezePlacement => Fault::Freeze(leader),
             Self::IsolatePlacement => Fault::Isolate(leader),
             Self::CutPlacementLink => Fault::Cut(leader, vec![follower]),
+            Self::SlowPlacementLink => Fault::SlowLinks(roles.placements, SLOW_LINK),
             Self::CutSidecarPlacement => Fault::Cut(sidecar, Node::PLACEMENTS.into()),
             Self::KillSidecar => Fault::Kill(sidecar),
             Self::FreezeSidecar => Fault::Freeze(sidecar),
@@ -74,7 +93,9 @@ impl Kind {
             | Self::PartitionEtcd
             | Self::CutEtcdLink
             | Self::FillDisk
+            | Self::HungDisk
             | Self::CutSidecarScheduler => SCHEDULER_FAULT_DURATION,
+            Self::PowerFailure => POWER_FAILURE_DURATION,
             _ => OTHER_FAULT_DURATION,
         }
     }

@@ -62,8 +62,11 @@ pub enum Event {
 /// What apps may notice of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Impact {
-    /// Calls may fail, and jobs may be late or repeated.
+    /// The services may stop until the fault is removed.
     Outage,
+    /// A majority of each service is healthy. Calls may fail, and jobs may be late or repeated, but
+    /// not for long.
+    Degraded,
     /// No call may fail, and only the exempt job may be late or repeated.
     Harmless {
         /// The job that the fault is allowed to affect.

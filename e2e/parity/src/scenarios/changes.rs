@@ -1,0 +1,108 @@
+//! Scenarios in which scheduler replicas leave and join while work keeps arriving (docs/adr/0027).
+
+use std::{convert::Infallible, process::Command, time::Duration};
+
+use anyhow::Result;
+use serde_json::json;
+use tokio::{
+    select,
+    time::{interval, sleep},
+    try_join,
+};
+use trilby_proto::etcd::{DeleteRangeRequest, PutRequest, kv_client::KvClient};
+use trilby_scheduler_core::etcd::membership::Replica;
+use trilby_test_process::output;
+use trilby_testbed::{Node, Testbed, port, schedulers::connect_to_etcd};
+
+use crate::{outcome::Outcome, run::Run};
+
+const RESTART_INTERVAL: Duration = Duration::from_secs(12);
+const CUT_INTERVAL: Duration = Duration::from_secs(17);
+const CHURN_INTERVAL: Duration = Duration::from_secs(2);
+/// How long the simulated replica stays. The other replicas need this time to publish the new list.
+const VISIT: Duration = Duration::from_millis(200);
+
+/// Restarts each scheduler twice, one at a time, while workflows keep starting.
+pub(super) async fn rolling_restart(run: &mut Run) -> Result<Outcome> {
+    let batch = json!({
+        "name": "steady", "count": 144, "steps": 2, "width": 2, "submit_seconds": 72,
+    });
+    try_join!(run.submit("workflows", batch), restart_twice(&run.testbed))?;
+    run.finish().await
+}
+
+/// Runs workflows with slow steps during restarts and cut connections. Then revives those that have
+/// stalled, as docs/guides/troubleshooting.md describes.
+pub(super) async fn slow_steps(run: &mut Run) -> Result<Outcome> {
+    let batch = json!({
+        "name": "slow", "count": 500, "width": 3, "step_seconds": 1, "named": true,
+        "submit_seconds": 100,
+    });
+    let work = async { try_join!(run.submit("workflows", batch), restart_twice(&run.testbed)) };
+    select! {
+        submitted = work => submitted?,
+        Err(error) = keep_cutting_connections() => return Err(error),
+    };
+    let stalled = run.finish().await?.lost;
+    run.revive_workflows().await?;
+    let mut outcome = run.finish().await?;
+    outcome.stalled = stalled;
+    Ok(outcome)
+}
+
+/// Lets a simulated replica join and leave again every two seconds, while work keeps arriving.
+pub(super) async fn churn(run: &mut Run) -> Result<Outcome> {
+    let workflows = json!({"name": "steady", "count": 60, "submit_seconds": 30});
+    let jobs = json!({"name": "job", "count": 150, "due_seconds": 1, "submit_seconds": 30});
+    let work = async { try_join!(run.submit("workflows", workflows), run.submit("jobs", jobs)) };
+    select! {
+        submitted = work => submitted?,
+        Err(error) = keep_visiting() => return Err(error),
+    };
+    run.finish().await
+}
+
+async fn restart_twice(testbed: &Testbed) -> Result<()> {
+    let mut ticks = interval(RESTART_INTERVAL);
+    for replica in testbed.schedulers().repeat(2) {
+        ticks.tick().await;
+        testbed.terminate(replica).await?;
+        testbed.member(replica)?.restart()?;
+    }
+    Ok(())
+}
+
+/// Resets the connections of the sidecar to all schedulers, as a restarting proxy would.
+async fn keep_cutting_connections() -> Result<Infallible> {
+    loop {
+        sleep(CUT_INTERVAL).await;
+        let mut ss = Command::new("ss");
+        ss.arg(format!("--net={}", Node::Sidecar(0)));
+        ss.args(["--kill", "--tcp", "dport", &port::SCHEDULER.to_string()]);
+        output(&mut ss)?;
+    }
+}
+
+/// Keeps adding and deleting a leadership key, which both control planes treat as a replica.
+async fn keep_visiting() -> Result<Infallible> {
+    let host = Node::Scheduler(0);
+    let mut etcd = KvClient::new(connect_to_etcd(host).await?);
+    let visitor = Replica::new("visitor", 1, host.address(port::SCHEDULER));
+    let key = visitor.key().to_owned();
+    let mut ticks = interval(CHURN_INTERVAL);
+    loop {
+        ticks.tick().await;
+        etcd.put(PutRequest {
+            key: key.clone().into(),
+            value: visitor.value(Node::SCHEDULERS.len() + 1).into(),
+            ..PutRequest::default()
+        })
+        .await?;
+        sleep(VISIT).await;
+        etcd.delete_range(DeleteRangeRequest {
+            key: key.clone().into(),
+            ..DeleteRangeRequest::default()
+        })
+        .await?;
+    }
+}
