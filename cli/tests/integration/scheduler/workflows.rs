@@ -187,8 +187,6 @@ fn workflows_that_have_not_advanced_continue_after_a_restore() {
     let mut apps = Apps::start();
     back_up(&mut apps);
     apps.lose_jobs();
-    // On a slow host, this start is overdue, and reading its status would start the workflow.
-    apps.stall("starting:0000");
     for case in &CASES {
         assert_ne!(apps.status(case.id), case.end, "{}", case.id);
     }
@@ -204,7 +202,6 @@ fn workflows_that_have_not_advanced_continue_after_a_restore() {
     let expected = serde_json::json!(["default/shop/activity", "default/shop/remote"]);
     assert_eq!(*stranded, expected);
 
-    apps.release("starting:0000");
     apps.scheduler.run(RESTORE_ALL).unwrap();
     for case in &CASES {
         apps.wait_for(case.id, case.end);

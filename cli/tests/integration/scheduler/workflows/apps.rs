@@ -173,6 +173,9 @@ impl Apps {
         daprd
             .args(line)
             .env("DAPR_HOST_IP", "127.0.0.1")
+            // By default, reading the status recreates a start reminder that is 5 s overdue. The
+            // jobs to restore would then depend on the speed of the host.
+            .env("DAPR_WORKFLOW_PENDING_START_REDRIVE_GRACE", "1h")
             .current_dir(self.scheduler.path(app_id));
         let process = Process::spawn(&mut daprd).unwrap();
         let address = format!("http://127.0.0.1:{grpc_port}");
