@@ -4,67 +4,91 @@
 //! proposal could then recreate a job that has since finished or been deleted. No condition on the
 //! job's key can prevent this, because a deleted key has no revision.
 //!
-//! Every job write therefore also requires that one special key, the *fence* key, is unmodified.
-//! Modifying that key is called *raising* the fence. The fence is raised on every resend and
-//! whenever the set of replicas changes.
+//! Every job write therefore also requires that two special keys, the *fences*, are unmodified.
+//! Modifying such a key is called *raising* the fence. A change of replicas raises the shared fence,
+//! which invalidates all pending writes. A resend raises only the write's own [`Fence`]. If it raised
+//! the shared one, each timeout on a slow disk would make all other writes start again.
 
 use trilby_proto::etcd::{RequestOp, TxnRequest, TxnResponse, response_op::Response};
 
 use super::request::{get, put, unmodified_since};
 
-const KEY: &str = "trilby/fence";
+const SHARED: &str = "trilby/fence";
 
-/// Returns an operation that modifies the fence key. Job writes require that key to be unmodified,
-/// so the operation invalidates all earlier write attempts.
+/// Returns an operation that modifies the shared fence, which invalidates all earlier write attempts.
 pub(crate) fn raise() -> RequestOp {
-    put(KEY, "", 0)
+    put(SHARED, "", 0)
 }
 
-/// The state of one attempt of a transaction that is conditional on the fence key. The state is
-/// needed to interpret etcd's response.
+/// The fence of all attempts of one write. Writes that happen to use the same one only cost each
+/// other another attempt.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Fence(u8);
+
+/// The state of one attempt of a transaction that is conditional on the fences. The state is needed
+/// to interpret etcd's response.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Attempt {
     revision: i64,
     /// The number of operations in the success and failure branches, without the operations on the
-    /// fence key.
+    /// fences.
     success: usize,
     failure: usize,
+}
+
+// === impl Fence ===
+
+impl Fence {
+    pub(super) fn random() -> Self {
+        Self(rand::random())
+    }
+
+    /// Changes a transaction so that it fails if this or the shared fence was raised after `revision`.
+    /// If `is_resend` is set, the transaction also raises this fence.
+    pub(super) fn guard(
+        self,
+        transaction: &mut TxnRequest,
+        revision: i64,
+        is_resend: bool,
+    ) -> Attempt {
+        let attempt = Attempt {
+            revision,
+            success: transaction.success.len(),
+            failure: transaction.failure.len(),
+        };
+        let own = format!("{SHARED}/{}", self.0);
+        for key in [SHARED.to_owned(), own.clone()] {
+            transaction
+                .compare
+                .push(unmodified_since(key.clone(), revision));
+            transaction.failure.push(get(key));
+        }
+        if is_resend {
+            transaction.success.push(put(own.clone(), "", 0));
+            transaction.failure.push(put(own, "", 0));
+        }
+        attempt
+    }
 }
 
 // === impl Attempt ===
 
 impl Attempt {
-    /// Changes a transaction so that it fails if the fence key was modified after `revision`. If
-    /// `is_resend` is set, the transaction also modifies the fence key.
-    pub(super) fn new(transaction: &mut TxnRequest, revision: i64, is_resend: bool) -> Self {
-        let attempt = Self {
-            revision,
-            success: transaction.success.len(),
-            failure: transaction.failure.len(),
-        };
-        transaction.compare.push(unmodified_since(KEY, revision));
-        transaction.failure.push(get(KEY));
-        if is_resend {
-            transaction.success.push(raise());
-            transaction.failure.push(raise());
-        }
-        attempt
-    }
-
-    /// Returns the response without the operations on the fence key. Returns `None` if the
-    /// transaction failed because the fence key was modified.
+    /// Returns the response without the operations on the fences. Returns `None` if the transaction
+    /// failed because a fence was raised.
     pub(super) fn response(self, mut response: TxnResponse) -> Option<TxnResponse> {
         if response.succeeded {
             response.responses.truncate(self.success);
             return Some(response);
         }
-        let fence = response.responses.get(self.failure);
-        if let Some(Response::ResponseRange(fence)) =
-            fence.and_then(|fence| fence.response.as_ref())
-            && fence
-                .kvs
-                .iter()
-                .any(|fence| fence.mod_revision > self.revision)
+        let is_raised = |result: &Response| {
+            matches!(result, Response::ResponseRange(range)
+                if range.kvs.iter().any(|fence| fence.mod_revision > self.revision))
+        };
+        let fences = response.responses.iter().skip(self.failure);
+        if fences
+            .filter_map(|result| result.response.as_ref())
+            .any(is_raised)
         {
             return None;
         }
@@ -76,26 +100,57 @@ impl Attempt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::etcd::{client::request::delete, server::with_test_store};
+    use crate::store::etcd::{
+        client::{Client, request::delete},
+        server::with_test_store,
+    };
+
+    async fn write(
+        etcd: &Client,
+        fence: Fence,
+        revision: i64,
+        is_resend: bool,
+    ) -> Option<TxnResponse> {
+        let mut write = TxnRequest {
+            success: vec![put("job", "record", 0)],
+            ..TxnRequest::default()
+        };
+        let attempt = fence.guard(&mut write, revision, is_resend);
+        attempt.response(etcd.transact(write).await.unwrap())
+    }
 
     #[tokio::test]
     async fn an_abandoned_attempt_does_not_restore_a_deleted_key() {
         with_test_store(async |etcd| {
-            let write = TxnRequest {
-                success: vec![put("job", "record", 0)],
-                ..TxnRequest::default()
-            };
             let revision = etcd.revision().await.unwrap();
-            let send = async |is_resend| {
-                let mut write = write.clone();
-                let attempt = Attempt::new(&mut write, revision, is_resend);
-                attempt.response(etcd.transact(write).await.unwrap())
-            };
-            assert!(send(true).await.unwrap().succeeded);
+            assert!(
+                write(&etcd, Fence(1), revision, true)
+                    .await
+                    .unwrap()
+                    .succeeded
+            );
             etcd.apply(vec![delete("job")]).await.unwrap();
 
-            assert_eq!(send(false).await, None);
+            assert_eq!(write(&etcd, Fence(1), revision, false).await, None);
             assert_eq!(etcd.get("job".into()).await.unwrap(), None);
+        })
+        .await;
+    }
+
+    #[tokio::test]
+    async fn only_the_shared_fence_invalidates_other_writes() {
+        with_test_store(async |etcd| {
+            let revision = etcd.revision().await.unwrap();
+            write(&etcd, Fence(1), revision, true).await.unwrap();
+            assert!(
+                write(&etcd, Fence(2), revision, false)
+                    .await
+                    .unwrap()
+                    .succeeded
+            );
+
+            etcd.apply(vec![raise()]).await.unwrap();
+            assert_eq!(write(&etcd, Fence(2), revision, false).await, None);
         })
         .await;
     }

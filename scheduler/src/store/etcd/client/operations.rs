@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{
     Code, Response, Status,
     service::interceptor::InterceptedService,
@@ -25,22 +25,22 @@ use trilby_scheduler_file_store::Handle;
 
 use super::{
     credentials::{Authenticated, Credentials},
-    fence::Attempt,
+    fence::{Attempt, Fence},
     request::{creation, end, get, get_local, is_created, keys_read},
 };
 
 /// Timeout for etcd to start responding. Without a quorum, etcd itself times out after 7 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time after which the first attempt of a transaction may be lost. It doubles with each retry, up to
-/// [`REQUEST_TIMEOUT`].
+/// Time after which the first attempt of a transaction is lost if etcd has no leader. It doubles with
+/// each retry, up to [`REQUEST_TIMEOUT`].
 ///
 /// A transaction is lost if the leader fails while the transaction is in flight. etcd reports the
 /// loss only after 7 s. An earlier retry reaches the new leader sooner.
 const FIRST_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval at which a slow transaction checks whether the leader has changed.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum number of attempts for a transaction that keeps failing because the fence key was
-/// modified. Replicas modify the fence key to invalidate abandoned writes.
+/// Maximum number of attempts for a transaction that keeps failing because a fence was
+/// raised. Replicas raise a fence to invalidate abandoned writes.
 const MAX_FENCED_ATTEMPTS: usize = 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between keepalive pings, which detect dead connections. etcd allows one ping every 5 s.
@@ -127,7 +127,7 @@ impl Client {
     ///
     /// # Errors
     /// Returns an error if etcd rejects the write, for example because etcd is full. Returns
-    /// `UNAVAILABLE` if every attempt fails because the fence key was modified.
+    /// `UNAVAILABLE` if every attempt fails because a fence was raised.
     pub(crate) async fn create(
         &self,
         key: String,
@@ -264,18 +264,19 @@ impl Client {
     ///
     /// # Errors
     /// Returns an error if etcd rejects the transaction. Returns `UNAVAILABLE` if every attempt
-    /// fails because the fence key was modified.
+    /// fails because a fence was raised.
     pub(crate) async fn transact_fenced(
         &self,
         mut transaction: impl FnMut() -> TxnRequest,
         is_in_doubt: &mut bool,
     ) -> Result<TxnResponse, Status> {
+        let fence = Fence::random();
         for _ in 0..MAX_FENCED_ATTEMPTS {
             let mut attempt = Attempt::default();
             let response = self.send(|is_resend| {
                 *is_in_doubt |= is_resend;
                 let mut transaction = transaction();
-                attempt = Attempt::new(&mut transaction, self.last_seen_revision(), is_resend);
+                attempt = fence.guard(&mut transaction, self.last_seen_revision(), is_resend);
                 transaction
             });
             let response = response.await?;
@@ -306,18 +307,24 @@ impl Client {
         Ok(response)
     }
 
-    /// Sends a transaction, and gives up after `wait` unless its leader still leads. A transaction that
-    /// is only slow will be applied, and a second attempt could store a finished job again.
+    /// Sends a transaction, and gives up when etcd has a new leader, or has had none for `wait`. A
+    /// transaction that is only slow will be applied, and a second attempt could store a finished job
+    /// again.
     async fn send_until_lost(
         &self,
         transaction: TxnRequest,
         wait: Duration,
     ) -> Result<Response<TxnResponse>, Status> {
         let term = self.last_seen_term.load(Ordering::Relaxed);
+        let sent = Instant::now();
         let lost = timeout(REQUEST_TIMEOUT, async {
-            sleep(wait).await;
-            while timeout(wait, self.has_leader_of(term)).await == Ok(true) {
+            loop {
                 sleep(LEADER_CHECK_INTERVAL).await;
+                match timeout(wait, self.term_of_leader()).await.ok().flatten() {
+                    Some(current) if current != term => break,
+                    None if sent.elapsed() >= wait => break,
+                    _ => {}
+                }
             }
         });
         tokio::select! {
@@ -327,11 +334,11 @@ impl Client {
         }
     }
 
-    async fn has_leader_of(&self, term: u64) -> bool {
-        let status = self.maintenance().status(StatusRequest {}).await;
-        status.map(Response::into_inner).is_ok_and(|status| {
-            status.leader != 0 && status.header.unwrap_or_default().raft_term == term
-        })
+    /// Returns the Raft term, or `None` if etcd has no leader or does not respond.
+    async fn term_of_leader(&self) -> Option<u64> {
+        let status = self.maintenance().status(StatusRequest {}).await.ok()?;
+        let status = status.into_inner();
+        (status.leader != 0).then(|| status.header.unwrap_or_default().raft_term)
     }
 
     async fn send_once(&self, transaction: TxnRequest) -> Result<Response<TxnResponse>, Status> {

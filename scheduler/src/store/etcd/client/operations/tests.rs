@@ -133,6 +133,19 @@ async fn retries_lost_transaction_before_etcd_times_out(#[case] leader: u64, #[c
     );
 }
 
+/// A member that stops hands its leadership over, and drops the transactions of that moment.
+#[tokio::test]
+async fn retries_at_once_with_a_new_leader() {
+    let member = Member {
+        delay: FIRST_TRANSACTION_TIMEOUT,
+        leader: 1,
+        term: 1,
+        ..Member::default()
+    };
+    let sent = member.serve(async |client| client.apply(Vec::new()).await.unwrap());
+    assert_eq!(sent.await.len(), 2);
+}
+
 #[tokio::test]
 async fn does_not_repeat_a_slow_transaction_of_the_same_leader() {
     let member = Member {
