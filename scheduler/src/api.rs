@@ -15,8 +15,9 @@ use bytes::Bytes;
 use futures::{
     StreamExt, TryStreamExt,
     future::join,
-    stream::{BoxStream, Empty},
+    stream::{BoxStream, Empty, empty},
 };
+use jiff::Timestamp;
 use prost::Message;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -41,7 +42,7 @@ use self::{
     watch_jobs::Watcher,
 };
 use crate::{
-    clock::JumpDetector,
+    clock::{JumpDetector, TIME_HEADER},
     dispatcher::DispatcherHandle,
     metrics::{Metrics, SidecarError},
     store::{Hosts, REDIRECT_DELAY, Store},
@@ -106,14 +107,21 @@ impl Api {
         }
     }
 
-    /// Makes the service redirect new jobs to other replicas while `clock` reports a jump.
+    /// Makes the service redirect sidecars to other replicas while `clock` reports a jump.
     pub(crate) fn with_clock(self, clock: JumpDetector) -> Self {
         Self { clock, ..self }
+    }
+
+    /// Returns the time. Fails like [`Self::ready`] if the clock has jumped.
+    fn now(&self) -> Result<Timestamp, Status> {
+        let now = self.clock.now();
+        now.map_err(|_| Status::cancelled("the clock of this replica has jumped"))
     }
 
     /// Waits until the replicas have a quorum. Fails with `CANCELLED`, because only that status
     /// code makes sidecars try another replica.
     async fn ready(&self) -> Result<(), Status> {
+        self.now()?;
         let mut hosts = self.hosts.clone();
         let ready = next_hosts(&mut hosts, None);
         match self.watcher.stopping.run_until_cancelled(ready).await {
@@ -237,8 +245,7 @@ impl Api {
             ttl = requested.ttl,
             "received job"
         );
-        let now = self.clock.now();
-        let now = now.map_err(|_| Status::cancelled("the clock of this replica has jumped"))?;
+        let now = self.now()?;
         let id = partition_id(&composed, rand::random());
         let job = record::Job::new(spec(requested, metadata)?, now, id).map_err(unknown)?;
         let priority = Priority::of(metadata, &request.name);
@@ -449,8 +456,14 @@ impl Scheduler for Api {
         &self,
         _: Request<WatchHostsRequest>,
     ) -> RpcResult<Self::WatchHostsStream> {
-        let lists = watch_hosts::lists(self.hosts.clone(), self.store.clone());
-        Ok(Response::new(lists.boxed()))
+        let mut response = Response::new(match self.now() {
+            Ok(_) => watch_hosts::lists(self.hosts.clone(), self.store.clone()).boxed(),
+            // The sidecar asks another replica.
+            Err(_) => empty().boxed(),
+        });
+        let time = trilby_runtime::now().as_second();
+        response.metadata_mut().insert(TIME_HEADER, time.into());
+        Ok(response)
     }
 }
 

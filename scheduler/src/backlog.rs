@@ -143,11 +143,14 @@ mod tests {
             count: hosts.len() as u64,
         };
         handle.leased(Timestamp::MAX);
-        handle.send_now(PartitionEvent::Quorum(Quorum {
-            partition,
-            hosts: hosts.clone(),
-            share: partition,
-        }));
+        handle.send_now(PartitionEvent::Quorum {
+            quorum: Quorum {
+                partition,
+                hosts: hosts.clone(),
+                share: partition,
+            },
+            revision: i64::MAX,
+        });
         handle.send_now(PartitionEvent::Loaded);
         let (_, hosts) = watch::channel(Some(hosts));
         let inventory = Inventory::new(store::unreachable(), &handle);

@@ -1,15 +1,25 @@
 //! Detects jumps of the wall clock.
 //!
 //! A job that has fired early cannot be taken back, and a due time that was computed with a wrong
-//! clock stays wrong. A replica whose clock jumps therefore leaves its work to the other replicas.
+//! clock stays wrong. A replica whose clock jumps therefore leaves its work to the other replicas,
+//! until one of them confirms the new time.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+use trilby_proto::scheduler::v1::{WatchHostsRequest, scheduler_client::SchedulerClient};
 use trilby_runtime::now;
 
+use crate::security::{Security, connect_to_replica};
+
+/// The header in which a response to `WatchHosts` has the replica's time, in seconds since the Unix
+/// epoch. The `date` header does not work, because hyper caches it until the clock has advanced.
+pub(crate) const TIME_HEADER: &str = "trilby-time";
+/// Timeout for reading the time of another replica.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The smallest step of the wall clock that counts as a jump.
 const MIN_JUMP: SignedDuration = SignedDuration::from_mins(1);
 
@@ -43,6 +53,26 @@ impl JumpDetector {
         let monotonic = Instant::now();
         *self.0.lock() = Some(Reading { wall, monotonic });
     }
+}
+
+/// Returns true if the clock of any replica at these addresses agrees with the local one.
+pub(crate) async fn is_confirmed_by_any(
+    addresses: &BTreeSet<String>,
+    security: Option<&Security>,
+) -> bool {
+    let reads = addresses.iter();
+    let reads = reads.map(|address| timeout(READ_TIMEOUT, read_time(address, security)));
+    let mut times = join_all(reads).await.into_iter().flatten().flatten();
+    times.any(|time| now().duration_since(time).abs() < MIN_JUMP)
+}
+
+/// Returns `None` if the replica is unreachable. That includes a clock that is so wrong that
+/// certificates appear invalid.
+async fn read_time(address: &str, security: Option<&Security>) -> Option<Timestamp> {
+    let mut client = SchedulerClient::new(connect_to_replica(address, security).await.ok()?);
+    let response = client.watch_hosts(WatchHostsRequest {}).await.ok()?;
+    let seconds = response.metadata().get(TIME_HEADER)?.to_str().ok()?;
+    Timestamp::from_second(seconds.parse().ok()?).ok()
 }
 
 #[cfg(test)]

@@ -179,6 +179,7 @@ impl Scheduler {
                 address: self.address.clone(),
                 health: self.process.health().clone(),
                 clock: self.clock.clone(),
+                security: self.security.clone(),
                 pod_events: self.pod_events.clone(),
             },
             port: self.flags.port,

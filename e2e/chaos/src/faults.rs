@@ -35,7 +35,7 @@ use crate::{
     workload::{Workload, etcd, postgres},
 };
 
-/// The interval of repeating jobs. The interval is shorter than a scheduler replica's 10 s lease.
+/// The interval of repeating jobs. The interval is shorter than a scheduler replica's 20 s lease.
 /// When a replica fails, every job therefore becomes due at least once before the replica's lease
 /// expires.
 const PERIOD: Duration = Duration::from_secs(5);

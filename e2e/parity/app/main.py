@@ -8,6 +8,7 @@ In a steady load, the line `delayed MILLISECONDS` reports how long a request too
 import asyncio
 import json
 import os
+import random
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import asynccontextmanager
@@ -83,7 +84,9 @@ def submit_all(batch: Batch, submit):
 
     def attempt(index):
         key = f"{batch.name}-{index}"
-        time.sleep(max(0, begun + batch.submit_seconds * index / batch.count - time.monotonic()))
+        # Without the random part, each periodic fault would hit the same phase of a request.
+        start = begun + batch.submit_seconds * (index + random.random()) / batch.count
+        time.sleep(max(0, start - time.monotonic()))
         try:
             started = time.monotonic()
             submit(key, index)

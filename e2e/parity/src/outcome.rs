@@ -43,6 +43,8 @@ pub(crate) struct Allowance {
     pub(crate) repeats: usize,
     /// True if requests may be refused, because the scenario enables a limit.
     pub(crate) may_refuse: bool,
+    /// True if more workflows may start slowly, because Trilby pauses a workflow whose step is canceled.
+    pub(crate) may_pause: bool,
     /// True if the durations are compared.
     pub(crate) is_timed: bool,
 }
@@ -93,7 +95,7 @@ impl Outcome {
         self.lost > dapr.lost
             || self.corrupt > dapr.corrupt
             || self.stalled > dapr.stalled
-            || self.slow > dapr.slow
+            || (self.slow > dapr.slow && !allowance.may_pause)
             || self.repeated > dapr.repeated + allowance.repeats
             || (has_done_less && !allowance.may_refuse)
             || (is_slower && allowance.is_timed)

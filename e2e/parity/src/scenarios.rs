@@ -130,6 +130,7 @@ impl Scenario {
                 _ => 0,
             },
             may_refuse: self == Self::FullQuotaWithLimits,
+            may_pause: self == Self::SlowSteps,
             is_timed: !matches!(self, Self::FrozenHostWithHold | Self::FullQuotaWithLimits),
         }
     }

@@ -42,6 +42,8 @@ pub struct Scheduler {
     reconnection_pause: ReconnectionPause,
     workflow_pause: WorkflowPause,
     leased_until: Timestamp,
+    /// True if this replica has ever been one of several.
+    has_had_peers: bool,
 }
 
 /// The state that depends on the [`Ownership`].
@@ -72,6 +74,7 @@ impl Scheduler {
             reconnection_pause: ReconnectionPause::default(),
             workflow_pause: WorkflowPause::default(),
             leased_until: Timestamp::default(),
+            has_had_peers: false,
         }
     }
 
@@ -206,10 +209,15 @@ impl Scheduler {
     fn handle_partition(&mut self, now: Timestamp, event: PartitionEvent) {
         let Mode::Partitioned = self.mode else { return };
         match event {
-            PartitionEvent::Quorum(quorum) => {
+            PartitionEvent::Quorum { quorum, revision } => {
                 self.jobs.engine.load(quorum.partition);
                 self.streams.set_share(now, quorum.share);
-                if quorum.hosts.len() > 1 {
+                self.has_had_peers |= quorum.hosts.len() > 1;
+                if self.has_had_peers {
+                    // During the pause of the previous change, no replica has sent another step.
+                    if self.reconnection_pause.end(now).is_none() {
+                        self.workflow_pause.record_change(now, revision);
+                    }
                     self.reconnection_pause.start(now);
                     self.workflow_pause.begin_load(now);
                 }
@@ -217,9 +225,10 @@ impl Scheduler {
             PartitionEvent::QuorumLost => self.jobs.engine.stop(),
             PartitionEvent::Put(job) => {
                 let name = job.name.clone();
+                let revision = job.revision;
                 self.jobs.put(job);
                 if let Some((_, due)) = self.jobs.engine.state(&name) {
-                    self.workflow_pause.loaded(&name, due);
+                    self.workflow_pause.loaded(&name, revision, due);
                 }
             }
             PartitionEvent::Loaded => {

@@ -1,12 +1,14 @@
 //! Tests of the gRPC API, mainly that every RPC rejects a caller that acts for another app.
 
+use std::time::Duration;
+
 use bytes::{BufMut, BytesMut};
 use rstest::rstest;
 use tokio::sync::watch;
-use tonic::{Code, body::Body};
+use tonic::{Code, body::Body, transport::server::TcpIncoming};
 use tower::{Layer, ServiceExt};
 use trilby_k8s::PodEvents;
-use trilby_net::{CallLimit, Peer};
+use trilby_net::{CallLimit, Peer, http2::Windows};
 use trilby_proto::scheduler::v1::{
     ConcurrencyLimit, ConcurrencyLimitActor, DeleteByMetadataRequest, DeleteByNamePrefixRequest,
     DeleteJobRequest, GetJobRequest, Job, JobMetadata, JobTargetMetadata, ListJobsRequest,
@@ -14,13 +16,10 @@ use trilby_proto::scheduler::v1::{
     concurrency_limit::Target, job_target_metadata::Type, scheduler_server::SchedulerServer,
     watch_jobs_request::WatchJobRequestType,
 };
-
-use std::time::Duration;
-
 use trilby_scheduler_core::Ownership;
 
 use super::*;
-use crate::{Flags, dispatcher::Dispatcher, store};
+use crate::{Flags, clock::is_confirmed_by_any, dispatcher::Dispatcher, store};
 
 const CALLER_ID: &str = "spiffe://elsewhere/ns/default/app";
 
@@ -282,4 +281,36 @@ async fn rejects_job_that_exceeds_the_namespace_space_quota() {
         status.message().ends_with("--namespace-space-quota=1Ki"),
         "{status}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn replica_whose_clock_has_jumped_redirects_sidecars_at_once() {
+    let hosts = watch::Sender::new(None);
+    let api = api(&hosts);
+    api.clock.accept(Timestamp::now() - Duration::from_hours(1));
+    let start = tokio::time::Instant::now();
+    let scheduled = api
+        .schedule_job(Request::new(ScheduleJobRequest::default()))
+        .await;
+    assert_eq!(scheduled.unwrap_err().code(), Code::Cancelled);
+    let lists = api
+        .watch_hosts(Request::new(WatchHostsRequest {}))
+        .await
+        .unwrap();
+    assert!(lists.into_inner().next().await.is_none());
+    assert_eq!(start.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test]
+async fn replica_without_a_quorum_confirms_the_time() {
+    let hosts = watch::Sender::new(None);
+    let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let addresses = [incoming.local_addr().unwrap().to_string()].into();
+    let mut server = Windows::CLIENT.grpc_server();
+    let server = server.add_service(SchedulerServer::new(api(&hosts)));
+    tokio::select! {
+        result = server.serve_with_incoming(incoming) => panic!("{result:?}"),
+        is_confirmed = is_confirmed_by_any(&addresses, None) => assert!(is_confirmed),
+    }
+    assert!(!is_confirmed_by_any(&addresses, None).await);
 }

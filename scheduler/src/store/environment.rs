@@ -50,6 +50,7 @@ pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) health: Health,
     pub(crate) clock: JumpDetector,
+    pub(crate) security: Option<Security>,
     pub(crate) pod_events: PodEvents,
 }
 
@@ -63,6 +64,7 @@ impl Member {
             address: "localhost:50006".to_owned(),
             health: Health::default(),
             clock: JumpDetector::default(),
+            security: None,
             pod_events: PodEvents::default(),
         }
     }

@@ -103,7 +103,7 @@ async fn disturb(replica: &mut Replica) {
         replica.restart();
     } else {
         let freeze = replica.freeze();
-        sleep(Duration::from_millis(random_range(0..12_000))).await;
+        sleep(Duration::from_millis(random_range(0..24_000))).await;
         drop(freeze);
     }
     replica.wait_for_hosts(3).await;

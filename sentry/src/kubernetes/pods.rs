@@ -239,10 +239,6 @@ impl Pods {
         }
         let pods = Api::namespaced(self.client.clone(), &account.namespace);
         let found = with_retries(|| pods.get_opt(name)).await?;
-        if found.is_none() {
-            let namespace = &account.namespace;
-            tracing::warn!(namespace, name, "failed to get pod: it does not exist");
-        }
         Ok(found.as_ref().map(identity))
     }
 

@@ -4,8 +4,8 @@ use std::{process::Command, time::Duration};
 
 use anyhow::Result;
 use tokio::time::sleep;
-use trilby_test_process::{Process, Signal};
-use trilby_testbed::{DEADLINE, Link, Node, SlowRoute, Testbed};
+use trilby_test_process::Process;
+use trilby_testbed::{Link, Node, SlowRoute, Testbed};
 
 /// Delays each `fsync` of the nodes' processes for `duration`.
 pub(super) async fn delay_syncs(
@@ -34,8 +34,8 @@ pub(super) async fn delay_syncs(
     let mut strace = Process::start(&mut strace, &testbed.log("strace"))?;
     sleep(duration).await;
     strace.check_alive()?;
-    strace.signal(Signal::TERM)?;
-    strace.wait(DEADLINE).map(drop)
+    // strace hangs after SIGTERM if a delayed process has been killed. The kernel detaches it anyway.
+    strace.kill()
 }
 
 /// Sends all packets between the nodes over `link` for `duration`.

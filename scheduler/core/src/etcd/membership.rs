@@ -115,7 +115,7 @@ impl Replica {
         keys.sort_by(|one, other| one.key.cmp(&other.key));
         let hosts = keys
             .iter()
-            .map(|found| address(&found.value))
+            .map(|found| found.address())
             .collect::<Result<Vec<_>, _>>()?;
         let mut sorted = hosts.clone();
         sorted.sort();
@@ -131,9 +131,17 @@ impl Replica {
     }
 }
 
-fn address(value: &[u8]) -> Result<String, DecodeError> {
-    let data = Leadership::decode(value)?.replica_data.unwrap_or_default();
-    Ok(data.to_msg::<Host>()?.address)
+// === impl LeadershipKey ===
+
+impl LeadershipKey {
+    /// Returns the replica's gRPC address.
+    ///
+    /// # Errors
+    /// Fails if the value is not a [`Leadership`] that contains a [`Host`].
+    pub fn address(&self) -> Result<String, DecodeError> {
+        let data = Leadership::decode(&*self.value)?.replica_data;
+        Ok(data.unwrap_or_default().to_msg::<Host>()?.address)
+    }
 }
 
 #[cfg(test)]

@@ -78,7 +78,13 @@ pub enum Event {
 pub enum PartitionEvent {
     /// A quorum was reached. The caller must report each stored job as a [`Self::Put`], and then
     /// send [`Self::Loaded`]. Each job can fire as soon as it has been reported.
-    Quorum(Quorum),
+    Quorum {
+        /// The replicas and this replica's partition.
+        quorum: Quorum,
+        /// The revision of the store after all replicas had stopped firing. No replica has sent a job
+        /// with a later revision.
+        revision: i64,
+    },
     /// The quorum was lost or has changed. Firing stops, but streams stay open.
     QuorumLost,
     /// A job was loaded, created or changed. Jobs of other replicas are ignored.

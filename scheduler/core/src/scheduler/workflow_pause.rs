@@ -5,7 +5,7 @@
 //! again meanwhile, daprd can mix up the two results, and the workflow stalls (docs/adr/0027).
 //!
 //! One replica owns all steps of a workflow. It pauses the workflow only if a step may be running:
-//! the step's stream has closed, or the step was already due when the replicas changed.
+//! the step's stream has closed, or the step was already stored and due when the replicas changed.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -21,8 +21,8 @@ const DURATION: SignedDuration = SignedDuration::from_secs(3);
 pub(super) struct WorkflowPause {
     /// The end of the pause of all steps, which lasts until the due steps are known.
     all: Option<Timestamp>,
-    /// The times of the recent changes of replicas, oldest first.
-    changes: Vec<Timestamp>,
+    /// The recent changes of replicas, oldest first.
+    changes: Vec<Change>,
     /// The end of the pause of single workflows, by [`name::workflow_instance`].
     instances: HashMap<String, Timestamp>,
     /// The time at which the ended pauses are removed from `instances` again.
@@ -30,6 +30,13 @@ pub(super) struct WorkflowPause {
     /// The waiting triggers, by the end of their pause and then by the order of their arrival.
     held: BTreeMap<(Timestamp, u64), Trigger>,
     arrivals: u64,
+}
+
+/// The time of a change of replicas, and the revision of the store at that time.
+#[derive(Debug)]
+struct Change {
+    time: Timestamp,
+    revision: i64,
 }
 
 /// Returns true if the pause with this `end` is in effect. A clock that is set back does not prolong
@@ -45,20 +52,29 @@ impl WorkflowPause {
     /// because this replica does not know which steps the others have sent.
     pub(super) fn begin_load(&mut self, now: Timestamp) {
         self.all = Some(now + DURATION);
-        self.changes
-            .retain(|change| is_active(*change + DURATION, now));
-        self.changes.push(now);
     }
 
-    /// Pauses the workflow of a loaded job, if the job is a step that was due at a recent change. The
-    /// pause counts from the first such change, so that frequent changes cannot stop a workflow.
-    pub(super) fn loaded(&mut self, name: &str, due: Timestamp) {
+    /// Records that daprd cancels the running steps now. They are stored at or before `revision`.
+    pub(super) fn record_change(&mut self, now: Timestamp, revision: i64) {
+        self.changes
+            .retain(|change| is_active(change.time + DURATION, now));
+        self.changes.push(Change {
+            time: now,
+            revision,
+        });
+    }
+
+    /// Pauses the workflow of a loaded job, if the job is a step that was stored and due at a recent
+    /// change. The pause counts from the first such change, so that frequent changes cannot stop a
+    /// workflow.
+    pub(super) fn loaded(&mut self, name: &str, revision: i64, due: Timestamp) {
+        let may_have_sent = |change: &&Change| revision <= change.revision && due <= change.time;
         if self.all.is_some()
             && let Some(instance) = name::workflow_instance(name)
-            && let Some(change) = self.changes.iter().find(|change| due <= **change)
+            && let Some(change) = self.changes.iter().find(may_have_sent)
         {
             let end = self.instances.entry(instance.to_owned()).or_default();
-            *end = (*change + DURATION).max(*end);
+            *end = (change.time + DURATION).max(*end);
         }
     }
 

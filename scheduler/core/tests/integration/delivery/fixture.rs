@@ -126,11 +126,14 @@ impl Fixture {
     }
 
     pub(crate) fn begin_load(&mut self, part: Partition) {
-        self.handle(PartitionEvent::Quorum(Quorum {
-            partition: part,
-            hosts: Vec::new(),
-            share: part,
-        }));
+        self.handle(PartitionEvent::Quorum {
+            quorum: Quorum {
+                partition: part,
+                hosts: Vec::new(),
+                share: part,
+            },
+            revision: i64::MAX,
+        });
     }
 
     pub(crate) fn put(&mut self, name: &str, job: (JobMetadata, Spec)) -> StoredJob {

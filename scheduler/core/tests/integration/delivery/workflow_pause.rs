@@ -11,11 +11,18 @@ pub(crate) const WORKFLOW: &str = "dapr.internal.ns.app.workflow";
 const ACTIVITY: &str = "dapr.internal.ns.app.activity";
 
 fn reach_quorum(replica: &mut Fixture, replicas: usize) {
-    replica.handle(PartitionEvent::Quorum(Quorum {
-        partition: Partition::default(),
-        hosts: vec!["host".to_owned(); replicas],
-        share: Partition::default(),
-    }));
+    reach_quorum_at(replica, replicas, i64::MAX);
+}
+
+fn reach_quorum_at(replica: &mut Fixture, replicas: usize, revision: i64) {
+    replica.handle(PartitionEvent::Quorum {
+        quorum: Quorum {
+            partition: Partition::default(),
+            hosts: vec!["host".to_owned(); replicas],
+            share: Partition::default(),
+        },
+        revision,
+    });
 }
 
 fn open(replica: &mut Fixture) -> StreamId {
@@ -58,6 +65,33 @@ fn only_a_workflow_with_a_due_step_waits_after_a_change() {
 }
 
 #[test]
+fn a_step_that_is_stored_during_the_load_does_not_wait_any_longer() {
+    let mut replica = Fixture::new();
+    let stream = open(&mut replica);
+    let earlier = replica.store("earlier", reminder_of(WORKFLOW, "interrupted"));
+    reach_quorum_at(&mut replica, 3, earlier.revision);
+    replica.handle(PartitionEvent::Put(earlier));
+    replica.put("later", reminder_of(WORKFLOW, "new"));
+    replica.handle(PartitionEvent::Loaded);
+    replica.wait(1);
+    assert_eq!(replica.names(), [(stream, "later".into())]);
+}
+
+#[test]
+fn a_step_that_is_stored_between_two_quick_changes_does_not_wait_any_longer() {
+    let mut replica = Fixture::new();
+    let stream = open(&mut replica);
+    reach_quorum_at(&mut replica, 2, 0);
+    let step = replica.put("step", reminder(WORKFLOW, None));
+    replica.now += SignedDuration::from_millis(200);
+    reach_quorum_at(&mut replica, 3, step.revision);
+    replica.handle(PartitionEvent::Put(step));
+    replica.handle(PartitionEvent::Loaded);
+    replica.wait(1);
+    assert_eq!(replica.names(), [(stream, "step".into())]);
+}
+
+#[test]
 fn frequent_changes_do_not_prolong_the_pause() {
     let (mut replica, stream) = after_quorum(2);
     let step = replica.put("step", reminder(WORKFLOW, None));
@@ -82,6 +116,16 @@ fn jobs_fire_while_the_replicas_change_several_times_a_second() {
         replica.handle(PartitionEvent::Put(job.clone()));
     }
     assert_eq!(replica.names(), [(stream, "job".into())]);
+}
+
+#[test]
+fn the_last_of_several_replicas_pauses() {
+    let (mut replica, _) = after_quorum(2);
+    replica.handle(PartitionEvent::Loaded);
+    replica.wait(10);
+    reach_quorum(&mut replica, 1);
+    replica.put("step", reminder(WORKFLOW, None));
+    assert_eq!(replica.names(), []);
 }
 
 #[test]

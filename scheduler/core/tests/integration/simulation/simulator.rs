@@ -372,7 +372,13 @@ impl Simulation {
         let loads = found.loads;
         if let Some(quorum) = found.quorum.clone() {
             self.unsettled = self.now;
-            self.handle(replica, PartitionEvent::Quorum(quorum));
+            self.handle(
+                replica,
+                PartitionEvent::Quorum {
+                    quorum,
+                    revision: i64::MAX,
+                },
+            );
             self.soon(replica, ReplicaTask::Load(loads));
         }
     }

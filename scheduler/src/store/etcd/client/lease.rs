@@ -3,7 +3,7 @@
 
 use std::{future::ready, pin::pin, time::Duration};
 
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, StreamExt, future::OptionFuture, stream};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
 use tonic::{Code, Status};
 use trilby_proto::etcd::{
@@ -14,8 +14,8 @@ use trilby_proto::etcd::{
 use super::{Client, credentials::Authenticated};
 
 /// Time to live of a lease. If a replica crashes, its jobs wait this long before another replica
-/// takes over. Dapr uses 20 s.
-const TTL: Duration = Duration::from_secs(10);
+/// takes over. Dapr uses the same value. With slow disks, etcd can reject all renewals for over 10 s.
+const TTL: Duration = Duration::from_secs(20);
 /// Interval between renewals. It does not depend on their responses, which a slow disk delays.
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between attempts to revoke a lease. etcd loses a request if its leader changes.
@@ -66,7 +66,7 @@ impl Lease {
         let mut work = pin!(work(lease.id));
         let output = tokio::select! {
             output = &mut work => output,
-            () = lease.lost(|_| {}) => return Ok(work.await),
+            () = lease.lost(|| true, |_| {}) => return Ok(work.await),
         };
         lease.revoke().await;
         Ok(output)
@@ -85,13 +85,16 @@ impl Lease {
         self.id
     }
 
-    /// Keeps renewing the lease, and returns when the lease is lost. The lease is lost if it is
-    /// revoked or no renewal succeeds within its TTL. Calls `renewed` with the remaining lifetime
-    /// after each renewal.
-    pub(crate) async fn lost(&self, renewed: impl Fn(Duration)) {
+    /// Keeps renewing the lease whenever `may_renew` returns true, and returns when the lease is lost.
+    /// The lease is lost if it is revoked or no renewal succeeds within its TTL. Calls `renewed` with
+    /// the remaining lifetime after each renewal.
+    pub(crate) async fn lost(&self, may_renew: impl Fn() -> bool, renewed: impl Fn(Duration)) {
         let mut expiry = Instant::now() + TTL;
-        let renew = || async { (Instant::now(), timeout(TTL, self.renew()).await) };
-        let mut renewals = pin!(overlapping(RENEW_INTERVAL, renew));
+        let renew = || {
+            let renewal = async { (Instant::now(), timeout(TTL, self.renew()).await) };
+            OptionFuture::from(may_renew().then_some(renewal))
+        };
+        let mut renewals = pin!(overlapping(RENEW_INTERVAL, renew).filter_map(ready));
         while let Ok(Some((sent_at, result))) = timeout_at(expiry, renewals.next()).await {
             match result {
                 Ok(Ok(true)) => {

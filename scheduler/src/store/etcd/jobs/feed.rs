@@ -111,7 +111,9 @@ impl Feed {
         let restore = restore.and_then(|restore| restore.held_id());
         // This event pauses jobs while sidecars react to the list, so no request to etcd may come
         // between the two.
-        self.dispatcher.send(PartitionEvent::Quorum(quorum)).await;
+        self.dispatcher
+            .send(PartitionEvent::Quorum { quorum, revision })
+            .await;
         self.dispatcher.send(PartitionEvent::Restore(restore)).await;
         self.hosts.send_replace(Some(hosts));
 

@@ -3,13 +3,14 @@
 //! Each replica keeps a leadership key in etcd, attached to its lease. The replicas have a quorum
 //! when all of them agree on the set of keys. A replica fires jobs only while there is a quorum.
 
-use std::{convert::Infallible, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, time::Duration};
 
 use jiff::SignedDuration;
+use parking_lot::Mutex;
 use prost::DecodeError;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -22,6 +23,7 @@ use trilby_scheduler_core::{
 
 use crate::store::etcd::events;
 use crate::{
+    clock::is_confirmed_by_any,
     dispatcher::DispatcherHandle,
     store::{
         environment::Member,
@@ -42,13 +44,11 @@ const REJOIN_DELAY: Duration = Duration::from_secs(2);
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between the reads that detect a hung etcd member.
 const READ_INTERVAL: Duration = Duration::from_secs(4);
-/// Time after which such a read shows that the member hangs. A slow disk must not exceed it, and the
-/// jobs of a hung member wait for this long plus the TTL of the lease.
-const HANG_TIMEOUT: Duration = Duration::from_secs(18);
+/// Time without such a read after which the replica stops renewing its lease. A member that is only
+/// slow has the TTL of the lease to catch up, and the jobs of a hung member wait for both times.
+const HANG_TIMEOUT: Duration = Duration::from_secs(15);
 /// Interval between checks for a jump of the clock.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after which a jump that has not been reverted counts as a correction of the clock.
-const JUMP_TIMEOUT: Duration = Duration::from_mins(15);
 
 /// The task that maintains this replica's membership in the scheduler cluster.
 #[derive(Debug)]
@@ -59,6 +59,8 @@ pub(super) struct Membership {
     etcd: Client,
     dispatcher: DispatcherHandle,
     quorum: watch::Sender<Option<Quorum>>,
+    /// The addresses of the replicas in the latest quorum.
+    last_hosts: Mutex<Vec<String>>,
 }
 
 /// The reason why a replica has to rejoin the cluster.
@@ -68,13 +70,9 @@ enum Failure {
     Lease,
     #[error("a task is stalled, so the other replicas take over the jobs: {0}")]
     Stalled(String),
-    #[error("etcd has not completed a read in {HANG_TIMEOUT:?}; check the replica's volume")]
+    #[error("the etcd lease expired, because etcd completes no reads; check the replica's volume")]
     Hung,
-    #[error(
-        "the clock has jumped by {} s, so the other replicas take over the jobs until it is set \
-         back, for at most {JUMP_TIMEOUT:?}",
-        .0.as_secs()
-    )]
+    #[error("the clock has jumped by {} s, and no other replica has confirmed the time yet", .0.as_secs())]
     Jumped(SignedDuration),
     #[error("etcd request failed: {0}")]
     Etcd(String),
@@ -103,6 +101,7 @@ impl Membership {
             etcd: etcd.clone(),
             dispatcher: dispatcher.source(),
             quorum: watch::Sender::new(None),
+            last_hosts: Mutex::default(),
         }
     }
 
@@ -146,9 +145,13 @@ impl Membership {
                 self.dispatcher.leased(now + remaining);
             }
         };
+        let last_read = Mutex::new(Instant::now());
+        let is_reading = || last_read.lock().elapsed() < HANG_TIMEOUT;
         let result = tokio::select! {
-            () = lease.lost(renewed) => return Err(Failure::Lease),
-            () = self.wait_for_hang() => Err(Failure::Hung),
+            () = lease.lost(is_reading, renewed) => {
+                return Err(if is_reading() { Failure::Lease } else { Failure::Hung });
+            }
+            never = self.keep_reading(&last_read) => match never {},
             jump = self.wait_for_jump() => Err(Failure::Jumped(jump)),
             result = self.participate(lease.id(), stopping) => result,
             () = self.wait_for_liveness(false) => {
@@ -168,43 +171,46 @@ impl Membership {
         }
     }
 
-    /// Waits until etcd stops completing reads. A member whose volume hangs still renews leases,
-    /// because it forwards the renewals to its leader without Raft.
-    async fn wait_for_hang(&self) {
-        while timeout(HANG_TIMEOUT, self.etcd.revision()).await.is_ok() {
+    /// Records when etcd has last responded to a linearizable read. A member whose volume hangs still
+    /// renews leases, because it forwards the renewals to its leader without Raft.
+    async fn keep_reading(&self, last_read: &Mutex<Instant>) -> Infallible {
+        loop {
+            // A member that rejects the read does not hang.
+            let _ = self.etcd.revision().await;
+            *last_read.lock() = Instant::now();
             sleep(READ_INTERVAL).await;
         }
     }
 
-    /// Waits until the clock jumps, and returns by how much. The only replica follows every jump.
+    /// Waits until the clock jumps, and returns by how much.
     async fn wait_for_jump(&self) -> SignedDuration {
-        let clock = &self.member.clock;
-        let is_alone = |quorum: &Quorum| quorum.hosts.len() == 1;
         loop {
-            match clock.now() {
-                Ok(time) => clock.accept(time),
-                Err(_) if self.quorum.borrow().as_ref().is_some_and(is_alone) => {
-                    clock.accept(now())
-                }
+            match self.member.clock.now() {
+                Ok(time) => self.member.clock.accept(time),
                 Err(jump) => return jump,
             }
             sleep(CLOCK_INTERVAL).await;
         }
     }
 
-    /// Waits until a jump of the clock is reverted or has lasted long. Does not wait if no other
-    /// replica fires the jobs, for example because all clocks have jumped.
+    /// Waits until a jump of the clock is reverted, or the new time counts as correct.
     async fn wait_for_correct_clock(&self) {
-        let clock = &self.member.clock;
-        let deadline = Instant::now() + JUMP_TIMEOUT;
-        while clock.now().is_err() && Instant::now() < deadline {
-            let keys = leadership_keys(&self.etcd).await;
-            if keys.is_ok_and(|(keys, _)| keys.is_empty()) {
-                break;
-            }
+        while self.member.clock.now().is_err() && !self.is_time_acceptable().await {
             sleep(CLOCK_INTERVAL).await;
         }
-        clock.accept(now());
+        self.member.clock.accept(now());
+    }
+
+    /// Returns true if another replica has the same time, or if no other replica fires the jobs.
+    async fn is_time_acceptable(&self) -> bool {
+        let Ok((members, _)) = leadership_keys(&self.etcd).await else {
+            return false;
+        };
+        // A replica of the latest quorum may have left because of the same jump.
+        let mut others = BTreeSet::from_iter(self.last_hosts.lock().clone());
+        others.extend(members.iter().filter_map(|member| member.address().ok()));
+        others.remove(&self.member.address);
+        members.is_empty() || is_confirmed_by_any(&others, self.member.security.as_ref()).await
     }
 
     async fn participate(&self, lease: i64, stopping: &CancellationToken) -> Result<(), Failure> {
@@ -243,6 +249,7 @@ impl Membership {
 
     async fn take_step(&self, replica: &Replica, lease: i64, step: Step) -> Result<(), Failure> {
         if let Step::Quorum(quorum) = step {
+            self.last_hosts.lock().clone_from(&quorum.hosts);
             self.quorum.send_if_modified(|current| {
                 let has_changed = current.as_ref() != Some(&quorum);
                 if has_changed {
@@ -299,7 +306,7 @@ async fn leadership_keys(etcd: &Client) -> Result<(Vec<LeadershipKey>, i64), Sta
 #[cfg(test)]
 mod tests {
     use futures::future::join;
-    use tokio::time::{advance, pause, resume};
+    use tokio::time::{advance, pause, resume, timeout};
     use trilby_runtime::{Health, LoopMonitor};
     use trilby_scheduler_core::Ownership;
 
