@@ -26,7 +26,7 @@ use crate::flags::Flags;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<ExitCode> {
     trilby_identity::install_crypto_provider();
-    sandboxed(run(&Flags::parse())).await
+    sandboxed(Box::pin(run(&Flags::parse()))).await
 }
 
 /// Runs the selected test. Returns true if the test passed.

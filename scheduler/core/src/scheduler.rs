@@ -186,8 +186,11 @@ impl Scheduler {
     }
 
     /// Returns a summary of this replica's jobs for each app and actor type
-    /// ([`crate::name::consumer`]).
+    /// ([`crate::name::consumer`]). A replica that has lost its lease has no jobs.
     pub fn summaries(&self, now: Timestamp) -> BTreeMap<&str, Summary> {
+        if self.jobs.engine.is_stopped() && !self.is_leased(now) {
+            return BTreeMap::new();
+        }
         self.jobs.engine.summaries(now)
     }
 

@@ -159,3 +159,13 @@ proptest! {
         prop_assert_eq!(jobs(&replica, "app"), Some(0));
     }
 }
+
+#[test]
+fn replica_that_has_left_reports_no_overdue_jobs() {
+    let mut replica = Fixture::new();
+    replica.put("job", job("app"));
+    replica.handle(PartitionEvent::QuorumLost);
+    assert_eq!(replica.scheduler.summaries(replica.now).len(), 1);
+    replica.handle(Event::Leased { until: replica.now });
+    assert!(replica.scheduler.summaries(replica.now).is_empty());
+}

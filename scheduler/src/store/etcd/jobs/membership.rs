@@ -15,7 +15,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use trilby_proto::etcd::{TxnRequest, compare::TargetUnion};
-use trilby_runtime::{Backoff, chain, now};
+use trilby_runtime::{Backoff, Target, chain, now};
 use trilby_scheduler_core::{
     PartitionEvent, Quorum, etcd::keys::LEADERSHIP, etcd::membership::LeadershipKey,
     etcd::membership::Replica, etcd::membership::Step,
@@ -61,6 +61,8 @@ pub(super) struct Membership {
     quorum: watch::Sender<Option<Quorum>>,
     /// The addresses of the replicas in the latest quorum.
     last_hosts: Mutex<Vec<String>>,
+    /// A readiness condition that is unmet while the replica's volume or clock keeps it out.
+    may_be_member: Target,
 }
 
 /// The reason why a replica has to rejoin the cluster.
@@ -102,6 +104,7 @@ impl Membership {
             dispatcher: dispatcher.source(),
             quorum: watch::Sender::new(None),
             last_hosts: Mutex::default(),
+            may_be_member: member.health.target("scheduler-membership"),
         }
     }
 
@@ -114,10 +117,14 @@ impl Membership {
     /// any failure.
     pub(super) async fn run(self, stopping: CancellationToken) {
         let mut backoff = Backoff::new(RETRY_INTERVALS[0], RETRY_INTERVALS[1]);
+        self.may_be_member.ready();
         while !stopping.is_cancelled() {
             let started = Instant::now();
             if let Err(failure) = self.join(&stopping).await {
                 self.stop_firing();
+                if matches!(failure, Failure::Hung | Failure::Jumped(_)) {
+                    self.may_be_member.unready();
+                }
                 events::membership_lost(&self.member.pod_events, &chain(&failure));
                 if started.elapsed() > RETRY_INTERVALS[1] {
                     backoff.reset();
@@ -139,6 +146,7 @@ impl Membership {
         let Some(lease) = granted.transpose()? else {
             return Ok(());
         };
+        self.may_be_member.ready();
         // After a jump ahead, the dispatcher's lease has expired by the new time. It must stay so.
         let renewed = |remaining| {
             if let Ok(now) = self.member.clock.now() {
@@ -356,7 +364,8 @@ mod tests {
     #[tokio::test]
     async fn replica_with_a_wrong_clock_stays_out_while_another_one_fires_the_jobs() {
         with_test_store(async |etcd| {
-            let wrong = membership(&etcd, &Health::default());
+            let health = Health::default();
+            let wrong = membership(&etcd, &health);
             let mut other = membership(&etcd, &Health::default());
             other.member.id = "other".to_owned();
             let clock = wrong.member.clock.clone();
@@ -369,9 +378,11 @@ mod tests {
                 wait_for_replicas(&mut other_quorum, 1).await;
                 sleep(2 * CLOCK_INTERVAL).await;
                 assert!(wrong_quorum.borrow().is_none());
+                assert!(!health.is_healthy());
 
                 clock.accept(now());
                 wait_for_replicas(&mut other_quorum, 2).await;
+                assert!(health.is_healthy());
                 jump();
                 wait_for_replicas(&mut other_quorum, 1).await;
                 stop_other.cancel();
