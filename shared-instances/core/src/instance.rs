@@ -13,6 +13,8 @@ const DEFAULT_IDLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// Annotation with a copy of `status.workloadConfiguration`, because a restore drops the status.
 /// Tenants cannot write it, unlike the annotations of an `ApiKey`.
 pub(crate) const WORKLOAD_CONFIGURATION: &str = "trilby.dev/workload-configuration";
+/// The annotation in which a workload names its Configuration.
+pub(crate) const CONFIGURATION: &str = "dapr.io/config";
 
 /// Returns true if Trilby created the `SharedInstance` from workload annotations.
 pub(crate) fn is_managed(instance: &SharedInstance) -> bool {

@@ -18,7 +18,7 @@ use self::key_inputs::KeyInputs;
 use self::status_inputs::StatusInputs;
 use crate::app::App;
 use crate::condition::Conflict;
-use crate::instance::{duration, is_managed, workload_configuration};
+use crate::instance::{CONFIGURATION, duration, is_managed, workload_configuration};
 use crate::kind::ObjectKind;
 use crate::ownership::Owner;
 use crate::registry::binding::DEFAULT_ACCOUNT;
@@ -30,7 +30,6 @@ use crate::watched::WatchedKind;
 
 /// Default interval between token rotations.
 const DEFAULT_ROTATE_AFTER: SignedDuration = SignedDuration::from_hours(30 * 24);
-pub(crate) const CONFIGURATION: &str = "dapr.io/config";
 const PORT: &str = "dapr.io/app-port";
 const PROTOCOL: &str = "dapr.io/app-protocol";
 

@@ -110,8 +110,11 @@ fn controller_cannot_change_or_delete_other_objects() {
     let cluster = Cluster::start(&[]);
     for kind in ["Deployment", "Secret", "Service"] {
         let mut object = own(kind);
-        // This object keeps its label. Otherwise, the policy for pods could refuse it first.
+        // The policy for pods must accept this object. Otherwise, either policy could refuse it first.
         object["metadata"]["name"] = "database".into();
+        if let Some(account) = object.pointer_mut("/spec/template/spec/serviceAccountName") {
+            *account = "database".into();
+        }
         cluster.api.create(kind, &object.to_string()).unwrap();
         let command = format!("annotate {kind} database dapr.io/key=value");
         let result = cluster.run_as(CONTROLLER, &command);

@@ -16,8 +16,7 @@ use super::binding::Binding;
 use super::exclusive::Component;
 use super::observed::ObservedObject;
 use super::quota::ResourceFields;
-use crate::instance::workload_configuration;
-use crate::plan::CONFIGURATION;
+use crate::instance::{CONFIGURATION, workload_configuration};
 use crate::watched::WatchedKind;
 
 /// A watched Kubernetes object, reduced to the fields that affect shared instances.
