@@ -11,7 +11,6 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
 };
 
 use futures::{StreamExt, TryStreamExt, future::ready, stream};
@@ -21,9 +20,6 @@ use trilby_runtime::chain;
 
 use crate::{Kubernetes, kubernetes::CallError};
 
-/// Time between two probes. After an outage that is too short for a probe to notice, the back-off is
-/// equally short.
-const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// Number of workloads that are inspected and updated concurrently.
 const CONCURRENCY: usize = 8;
 
@@ -64,7 +60,9 @@ impl Retries {
             if self.is_requested.swap(false, Ordering::Relaxed) {
                 schedule.request();
             }
-            if let Err(error) = self.kubernetes.probe_webhook(&self.namespace).await {
+            let probe = self.kubernetes.probe_webhook(&self.namespace).await;
+            let interval = schedule.next_probe(probe.as_ref().is_err_and(CallError::is_forbidden));
+            if let Err(error) = probe {
                 tracing::debug!(error = chain(&error), "failed to probe the webhook");
                 schedule.unreachable();
             } else if let Some(reasons) = schedule.due() {
@@ -75,7 +73,7 @@ impl Retries {
                     }
                 }
             }
-            sleep(PROBE_INTERVAL).await;
+            sleep(interval).await;
         }
     }
 

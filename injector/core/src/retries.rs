@@ -8,7 +8,7 @@
 //! Events only select the workloads to inspect, because they can be outdated or forged. The
 //! workload's status shows whether pods are still missing.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use k8s_openapi::api::core::v1::Event;
 use serde::Deserialize;
@@ -28,12 +28,19 @@ const COMBINED: &str = "(combined from similar events)";
 /// Maximum number of rounds after an outage. One round is not enough, because kube-proxy and other
 /// API server replicas can take longer to reach the webhook.
 const MAX_ROUNDS: u8 = 6;
+/// Time between two probes. After an outage that is too short for a probe to notice, the back-off is
+/// equally short.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// The longest time between two probes that the API server forbids.
+const MAX_PROBE_INTERVAL: Duration = Duration::from_mins(30);
 
 /// Tracks whether a round of retries is due.
 #[derive(Debug, Default)]
 pub struct RetrySchedule {
     rounds_left: u8,
     follows_outage: bool,
+    forbidden_probes: u32,
+    has_had_permission: bool,
 }
 
 /// The workloads whose pods may have been refused, with the evidence for each.
@@ -58,6 +65,20 @@ pub struct Suspect(Workload);
 // === impl RetrySchedule ===
 
 impl RetrySchedule {
+    /// Records whether the API server has forbidden a probe, and returns the time until the next one.
+    ///
+    /// The chart grants the permission only with its admission policies. If no probe has ever been
+    /// allowed, the time doubles with each probe, because each one appears in the audit log.
+    pub fn next_probe(&mut self, was_forbidden: bool) -> Duration {
+        self.has_had_permission |= !was_forbidden;
+        if self.has_had_permission {
+            return PROBE_INTERVAL;
+        }
+        self.forbidden_probes = self.forbidden_probes.saturating_add(1);
+        let factor = 2_u32.saturating_pow(self.forbidden_probes);
+        (PROBE_INTERVAL * factor).min(MAX_PROBE_INTERVAL)
+    }
+
     /// Records that the API server failed to reach the webhook.
     pub const fn unreachable(&mut self) {
         self.follows_outage = true;

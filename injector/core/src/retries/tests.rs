@@ -85,3 +85,15 @@ fn rounds_end_although_a_workload_never_gets_its_pods() {
     schedule.finish_round(true);
     assert_eq!(schedule.due(), None);
 }
+
+#[test]
+fn forbidden_probes_back_off_until_one_is_allowed() {
+    let mut schedule = RetrySchedule::default();
+    let seconds: Vec<_> = (0..50)
+        .map(|_| schedule.next_probe(true).as_secs())
+        .collect();
+    assert_eq!(seconds[..3], [20, 40, 80]);
+    assert_eq!(seconds.last(), Some(&1800));
+    assert_eq!(schedule.next_probe(false).as_secs(), 10);
+    assert_eq!(schedule.next_probe(true).as_secs(), 10);
+}
