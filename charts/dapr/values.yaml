@@ -109,7 +109,8 @@ global:
     # controller. It overrides the `replicaCount` of these services. `""` leaves the numbers to
     # autoscalers.
     replicaCount: 3
-    # Node label that pod anti-affinity uses to spread the replicas of a service.
+    # Node label that pod anti-affinity uses to spread the replicas of a service. The replicas
+    # also prefer different nodes.
     topologyKey: topology.kubernetes.io/zone
     # Type of pod anti-affinity between the replicas of a service:
     # `preferredDuringSchedulingIgnoredDuringExecution` or

@@ -85,22 +85,26 @@ nodeAffinity:
 podAntiAffinity:
   {{ $global.ha.podAntiAffinityPolicy }}:
   {{- if hasPrefix "required" $global.ha.podAntiAffinityPolicy }}
-  - {{- include "trilby.antiAffinityTerm" . | nindent 4 }}
+  - {{- include "trilby.antiAffinityTerm" (list .app $global.ha.topologyKey) | nindent 4 }}
   {{- else }}
+  {{- /* Zones alone do not spread the replicas in a cluster with one zone, or with none. */}}
+  {{- range list $global.ha.topologyKey "kubernetes.io/hostname" | uniq }}
   - weight: 100
     podAffinityTerm:
-      {{- include "trilby.antiAffinityTerm" . | nindent 6 }}
+      {{- include "trilby.antiAffinityTerm" (list $.app .) | nindent 6 }}
+  {{- end }}
   {{- end }}
 {{- end }}
 {{- end }}
 
+{{- /* Takes a list with the app label and the topology key. */}}
 {{- define "trilby.antiAffinityTerm" -}}
-topologyKey: {{ .root.Values.global.ha.topologyKey }}
+topologyKey: {{ last . }}
 labelSelector:
   matchExpressions:
   - key: app
     operator: In
-    values: [{{ .app }}]
+    values: [{{ first . }}]
 {{- end }}
 
 {{- /* Renders a PodDisruptionBudget if HA mode is enabled or `always` is true. Takes a dict with

@@ -1829,6 +1829,14 @@ spec:
                 - key: app
                   operator: In
                   values: [dapr-scheduler-server]
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchExpressions:
+                - key: app
+                  operator: In
+                  values: [dapr-scheduler-server]
       containers:
         - name: dapr-scheduler-server
           image: "ghcr.io/trilby-dev/scheduler:1.18.12-trilby.1"

@@ -21,6 +21,19 @@ const SCHEDULER: &str = "dapr-scheduler-server";
 const SERVICES: [&str; 5] = [OPERATOR, SENTRY, INJECTOR, PLACEMENT, SCHEDULER];
 
 #[test]
+fn replicas_prefer_different_zones_and_different_nodes() {
+    let objects = super::objects(&["global.ha.enabled=true"]);
+    let pod = &super::named(&objects, "StatefulSet", SCHEDULER)["spec"]["template"]["spec"];
+    let terms =
+        &pod["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
+    let keys = [0, 1].map(|index| &terms[index]["podAffinityTerm"]["topologyKey"]);
+    assert_eq!(
+        keys,
+        ["topology.kubernetes.io/zone", "kubernetes.io/hostname"]
+    );
+}
+
+#[test]
 fn ha_runs_three_replicas_of_each_service_on_different_nodes() {
     let chart = Rendering::of("ha");
     for service in SERVICES {

@@ -61,3 +61,18 @@ fn other_values_that_select_the_image_count_too(#[case] value: &str) {
     assert_names_remedy(upgrade_in(api, "canary", &[revision]), NEWER);
     upgrade_in(api, "canary", &[revision, &newer]).unwrap();
 }
+
+#[rstest]
+#[case::too_old("1.16.0", true)]
+#[case::oldest(DaprRelease::Previous.version(), false)]
+fn notes_warn_about_a_skipped_minor_version(#[case] version: &str, #[case] warns: bool) {
+    let folder = tempfile::tempdir().unwrap();
+    let api = &ApiServer::start(&workspace(), folder.path()).unwrap();
+    upgrade(api, &[&format!("{IMAGE}=a.test/daprd:{version}")]).unwrap();
+    let notes = upgrade(api, &[]).unwrap();
+    assert_eq!(
+        notes.contains("the oldest supported version is"),
+        warns,
+        "{notes}"
+    );
+}
