@@ -150,6 +150,9 @@ impl Reconciler<'_> {
             .chain(plan.priority_warning())
             .chain(plan.missing_configuration_warning(configured))
             .collect();
+        if let Some(peers) = &inputs.peers {
+            outcome.network_restrictions = plan.network_restrictions(peers);
+        }
         let host = plan.names.host(&plan.namespace, &outcome.domain);
         let inputs = TemplateInputs {
             tls: template

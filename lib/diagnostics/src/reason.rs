@@ -937,6 +937,8 @@ reasons! { findings {
         "a shared instance's app is at `spec.app.host`, so its readiness is not monitored";
     KnativeService Info
         "a shared instance's app is a Knative Service, which Knative starts on demand";
+    IngressRestricted Info
+        "the NetworkPolicy of a shared instance blocks traffic that a sidecar would receive";
     NoConflict Info
         "a shared instance conflicts with no other object";
     Issued Info

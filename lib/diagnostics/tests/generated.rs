@@ -86,13 +86,14 @@ fn each_reason_links_to_its_section() {
 }
 
 /// The condition types in `events.md`, which look like reasons.
-const CONDITIONS: [&str; 12] = [
+const CONDITIONS: [&str; 13] = [
     "AppReady",
     "CanReceive",
     "Complete",
     "Conflict",
     "Exposed",
     "Halted",
+    "Isolated",
     "Ready",
     "ReferencesResolved",
     "ScopesMatched",

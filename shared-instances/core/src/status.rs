@@ -29,6 +29,8 @@ pub struct Outcome {
     pub rejected_pod: Option<String>,
     /// Warnings about settings that could not be used.
     pub warnings: Vec<String>,
+    /// The result of [`Plan::network_restrictions`]. Empty if the instance has no `NetworkPolicy`.
+    pub network_restrictions: Vec<String>,
     /// The cluster's DNS domain, such as `cluster.local`.
     pub domain: String,
     /// True if apps connect to the shared instance over TLS.
@@ -57,7 +59,10 @@ impl Plan {
             self.app_ready(),
             self.conflict(outcome),
         ];
-        let values = values.into_iter().chain(exposed);
+        let values = values
+            .into_iter()
+            .chain(exposed)
+            .chain(self.isolated(outcome));
         let count = |number: usize| Some(i32::try_from(number).unwrap_or(i32::MAX));
         SharedInstanceStatus {
             observed_generation: self.generation,
@@ -224,6 +229,23 @@ impl Plan {
                 condition("True", Reason::NameTaken, message)
             }
         }
+    }
+
+    fn isolated(&self, outcome: &Outcome) -> Option<ConditionValue> {
+        if outcome.network_restrictions.is_empty() {
+            return None;
+        }
+        let message = format!(
+            "if the cluster enforces NetworkPolicies, the policy {} blocks {}; to allow this traffic, \
+             add a NetworkPolicy for the pods with the label {}, or list its sources in the Helm \
+             value dapr_shared.networkPolicy; the policy can also block a new bound pod for a few \
+             seconds, so the app must wait for Dapr at startup or use the annotation trilby.dev/relay",
+            self.names.instance(),
+            outcome.network_restrictions.join(" and "),
+            self.selector(),
+        );
+        let reason = Reason::IngressRestricted;
+        Some(ConditionValue::new("Isolated", "True", reason, message))
     }
 
     fn urls(&self, outcome: &Outcome) -> Option<Urls> {

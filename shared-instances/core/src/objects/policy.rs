@@ -37,7 +37,7 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
     ];
     let rules = [
         rule(&[bound(plan)], &[HTTP_PORT.into(), GRPC_PORT.into()]),
-        rule(&[replicas(plan)], &[REPLICA_PORT.into()]),
+        rule(&[replicas(plan)], &[REPLICA_PORT.into(), INTERNAL_PORT]),
         rule(key_clients(plan, peers), &[KEY_PORT.into()]),
         rule(&peers.callers, &[INTERNAL_PORT]),
         rule(&peers.monitoring, &monitoring),
@@ -53,6 +53,32 @@ pub(super) fn network(plan: &Plan, peers: &Peers) -> NetworkPolicy {
             ingress: Some(rules.flatten().collect()),
             ..NetworkPolicySpec::default()
         }),
+    }
+}
+
+// === impl Plan ===
+
+impl Plan {
+    /// Describes the traffic that the instance's `NetworkPolicy` blocks, although a sidecar would
+    /// receive it.
+    pub fn network_restrictions(&self, peers: &Peers) -> Vec<String> {
+        let is_in_other_namespace =
+            |peer: &NetworkPolicyPeer| peer.namespace_selector.is_some() || peer.ip_block.is_some();
+        let custom_port = |setting, default| self.port(setting).filter(|port| *port != default);
+        let mut blocked = Vec::new();
+        if let Some(port) = custom_port("dapr.io/internal-grpc-port", INTERNAL_PORT) {
+            blocked.push(format!(
+                "all calls from other daprd processes to port {port}"
+            ));
+        } else if !peers.callers.iter().any(is_in_other_namespace) {
+            blocked.push("invocations from apps in other namespaces".to_owned());
+        }
+        if peers.monitoring.is_empty()
+            || custom_port("dapr.io/metrics-port", METRICS_PORT).is_some()
+        {
+            blocked.push("requests for metrics".to_owned());
+        }
+        blocked
     }
 }
 

@@ -354,7 +354,7 @@ fn network_policy_ignores_port_annotations() {
     let expected = [
         (vec![3500, 50001], bound),
         (
-            vec![3523],
+            vec![3523, 50002],
             json!([{"podSelector": {"matchLabels": labels()}}]),
         ),
         (vec![50002], json!([{"namespaceSelector": {}}])),

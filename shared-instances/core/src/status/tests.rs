@@ -223,3 +223,31 @@ fn transition_time_changes_only_with_condition_status() {
     assert_eq!(changed("AppReady"), at(9));
     assert_eq!((changed("Ready"), changed("Conflict")), (at(5), at(5)));
 }
+
+#[rstest]
+#[case::defaults(json!({}), json!([{"podSelector": {}}]), json!([]), Some("other namespaces and requests for metrics;"))]
+#[case::all_allowed(json!({}), json!([{"namespaceSelector": {}}]), json!([{"namespaceSelector": {}}]), None)]
+#[case::other_port(
+    json!({"dapr.io/internal-grpc-port": "4000"}),
+    json!([{"namespaceSelector": {}}]),
+    json!([{"namespaceSelector": {}}]),
+    Some("blocks all calls from other daprd processes to port 4000;"),
+)]
+fn names_the_traffic_that_only_a_sidecar_would_receive(
+    #[case] annotations: Value,
+    #[case] callers: Value,
+    #[case] monitoring: Value,
+    #[case] expected: Option<&str>,
+) {
+    let plan = plan(&json!({"annotations": annotations}), None, &[]);
+    let peers = json!({"callers": callers, "monitoring": monitoring});
+    let outcome = Outcome {
+        network_restrictions: plan.network_restrictions(&serde_json::from_value(peers).unwrap()),
+        ..outcome()
+    };
+    let conditions = plan.status(&outcome, at(0)).conditions.unwrap();
+    let isolated = conditions.iter().find(|found| found.type_ == "Isolated");
+    assert_eq!(isolated.is_some(), expected.is_some());
+    let message = isolated.map_or("", |condition| &condition.message);
+    assert!(message.contains(expected.unwrap_or_default()), "{message}");
+}
