@@ -17,8 +17,10 @@ IFF_TUN_WITHOUT_HEADER = 0x1001
 name, delay, loss = sys.argv[1], float(sys.argv[2]), float(sys.argv[3])
 device = os.open("/dev/net/tun", os.O_RDWR)
 fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH", name.encode(), IFF_TUN_WITHOUT_HEADER))
-# The packets come back through a device that does not lead to their source.
-for setting, value in (("rp_filter", "2"), ("accept_local", "1")):
+# The packets come back through a device that does not lead to their source. The kernel uses the larger
+# of two values for its reverse path filter, and even the loose mode 2 requires a route to the source.
+is_filtered = Path("/proc/sys/net/ipv4/conf/all/rp_filter").read_text().strip() != "0"
+for setting, value in (("rp_filter", "2" if is_filtered else "0"), ("accept_local", "1")):
     Path(f"/proc/sys/net/ipv4/conf/{name}/{setting}").write_text(value)
 
 
