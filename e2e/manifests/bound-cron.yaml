@@ -25,7 +25,8 @@ spec:
           - name: app
             image: ${IMAGE}
             imagePullPolicy: IfNotPresent
-            args: [--get, "/v1.0/invoke/back/method/hello", --shutdown]
+            # Like Dapr's SDKs, the app waits until it can reach Dapr.
+            args: [--wait-for, /v1.0/healthz/outbound, --get, "/v1.0/invoke/back/method/hello", --shutdown]
             securityContext:
               allowPrivilegeEscalation: false
               readOnlyRootFilesystem: true

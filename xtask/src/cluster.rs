@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use trilby_cluster::{Cluster, Lock, MAX_NODES};
+use trilby_cluster::{Cluster, Lock, MAX_NODES, Spec};
 use trilby_e2e::{Kube, disks};
 use trilby_test_tools::Progress;
 
@@ -57,7 +57,7 @@ pub(crate) fn run(workspace: &Path, command: &Command) -> Result<()> {
 }
 
 fn up(workspace: &Path, cluster: &Cluster, nodes: u8) -> Result<()> {
-    cluster.up(nodes, Progress)?;
+    cluster.up(Spec::with_nodes(nodes), Progress)?;
     // The cluster has no StorageClass, so without these volumes the scheduler's pods would stay
     // Pending.
     disks::provision(&Kube::local(cluster), workspace)?;

@@ -4,7 +4,7 @@ use std::{path::Path, time::Instant};
 
 use anyhow::{Result, ensure};
 use clap::{Args, builder::NonEmptyStringValueParser};
-use trilby_cluster::{Cluster, Lock, images};
+use trilby_cluster::{Cluster, Lock, Spec, images};
 use trilby_e2e::{
     Apps, Images, Install, Kube, hosted, rollout,
     steps::{SHARED_STEPS, SLOW_STEPS, STEPS, compare_models},
@@ -98,7 +98,7 @@ pub(crate) fn run(workspace: &Path, demo: &Demo) -> Result<()> {
 
 fn on_local_cluster(workspace: &Path, all: bool) -> Result<()> {
     let programs: &[&str] = if all { &PROGRAMS } else { &CORE_PROGRAMS };
-    let (cluster, images) = local::prepare(workspace, Profile::Dev, programs, 1)?;
+    let (cluster, images) = local::prepare(workspace, Profile::Dev, programs, Spec::default())?;
     if all {
         let daprd = Tools::ensure(workspace, &[Group::Daprd], Progress)?;
         cluster.load(&[images::next_daprd(&daprd)?], Progress)?;

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
+use trilby_cluster::Spec;
 use trilby_test_tools::{Group, Progress, Tools, browser, prometheus};
 
 use crate::{
@@ -131,7 +132,8 @@ fn run_on_cluster(workspace: &Path, args: &Ecosystem) -> Result<()> {
         browser::oauth2_proxy(workspace)?;
     }
     while_running(workspace, args.keep_cluster, || {
-        let mut nextest = local::nextest(workspace, "ecosystem", Profile::Release, 1)?;
+        let mut nextest =
+            local::nextest(workspace, "ecosystem", Profile::Release, Spec::default())?;
         nextest.args(modules);
         nextest::run(
             workspace,

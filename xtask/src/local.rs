@@ -3,7 +3,7 @@
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
-use trilby_cluster::{Cluster, images};
+use trilby_cluster::{Cluster, Spec, images};
 use trilby_e2e::Images;
 use trilby_packaging::image::PROGRAMS;
 use trilby_test_tools::{Group, Progress, Tools};
@@ -16,12 +16,12 @@ use crate::{
     nextest,
 };
 
-/// Starts the local cluster with at least `nodes` nodes. Builds `programs`, and loads their images into it.
+/// Starts the local cluster as `spec` describes. Builds `programs`, and loads their images into it.
 pub(crate) fn prepare(
     workspace: &Path,
     profile: Profile,
     programs: &[&str],
-    nodes: u8,
+    spec: Spec,
 ) -> Result<(Cluster, Images)> {
     let cluster = Cluster::new(workspace)?;
     cluster.check()?;
@@ -30,7 +30,7 @@ pub(crate) fn prepare(
     let tools = concurrently(
         || {
             let tools = Tools::ensure(workspace, &groups, Progress)?;
-            cluster.up(nodes, Progress)?;
+            cluster.up(spec, Progress)?;
             Ok(tools)
         },
         || build::programs(workspace, profile, "the services", programs, Progress),
@@ -57,9 +57,9 @@ pub(crate) fn nextest(
     workspace: &Path,
     tier: &str,
     profile: Profile,
-    nodes: u8,
+    spec: Spec,
 ) -> Result<Command> {
-    let (cluster, images) = prepare(workspace, profile, &PROGRAMS, nodes)?;
+    let (cluster, images) = prepare(workspace, profile, &PROGRAMS, spec)?;
     let mut nextest = nextest::command(workspace, tier, profile)?;
     nextest.envs(images.environment());
     nextest.env("KUBECONFIG", cluster.kubeconfig());
@@ -77,7 +77,7 @@ pub(crate) fn run_on_new_cluster(
     build::programs(workspace, Profile::Dev, program, &[program], Progress)?;
     while_running(workspace, keep, || {
         Cluster::new(workspace)?.down(Progress)?;
-        let (_, images) = prepare(workspace, Profile::Release, &PROGRAMS, 1)?;
+        let (_, images) = prepare(workspace, Profile::Release, &PROGRAMS, Spec::default())?;
         let mut command = Command::new(Profile::Dev.folder(workspace).join(program));
         command.arg("--workspace").arg(workspace).arg(argument);
         run_command(command.envs(images.environment()), "see the output above")

@@ -9,6 +9,7 @@ mod conformance;
 mod demo;
 mod docs;
 mod ecosystem;
+mod environments;
 mod fuzz;
 mod generate;
 mod graph;
@@ -62,6 +63,8 @@ enum Command {
     Parity(parity::Parity),
     /// Test Trilby with Knative, KEDA, cert-manager, Consul, Helm 3, Prometheus and oauth2-proxy
     Ecosystem(ecosystem::Ecosystem),
+    /// Test Trilby on several nodes, with enforced network policies, and on other versions of Kubernetes
+    Environments(environments::Environments),
     /// Benchmark Trilby against Dapr: startup time, memory, CPU and behavior under load
     Bench(bench::Bench),
     /// Compare how Trilby's and Dapr's injectors patch the same pods
@@ -101,7 +104,9 @@ impl Command {
             Self::Parity(args) if args.needs_cluster() => on_cluster(),
             Self::Cluster(command) if command.is_start() => on_cluster(),
             Self::Soak(_) | Self::Rehearse => on_cluster(),
-            Self::Qualify(_) => [&on_cluster()[..], &[Prerequisite::Micromamba]].concat(),
+            Self::Qualify(_) | Self::Environments(_) => {
+                [&on_cluster()[..], &[Prerequisite::Micromamba]].concat()
+            }
             Self::Ecosystem(args) => args.prerequisites(),
             Self::Demo(_) | Self::Cluster(_) | Self::Docs(_) | Self::Graph => Vec::new(),
             Self::Release(_) => vec![GIT],
@@ -136,6 +141,7 @@ fn run() -> Result<()> {
         Command::Conformance(args) => conformance::run(&workspace, &args),
         Command::Parity(args) => parity::run(&workspace, &args),
         Command::Ecosystem(args) => ecosystem::run(&workspace, &args),
+        Command::Environments(args) => environments::run(&workspace, &args),
         Command::Bench(args) => bench::run(&workspace, &args),
         Command::Compare => bench::compare(&workspace),
         Command::Soak(args) => soak::run(&workspace, &args),

@@ -5,6 +5,7 @@ use std::{path::Path, process::Command};
 
 use anyhow::Result;
 use clap::Args;
+use trilby_cluster::Spec;
 use trilby_test_postgres as postgres;
 use trilby_test_tools::{Group, Progress, Tools, debian, python};
 
@@ -67,7 +68,7 @@ pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
 fn pods(workspace: &Path) -> Result<()> {
     Tools::ensure(workspace, &[Group::Originals], Progress)?;
     while_running(workspace, false, || {
-        let mut tests = local::nextest(workspace, "parity", Profile::Release, 1)?;
+        let mut tests = local::nextest(workspace, "parity", Profile::Release, Spec::default())?;
         run_command(&mut tests, REMEDY)
     })
 }

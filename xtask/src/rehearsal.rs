@@ -7,7 +7,7 @@ mod scripts;
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use trilby_cluster::{Cluster, images as test_images};
+use trilby_cluster::{Cluster, Spec, images as test_images};
 use trilby_e2e::{Apps, Kube, disks, steps::STEPS};
 use trilby_packaging::{architecture, files, image};
 use trilby_test_process::{output, summary};
@@ -122,7 +122,7 @@ fn mirror_daprd(tools: &Tools, registry: &Registry, folder: &Path) -> Result<Str
 fn install(workspace: &Path, registry: &Registry, daprd: &str, published: &[String]) -> Result<()> {
     let cluster = Cluster::new(workspace)?;
     cluster.down(Progress)?;
-    cluster.up(1, Progress)?;
+    cluster.up(Spec::default(), Progress)?;
     cluster.load(&[test_images::redis()?], Progress)?;
     let kube = Kube::local(&cluster);
     let control_plane = kube.control_plane();

@@ -63,7 +63,7 @@ pub(crate) struct Flags {
     /// fails
     #[arg(long)]
     pub(crate) get: Option<String>,
-    /// Start listening only after a GET request to this URL has succeeded
+    /// Start only after a GET request to this URL has succeeded
     #[arg(long, env)]
     pub(crate) wait_for: Option<String>,
     /// Shut down the sidecar after the --get request, as a Kubernetes Job would

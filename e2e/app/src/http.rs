@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 type Shared = State<Arc<App>>;
@@ -28,6 +28,7 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// Idle timeout for connections. It is longer than daprd's 90 s timeout, so that daprd closes idle
 /// connections first. A call fails if the app closes a connection just as daprd reuses it.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(2);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves HTTP until `stopped` resolves.
 pub(crate) async fn serve(
@@ -102,6 +103,7 @@ fn control_routes() -> Router<Arc<App>> {
         .route("/api/{*path}", any(api))
         .route("/sleep/{millis}", any(sleep))
         .route("/load", post(load))
+        .route("/dial/{address}", get(dial))
 }
 
 /// Returns the routes that the sidecar calls.
@@ -234,6 +236,12 @@ async fn load(State(app): Shared, body: Bytes) -> Result<Json<Outcome>, (StatusC
     let load: Load = serde_json::from_slice(&body)
         .map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
     Ok(Json(load::run(&app.sidecar, load).await))
+}
+
+/// Returns true if a TCP connection to `address` can be established.
+async fn dial(Path(address): Path<SocketAddr>) -> Json<bool> {
+    let connected = tokio::time::timeout(DIAL_TIMEOUT, TcpStream::connect(address)).await;
+    Json(matches!(connected, Ok(Ok(_))))
 }
 
 async fn subscriptions(State(app): Shared) -> Json<Vec<Value>> {

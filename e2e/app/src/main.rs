@@ -32,11 +32,11 @@ const WAIT_INTERVAL: Duration = Duration::from_millis(10);
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let flags = Flags::parse();
-    if let Some(url) = &flags.get {
-        return get(&flags, url).await;
-    }
     if let Some(url) = &flags.wait_for {
         tokio::time::timeout(MAX_WAIT, wait_for(&flags, url)).await?;
+    }
+    if let Some(url) = &flags.get {
+        return get(&flags, url).await;
     }
     let app = Arc::new(App::new(&flags));
     if !flags.host_workflows {

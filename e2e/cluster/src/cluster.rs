@@ -1,16 +1,20 @@
 mod import;
+mod outages;
 mod status;
 
 pub use status::Status;
 
 use crate::containers::Containers;
+use crate::control_plane::ControlPlane;
 use crate::kubectl::Kubectl;
 use crate::lock::Lock;
 use crate::network::{MAX_NODES, NodeNetwork, node_networks};
 use crate::node::Node;
 use crate::paths::{Paths, RUN};
 use crate::pki::Pki;
-use crate::{cgroups, control_plane, daemons, dns, images, needs, shims, sweep};
+use crate::programs::Programs;
+use crate::spec::Spec;
+use crate::{cgroups, control_plane, daemons, dns, firewall, images, needs, shims, sweep};
 use anyhow::{Context, Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -19,7 +23,7 @@ use std::process::Command;
 use std::time::Duration;
 use trilby_packaging::files;
 use trilby_packaging::progress::Progress;
-use trilby_test_tools::{Group, Tools};
+use trilby_test_tools::Group;
 
 /// Maximum time for a component to become ready. A component usually needs five seconds.
 const READY_TIMEOUT: Duration = Duration::from_mins(2);
@@ -35,7 +39,7 @@ pub struct Cluster {
 struct Started {
     /// State directory of the cluster. The directory may belong to another checkout.
     folder: PathBuf,
-    nodes: u8,
+    spec: Spec,
     /// Hash of the build inputs of the cluster's binaries.
     tools: String,
     /// True once all components have become ready.
@@ -62,23 +66,23 @@ impl Cluster {
         needs::check()
     }
 
-    /// Starts the cluster with at least `nodes` nodes. If a healthy cluster is running, it
-    /// is reused. If the running cluster is unhealthy or belongs to another checkout, it is stopped
-    /// first.
+    /// Starts the cluster, or reuses a healthy one with the same `spec`. Any other running cluster is
+    /// stopped first, even if it belongs to another checkout.
     ///
     /// # Errors
     /// Fails if a prerequisite is missing or a component does not become ready. The error names the
     /// component and includes its last log lines and a remedy.
-    pub fn up(&self, nodes: u8, progress: Progress) -> Result<()> {
+    pub fn up(&self, spec: Spec, progress: Progress) -> Result<()> {
+        let nodes = spec.nodes;
         ensure!(
             (1..=MAX_NODES).contains(&nodes),
             "the cluster must have 1 to {MAX_NODES} nodes, got {nodes}"
         );
         needs::check()?;
         let _lock = Lock::start_or_stop()?;
-        let tools = Tools::ensure(self.paths.checkout.root(), &[Group::Kubernetes], progress)?;
-        let tools_stamp = tools.stamp(Group::Kubernetes)?;
-        if self.healthy(nodes, &tools_stamp) {
+        let programs = Programs::install(&self.paths, spec, progress)?;
+        let tools_stamp = programs.tools.stamp(Group::Kubernetes)?;
+        if self.healthy(spec, &tools_stamp) {
             progress.note("the local cluster is already running");
             return Ok(());
         }
@@ -86,49 +90,15 @@ impl Cluster {
         needs::check_network()?;
         let mut started = Started {
             folder: self.folder(),
-            nodes,
+            spec,
             tools: tools_stamp,
             complete: false,
         };
         started.write()?;
-        self.start_fresh(nodes, &tools, progress)
+        self.start_fresh(&programs, progress)
             .map_err(|error| anyhow!("{error:#}\n{}", self.advice()))?;
         started.complete = true;
         started.write()
-    }
-
-    /// Stops all processes and containers, then restarts them with the existing etcd data. This
-    /// simulates a power failure of the whole cluster.
-    ///
-    /// # Errors
-    /// Fails if the cluster is not running or a component does not become ready.
-    pub fn restart(&self, progress: Progress) -> Result<()> {
-        let _lock = Lock::start_or_stop()?;
-        let started = self.started()?;
-        let tools = Tools::ensure(self.paths.checkout.root(), &[Group::Kubernetes], progress)?;
-        stop(&self.folder(), progress)?;
-        started.write()?;
-        let pki = Pki::of(&self.paths);
-        self.start(started.nodes, &pki, &tools, progress)
-    }
-
-    /// Stops the API server, starts it again after `outage`, and waits until it is ready.
-    ///
-    /// Also restarts the controller manager and kube-scheduler. In a cluster with leader election,
-    /// both exit during such an outage. A controller manager that kept running would consider the
-    /// node lost, and would remove all pods from their Services.
-    ///
-    /// # Errors
-    /// Fails if the cluster is not running or the API server does not become ready.
-    pub fn interrupt_api_server(&self, outage: Duration) -> Result<()> {
-        let first = node_networks(self.started()?.nodes).next();
-        let first = first.context("the cluster has no nodes")?;
-        let pki = Pki::of(&self.paths);
-        daemons::stop(|name| control_plane::COMPONENTS[1..].contains(&name))?;
-        std::thread::sleep(outage);
-        control_plane::start_api_server(&self.paths, &pki, first)?;
-        await_api_server(&Kubectl::new(&self.paths))?;
-        control_plane::start_controllers(&self.paths, &pki, first)
     }
 
     /// Stops everything that [`Cluster::up`] started, even if another checkout started it. Removes
@@ -171,12 +141,17 @@ impl Cluster {
         command
     }
 
+    /// Returns true if a local cluster is running and enforces `NetworkPolicies`.
+    pub fn has_firewall() -> bool {
+        Started::read().is_some_and(|started| started.spec.has_firewall)
+    }
+
     /// Returns the names of the started nodes.
     ///
     /// # Errors
     /// Fails if the cluster is not running or belongs to another checkout.
     pub fn node_names(&self) -> Result<Vec<String>> {
-        Ok(node_networks(self.started()?.nodes)
+        Ok(node_networks(self.started()?.spec.nodes)
             .map(NodeNetwork::name)
             .collect())
     }
@@ -197,53 +172,63 @@ impl Cluster {
         Ok(started)
     }
 
-    fn healthy(&self, nodes: u8, tools: &str) -> bool {
+    fn healthy(&self, spec: Spec, tools: &str) -> bool {
         let reusable = |started: &Started| {
             started.complete
-                && started.nodes >= nodes
+                && started.spec == spec
                 && started.folder == self.folder()
                 && started.tools == tools
         };
         Started::read().is_some_and(|started| reusable(&started) && self.status().is_healthy())
     }
 
-    fn nodes(&self, count: u8) -> Vec<Node<'_>> {
-        node_networks(count)
+    fn nodes<'a>(&'a self, programs: &'a Programs) -> Vec<Node<'a>> {
+        node_networks(programs.spec.nodes)
             .map(|network| Node {
                 network,
                 paths: &self.paths,
+                programs,
             })
             .collect()
     }
 
-    fn start_fresh(&self, count: u8, tools: &Tools, progress: Progress) -> Result<()> {
-        let names: Vec<String> = node_networks(count).map(NodeNetwork::name).collect();
+    fn control_plane<'a>(&'a self, programs: &'a Programs, pki: &'a Pki) -> ControlPlane<'a> {
+        ControlPlane {
+            paths: &self.paths,
+            programs,
+            pki,
+        }
+    }
+
+    fn start_fresh(&self, programs: &Programs, progress: Progress) -> Result<()> {
+        let names: Vec<String> = self.nodes(programs).iter().map(Node::name).collect();
         let pki = Pki::create(&self.paths, &names)?;
         pki.kubeconfig("admin", "127.0.0.1", &self.kubeconfig())?;
         control_plane::clear_etcd(&self.paths)?;
-        self.start(count, &pki, tools, progress)
+        self.start(programs, &pki, progress)
     }
 
-    fn start(&self, count: u8, pki: &Pki, tools: &Tools, progress: Progress) -> Result<()> {
-        let nodes = self.nodes(count);
+    fn start(&self, programs: &Programs, pki: &Pki, progress: Progress) -> Result<()> {
+        let nodes = self.nodes(programs);
         progress.step("create the network", || {
             nodes.iter().try_for_each(|node| node.network.create())
         })?;
-        let first = nodes.first().context("the cluster has no nodes")?.network;
-        control_plane::start(&self.paths, pki, first)?;
+        let control_plane = self.control_plane(programs, pki);
+        control_plane.start()?;
         progress.step("start containerd", || {
             nodes.iter().try_for_each(start_containers)
         })?;
-        self.load(&images::system(tools)?, progress)?;
+        self.load(&images::system(&programs.tools)?, progress)?;
         let kubectl = Kubectl::new(&self.paths);
         progress.step("wait for the API server", || await_api_server(&kubectl))?;
-        control_plane::start_controllers(&self.paths, pki, first)?;
+        control_plane.start_controllers()?;
         nodes.iter().try_for_each(|node| node.join(pki))?;
         dns::apply(&kubectl, &self.paths)?;
         for node in &nodes {
             progress.step(&format!("wait for {}", node.name()), || {
                 await_node(&kubectl, &node.name())
             })?;
+            node.start_firewall(pki)?;
         }
         progress.step("wait for DNS", || {
             await_ready(&kubectl, &dns::DEPLOYMENT, "Available")
@@ -306,6 +291,9 @@ fn stop_components(started: Option<&Started>) -> Result<()> {
     let folder = started.map_or(Path::new(RUN), |started| &started.folder);
     sweep::unmount_below(&[Path::new(RUN), folder]);
     node_networks(MAX_NODES).for_each(NodeNetwork::remove);
+    if started.is_some_and(|started| started.spec.has_firewall) {
+        firewall::remove_rules();
+    }
     cgroups::remove();
     sweep::remove_traces();
     Ok(())
@@ -329,7 +317,7 @@ fn stop_containers() {
             );
         }
     }
-    shims::kill();
+    shims::kill(Path::new(RUN));
 }
 
 impl Started {

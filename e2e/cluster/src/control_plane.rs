@@ -2,8 +2,11 @@ use crate::daemons::{self, Daemon};
 use crate::network::{NodeNetwork, SERVICES};
 use crate::paths::Paths;
 use crate::pki::{PORT, Pki};
+use crate::programs::Programs;
 use anyhow::Result;
+use std::path::PathBuf;
 use trilby_packaging::files::fresh;
+use trilby_test_tools::KubernetesRelease;
 
 /// etcd's client URL. The cluster uses non-default ports to avoid conflicts with another etcd.
 const ETCD: &str = "http://127.0.0.1:23790";
@@ -22,38 +25,58 @@ pub(crate) fn clear_etcd(paths: &Paths) -> Result<()> {
     fresh(&paths.state().join("etcd"))
 }
 
-/// Starts etcd and the API server. No delay is needed between the two, because the API server waits
-/// for etcd.
-pub(crate) fn start(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<()> {
-    let [etcd, ..] = COMPONENTS;
-    start_component(paths, etcd, etcd_arguments(paths))?;
-    start_api_server(paths, pki, first)
+/// The components that run once, in the network of the first node.
+pub(crate) struct ControlPlane<'a> {
+    pub(crate) paths: &'a Paths,
+    pub(crate) programs: &'a Programs,
+    pub(crate) pki: &'a Pki,
 }
 
-pub(crate) fn start_api_server(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<()> {
-    let [_, api_server, ..] = COMPONENTS;
-    start_component(paths, api_server, api_server_arguments(pki, first))
-}
+impl ControlPlane<'_> {
+    /// Starts etcd and the API server. No delay is needed between the two, because the API server
+    /// waits for etcd.
+    pub(crate) fn start(&self) -> Result<()> {
+        let [etcd, ..] = COMPONENTS;
+        let program = self.programs.tools.path(etcd);
+        self.start_daemon(etcd, program, etcd_arguments(self.paths))?;
+        self.start_api_server()
+    }
 
-/// Starts the controller manager and kube-scheduler. Call this after the API server is ready. If
-/// they start earlier, both fail and wait several seconds before they retry.
-pub(crate) fn start_controllers(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<()> {
-    let [.., controllers, scheduler] = COMPONENTS;
-    start_component(paths, controllers, controller_arguments(paths, pki, first)?)?;
-    start_component(paths, scheduler, scheduler_arguments(paths, pki, first)?)
-}
+    pub(crate) fn start_api_server(&self) -> Result<()> {
+        let [_, api_server, ..] = COMPONENTS;
+        let mut arguments = api_server_arguments(self.pki);
+        if self.programs.is_release(KubernetesRelease::Default) {
+            // For e2e/manifests/dapr-e2e-bound.yaml. The API is beta in this version.
+            arguments.push("--feature-gates=MutatingAdmissionPolicy=true".into());
+            arguments.push("--runtime-config=admissionregistration.k8s.io/v1beta1=true".into());
+        }
+        self.start_component(api_server, arguments)
+    }
 
-fn start_component(paths: &Paths, name: &str, arguments: Vec<String>) -> Result<()> {
-    let program = paths.checkout.bin().join(name);
-    daemons::start(
-        paths,
-        &Daemon {
+    /// Starts the controller manager and kube-scheduler. Call this after the API server is ready. If
+    /// they start earlier, both fail and wait several seconds before they retry.
+    pub(crate) fn start_controllers(&self) -> Result<()> {
+        let [.., controllers, scheduler] = COMPONENTS;
+        self.start_component(controllers, controller_arguments(self.paths, self.pki)?)?;
+        self.start_component(
+            scheduler,
+            client_arguments(scheduler, self.paths, self.pki)?,
+        )
+    }
+
+    fn start_component(&self, name: &str, arguments: Vec<String>) -> Result<()> {
+        self.start_daemon(name, self.programs.component(name), arguments)
+    }
+
+    fn start_daemon(&self, name: &str, program: PathBuf, arguments: Vec<String>) -> Result<()> {
+        let daemon = Daemon {
             name: name.into(),
             program,
             arguments,
             netns: None,
-        },
-    )
+        };
+        daemons::start(self.paths, &daemon)
+    }
 }
 
 /// Returns etcd's flags. The flags disable fsync to make etcd much faster. This is safe, because no
@@ -71,12 +94,12 @@ fn etcd_arguments(paths: &Paths) -> Vec<String> {
     ]
 }
 
-fn api_server_arguments(pki: &Pki, first: NodeNetwork) -> Vec<String> {
-    let file = |flag: &str, path: std::path::PathBuf| format!("--{flag}={}", path.display());
+fn api_server_arguments(pki: &Pki) -> Vec<String> {
+    let file = |flag: &str, path: PathBuf| format!("--{flag}={}", path.display());
     vec![
         format!("--etcd-servers={ETCD}"),
         format!("--secure-port={PORT}"),
-        format!("--advertise-address={}", first.address()),
+        format!("--advertise-address={}", NodeNetwork::FIRST.address()),
         format!("--service-cluster-ip-range={SERVICES}"),
         file("tls-cert-file", pki.certificate("kube-apiserver")),
         file("tls-private-key-file", pki.key("kube-apiserver")),
@@ -101,16 +124,13 @@ fn api_server_arguments(pki: &Pki, first: NodeNetwork) -> Vec<String> {
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local".into(),
         "--authorization-mode=Node,RBAC".into(),
         "--enable-admission-plugins=NodeRestriction".into(),
-        // For e2e/manifests/dapr-e2e-bound.yaml. The API is beta before Kubernetes 1.36.
-        "--feature-gates=MutatingAdmissionPolicy=true".into(),
-        "--runtime-config=admissionregistration.k8s.io/v1beta1=true".into(),
         "--allow-privileged=true".into(),
         "--profiling=false".into(),
     ]
 }
 
-fn controller_arguments(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<Vec<String>> {
-    let mut arguments = client_arguments("kube-controller-manager", paths, pki, first)?;
+fn controller_arguments(paths: &Paths, pki: &Pki) -> Result<Vec<String>> {
+    let mut arguments = client_arguments("kube-controller-manager", paths, pki)?;
     arguments.extend([
         format!("--root-ca-file={}", pki.certificate("ca").display()),
         format!(
@@ -127,20 +147,11 @@ fn controller_arguments(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<
     Ok(arguments)
 }
 
-fn scheduler_arguments(paths: &Paths, pki: &Pki, first: NodeNetwork) -> Result<Vec<String>> {
-    client_arguments("kube-scheduler", paths, pki, first)
-}
-
 /// Returns the flags shared by the controller manager and kube-scheduler. Leader election is off,
 /// because only one instance of each component runs.
-fn client_arguments(
-    name: &str,
-    paths: &Paths,
-    pki: &Pki,
-    first: NodeNetwork,
-) -> Result<Vec<String>> {
+fn client_arguments(name: &str, paths: &Paths, pki: &Pki) -> Result<Vec<String>> {
     let config = paths.state().join(format!("{name}.kubeconfig"));
-    pki.kubeconfig(name, &first.api_server(), &config)?;
+    pki.kubeconfig(name, &NodeNetwork::FIRST.api_server(), &config)?;
     Ok(vec![
         format!("--kubeconfig={}", config.display()),
         "--leader-elect=false".into(),

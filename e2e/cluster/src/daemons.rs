@@ -120,15 +120,24 @@ pub(crate) fn records() -> Vec<Record> {
 /// Stops the recorded processes whose names match `filter`, and deletes their records. The
 /// processes are stopped concurrently.
 pub(crate) fn stop(filter: impl Fn(&str) -> bool) -> Result<()> {
+    stop_with(Signal::TERM, filter)
+}
+
+/// Like [`stop`], without a grace period.
+pub(crate) fn kill(filter: impl Fn(&str) -> bool) -> Result<()> {
+    stop_with(Signal::KILL, filter)
+}
+
+fn stop_with(signal: Signal, filter: impl Fn(&str) -> bool) -> Result<()> {
     let records: Vec<Record> = records()
         .into_iter()
         .filter(|record| filter(&record.name))
         .collect();
     for record in &records {
-        record.signal(Signal::TERM);
+        record.signal(signal);
     }
     let gone = || Ok(records.iter().all(|record| !record.alive()).then_some(()));
-    if until("processes exit after SIGTERM", GRACE_PERIOD, gone).is_err() {
+    if until("processes exit", GRACE_PERIOD, gone).is_err() {
         for record in &records {
             record.signal(Signal::KILL);
         }

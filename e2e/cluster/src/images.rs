@@ -2,7 +2,7 @@
 
 use crate::elf;
 use anyhow::Result;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use trilby_packaging::base::CA_BUNDLE;
 use trilby_packaging::image::{Image, Tree};
 use trilby_test_tools::{DaprRelease, Tools};
@@ -64,28 +64,32 @@ pub fn redis() -> Result<Image> {
     from_host(REDIS, Path::new("/usr/bin/redis-server"))
 }
 
-/// Returns the image of the sidecar that belongs to Dapr's control plane,
-/// `docker.io/local/daprd:1.18.2`. Apps run this sidecar before a migration.
+/// Returns the image of the sidecar that belongs to a control plane of Dapr,
+/// `docker.io/local/daprd:VERSION`. Apps run this sidecar before a migration.
 ///
 /// # Errors
 /// Fails if that daprd has not been built.
-pub fn original_daprd(tools: &Tools) -> Result<Image> {
-    let name = format!("docker.io/local/daprd:{}", DaprRelease::Control.version());
-    from_host(&name, &tools.path("original/daprd"))
+pub fn original_daprd(tools: &Tools, release: DaprRelease) -> Result<Image> {
+    let name = format!("docker.io/local/daprd:{}", release.version());
+    from_host(&name, &original(tools, release, "daprd"))
 }
 
-/// Returns the images of Dapr's control plane, named `docker.io/local/original-NAME:1.18.2`.
+/// Returns the images of a control plane of Dapr, named `docker.io/local/original-NAME:VERSION`.
 ///
 /// # Errors
 /// Fails if one of Dapr's binaries has not been built.
-pub fn originals(tools: &Tools) -> Result<Vec<Image>> {
-    DAPR_SERVICES
-        .map(|name| {
-            let program = tools.path("original").join(name);
-            from_host(&format!("docker.io/local/original-{name}:1.18.2"), &program)
-        })
-        .into_iter()
-        .collect()
+pub fn originals(tools: &Tools, release: DaprRelease) -> Result<Vec<Image>> {
+    let image = |name| {
+        let image = format!("docker.io/local/original-{name}:{}", release.version());
+        from_host(&image, &original(tools, release, name))
+    };
+    DAPR_SERVICES.into_iter().map(image).collect()
+}
+
+fn original(tools: &Tools, release: DaprRelease, program: &str) -> PathBuf {
+    let is_previous = release == DaprRelease::Previous;
+    let folder = if is_previous { "previous" } else { "original" };
+    tools.path(folder).join(program)
 }
 
 /// Returns the images of Dapr's control plane and of daprd, named `REGISTRY/NAME:TAG` as Dapr's chart

@@ -33,6 +33,8 @@ pub(crate) fn nodes_gateways() -> impl Iterator<Item = String> {
 }
 
 impl NodeNetwork {
+    pub(crate) const FIRST: Self = Self(0);
+
     pub(crate) fn name(self) -> String {
         format!("node-{}", self.0 + 1)
     }
@@ -66,7 +68,7 @@ impl NodeNetwork {
     }
 
     /// Returns the interface name of the host end of the veth pair.
-    fn host_interface(self) -> String {
+    pub(crate) fn host_interface(self) -> String {
         format!("trilby-{}", self.0 + 1)
     }
 

@@ -1,19 +1,22 @@
-use crate::cgroups;
 use crate::containers::Containers;
 use crate::daemons::{self, Daemon};
 use crate::images::PAUSE;
 use crate::network::{DNS, NodeNetwork, REGISTRY};
 use crate::paths::Paths;
 use crate::pki::Pki;
+use crate::programs::Programs;
+use crate::{cgroups, firewall, shims, sweep};
 use anyhow::Result;
 use serde_json::json;
 use std::path::PathBuf;
 use trilby_packaging::files::{fresh, write};
+use trilby_test_tools::KubernetesRelease;
 
 /// A cluster node, with its own containerd, kubelet and kube-proxy.
 pub(crate) struct Node<'a> {
     pub(crate) network: NodeNetwork,
     pub(crate) paths: &'a Paths,
+    pub(crate) programs: &'a Programs,
 }
 
 impl Node<'_> {
@@ -47,9 +50,34 @@ impl Node<'_> {
     pub(crate) fn join(&self, pki: &Pki) -> Result<()> {
         cgroups::create(&self.name())?;
         fresh(&self.file("kubelet"))?;
-        let bin = self.paths.checkout.bin();
-        self.start("kubelet", bin.join("kubelet"), self.kubelet(pki)?)?;
-        self.start("kube-proxy", bin.join("kube-proxy"), self.kube_proxy(pki)?)
+        for (name, arguments) in [
+            ("kubelet", self.kubelet(pki)?),
+            ("kube-proxy", self.kube_proxy(pki)?),
+        ] {
+            self.start(name, self.programs.component(name), arguments)?;
+        }
+        Ok(())
+    }
+
+    /// Kills all processes of the node, and removes the networks and volumes of its pods.
+    pub(crate) fn kill(&self) -> Result<()> {
+        let prefix = format!("{}-", self.name());
+        daemons::kill(|name| name.starts_with(&prefix))?;
+        shims::kill(&self.containers().socket());
+        sweep::unmount_below(&[&self.containers().state(), &self.file("kubelet")]);
+        Ok(())
+    }
+
+    /// Starts the firewall, if the cluster has one. The firewall exits if the node is not registered.
+    pub(crate) fn start_firewall(&self, pki: &Pki) -> Result<()> {
+        if !self.programs.spec.has_firewall {
+            return Ok(());
+        }
+        let client = self.file("firewall.kubeconfig");
+        pki.kubeconfig("admin", &self.network.api_server(), &client)?;
+        let program = self.programs.tools.path("kube-router");
+        let arguments = firewall::arguments(&self.name(), &client);
+        self.start("firewall", program, arguments)
     }
 
     fn start(&self, component: &str, program: PathBuf, arguments: Vec<String>) -> Result<()> {
@@ -140,13 +168,16 @@ endpoint = ["http://{REGISTRY}"]
     fn kube_proxy(&self, pki: &Pki) -> Result<Vec<String>> {
         let client = self.file("kube-proxy.kubeconfig");
         pki.kubeconfig("kube-proxy", &self.network.api_server(), &client)?;
-        let config = json!({
+        let mut config = json!({
             "apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration",
             "mode": "nftables", "hostnameOverride": self.name(),
             "clientConnection": {"kubeconfig": client},
             // Do not change the host's conntrack limits.
             "conntrack": {"maxPerCore": 0, "min": 0},
         });
+        if self.programs.is_release(KubernetesRelease::Oldest) {
+            config["featureGates"] = json!({"NFTablesProxyMode": true});
+        }
         let file = self.file("kube-proxy.json");
         write(&file, serde_json::to_vec_pretty(&config)?)?;
         Ok(vec![flag("config", &file)])

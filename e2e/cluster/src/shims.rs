@@ -1,19 +1,19 @@
-use crate::paths::RUN;
 use rustix::process::{Pid, Signal, kill_process};
-use std::fs;
+use std::{fs, path::Path};
 
-/// Kills this cluster's container shims if their containerd has exited. Also kills the processes in
-/// the containers of these shims.
+/// Kills container shims whose containerd has exited, and the processes in their containers.
 ///
-/// A shim belongs to this cluster if its arguments contain the cluster's socket path. Only the
+/// `socket` is the path of a containerd's socket, or a directory with several sockets. Only the
 /// current PID namespace is searched, because a cluster in another PID namespace uses the same
 /// path.
-pub(crate) fn kill() {
+pub(crate) fn kill(socket: &Path) {
+    let socket = socket.to_string_lossy();
     let namespace = |id: &str| fs::read_link(format!("/proc/{id}/ns/pid")).ok();
     let mut processes = processes();
     processes.retain(|process| namespace(&process.id.to_string()) == namespace("self"));
     let is_cluster_shim = |process: &&Process| {
-        process.command.starts_with("/usr/bin/containerd-shim") && process.command.contains(RUN)
+        process.command.starts_with("/usr/bin/containerd-shim")
+            && process.command.contains(&*socket)
     };
     for shim in processes.iter().filter(is_cluster_shim) {
         let children = processes.iter().filter(|process| process.parent == shim.id);

@@ -1,16 +1,21 @@
 // Uses the shop at a steady rate, and counts what it does. This program has no sidecar.
 //
-//   POST /start           Fills the catalog, and starts browsing and ordering.
-//   POST /start-coupons   Also starts creating coupons, which expire through Dapr's Jobs API.
-//   POST /stop            Starts no further requests.
-//   GET /counts           Returns the counts of the finished requests, and the number of pending ones.
-//   GET /missing          Returns the accepted orders and coupons that lack the right receipt.
+//   POST /start              Fills the catalog, and starts browsing and ordering.
+//   POST /start-coupons      Also starts creating coupons, which expire through Dapr's Jobs API.
+//   POST /stop               Starts no further requests.
+//   POST /order-whole-stock  Orders all items, which is possible only after the stock was refilled.
+//   POST /longest-pause      Returns and resets the longest time between two successes of one kind.
+//   GET /counts              Returns the counts of the finished requests, and the number of pending ones.
+//   GET /missing             Returns the accepted orders and coupons that lack the right receipt.
 const { createServer } = require("node:http");
+const { setTimeout: sleep } = require("node:timers/promises");
 
 const VIEWS_PER_SECOND = 8;
 const ORDERS_PER_SECOND = 1;
 const COUPONS_PER_SECOND = 1;
 const MAX_COUPON_SECONDS = 120;
+const STOCK = 100;
+const RESTOCK_MILLIS = 2000;
 const PRODUCTS = {
   hat: { cents: 4900, itemsPerPack: 1 },
   socks: { cents: 1200, itemsPerPack: 3 },
@@ -23,6 +28,7 @@ const awaitedReceipts = new Map();
 const started = { view: 0, order: 0, coupon: 0 };
 let timers = [];
 let pending = 0;
+let longestPause = 0;
 
 async function send(method, path, body, expectedStatus) {
   const response = await fetch(`http://storefront${path}`, {
@@ -50,10 +56,13 @@ async function view(number) {
   counts.views++;
 }
 
-async function order(number) {
-  const id = `order-${number}`;
+function order(number) {
   const result = RESULTS[number % RESULTS.length];
-  const item = { product: "hat", quantity: result === "sold out" ? 1000 : 1 };
+  return checkOut(`order-${number}`, result === "sold out" ? STOCK + 1 : 1, result);
+}
+
+async function checkOut(id, quantity, result) {
+  const item = { product: "hat", quantity };
   await send("POST", `/carts/${id}/items`, item, 204);
   await send("POST", `/carts/${id}/checkout`, { card: result === "declined" ? "expired" : "valid" }, 202);
   awaitedReceipts.set(id, result);
@@ -69,10 +78,15 @@ async function coupon(number) {
 }
 
 function repeat(action, perSecond) {
+  let lastSuccess = Date.now();
+  const recordSuccess = () => {
+    longestPause = Math.max(longestPause, Date.now() - lastSuccess);
+    lastSuccess = Date.now();
+  };
   return setInterval(async () => {
     pending++;
     const now = Date.now();
-    await action(++started[action.name]).catch((error) => {
+    await action(++started[action.name]).then(recordSuccess, (error) => {
       counts.failures.push({ started: now, description: `${action.name}: ${error} ${error.cause ?? ""}` });
     });
     pending--;
@@ -88,6 +102,15 @@ const routes = {
     timers.push(repeat(coupon, COUPONS_PER_SECOND));
   },
   "/stop": () => timers.forEach(clearInterval),
+  async "/order-whole-stock"() {
+    await sleep(2 * RESTOCK_MILLIS);
+    await checkOut("whole-stock", STOCK, "paid");
+  },
+  "/longest-pause"() {
+    const millis = longestPause;
+    longestPause = 0;
+    return millis;
+  },
   "/counts": () => ({ ...counts, pending, seconds: performance.now() / 1000 }),
   async "/missing"() {
     for (const [id, result] of awaitedReceipts) {

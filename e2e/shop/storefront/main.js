@@ -46,9 +46,9 @@ app.post("/events/receipts", async (request, response) => {
   response.json({ status: "SUCCESS" });
 });
 
-// The SDK's client has no method for the Jobs API.
+// The SDK's client has no method for the Jobs API. daprd 1.17 has only the alpha path.
 app.put("/coupons/:id", async (request, response) => {
-  const scheduled = await fetch(`http://127.0.0.1:${process.env.DAPR_HTTP_PORT}/v1.0/jobs/${request.params.id}`, {
+  const scheduled = await fetch(`http://127.0.0.1:${process.env.DAPR_HTTP_PORT}/v1.0-alpha1/jobs/${request.params.id}`, {
     method: "POST",
     headers: { "content-type": "application/json" },
     body: JSON.stringify({

@@ -14,6 +14,7 @@ mod late;
 mod live_switch;
 mod load;
 mod mesh;
+mod network_policies;
 mod no_bare_pod;
 mod packets;
 mod parity;
@@ -33,6 +34,7 @@ mod shared;
 mod silent_api_server;
 mod slow_api_server;
 mod stage;
+mod three_nodes;
 mod tutorials;
 mod unreachable;
 

@@ -3,6 +3,7 @@
 use std::{env, path::Path};
 
 use anyhow::{Context, Result, ensure};
+use trilby_cluster::Cluster;
 use trilby_test_process::output;
 
 use crate::{Kube, disks};
@@ -151,6 +152,8 @@ impl Install<'_> {
         // As in docs/guides/revisions.md. Helm 4 refuses CRDs that kubectl has applied last.
         helm.args(kube.revision().map(|_| "--skip-crds"));
         helm.args(values.iter().flat_map(|value| ["--set-string", value]));
+        let has_firewall = kube.is_local() && Cluster::has_firewall();
+        helm.args(has_firewall.then_some("--set=global.networkPolicy.enabled=true"));
         helm.args(extra_values.iter().flat_map(|value| ["--set", value]));
         output(&mut helm)
             .with_context(|| format!("failed to install the chart:\n{}", kube.pod_table()))?;

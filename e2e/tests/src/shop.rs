@@ -45,10 +45,28 @@ pub fn change_mode(kube: &Kube, names: &[&str], mode: &str) -> Result<()> {
     let annotations = json!({"trilby.dev/mode": mode, "trilby.dev/relay": "true"});
     let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
     let patch = format!("--patch={patch}");
-    let selector = format!("dapr.io/app-id+in+({})", names.join(","));
+    roll_out(
+        kube,
+        "dapr.io/app-id",
+        names,
+        &["patch", &patch, "deployment"],
+    )
+}
+
+/// Restarts running apps at the same time, and waits until their previous pods are gone.
+///
+/// # Errors
+/// Fails if a new pod does not start, or if an old pod does not terminate.
+pub fn restart(kube: &Kube, names: &[&str]) -> Result<()> {
+    roll_out(kube, "app", names, &["rollout", "restart", "deployment"])
+}
+
+/// Runs `command` for the Deployments. Waits until the pods whose `label` is one of the names are gone.
+fn roll_out(kube: &Kube, label: &str, names: &[&str], command: &[&str]) -> Result<()> {
+    let selector = format!("{label}+in+({})", names.join(","));
     let image = String::new();
     replacing_pods(&Apps { kube, image }, &selector, || {
-        kube.run(&[&["patch", &patch, "deployment"], names].concat())?;
+        kube.run(&[command, names].concat())?;
         let wait = ["rollout", "status", "--timeout=4m", "deployment"];
         let waited = kube.run(&[&wait, names].concat());
         waited.with_context(|| kube.pod_table()).map(drop)
@@ -75,6 +93,29 @@ impl Shop {
         let folder = folder.to_str().context("the path is not valid UTF-8")?;
         let objects = yaml::documents(&text.replace("${SHOP}", folder))?;
         Ok(Self { objects })
+    }
+
+    /// Returns a copy of the shop, in which `edit` has changed each Deployment.
+    #[must_use]
+    pub fn with_deployments(&self, edit: impl Fn(&mut Value)) -> Self {
+        let mut objects = self.objects.clone();
+        let is_deployment = |object: &&mut Value| object["kind"] == "Deployment";
+        objects.iter_mut().filter(is_deployment).for_each(edit);
+        Self { objects }
+    }
+
+    /// Returns a copy of the shop whose pods finish their requests before they terminate. The settings
+    /// have the same effect with Dapr's control plane.
+    #[must_use]
+    pub fn with_graceful_shutdown(&self) -> Self {
+        self.with_deployments(|deployment| {
+            let pod = &mut deployment["spec"]["template"];
+            if pod["metadata"]["annotations"]["dapr.io/enabled"] == "true" {
+                pod["metadata"]["annotations"]["dapr.io/block-shutdown-duration"] = json!("10s");
+                let wait = json!({"preStop": {"sleep": {"seconds": 15}}});
+                pod["spec"]["containers"][0]["lifecycle"] = wait;
+            }
+        })
     }
 
     /// Deploys the shop to the existing namespace of `kube`, and waits until all pods are ready.

@@ -3,6 +3,7 @@
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
+use trilby_cluster::Spec;
 use trilby_packaging::debian::Requirement;
 use trilby_test_postgres as postgres;
 use trilby_test_process::output;
@@ -39,7 +40,7 @@ pub(super) const UNIT: Check = check("unit, property and process tests", tests);
 pub(super) const API_SERVER: Check = check("chart, API server and browser tests", api_server_tests);
 pub(super) const PARITY: Check = check("parity with Dapr", parity::quick);
 pub(super) const CLUSTER: Check = check("cluster tests", |workspace, profile| {
-    cluster_tests(workspace, "cluster", profile, 1)
+    cluster_tests(workspace, "cluster", profile, Spec::default())
 });
 pub(super) const BUILD_DAPR_SUITES: Check = check("build Dapr's short suites", |workspace, _| {
     Tools::ensure(workspace, &[Group::ShortE2eSuites], Progress).map(drop)
@@ -49,14 +50,14 @@ pub(super) const DAPR_SUITES: Check = check(
     conformance::e2e::short,
 );
 pub(super) const LONG: Check = check("long cluster tests", |workspace, profile| {
-    cluster_tests(workspace, "long", profile, 1)
+    cluster_tests(workspace, "long", profile, Spec::default())
 });
 pub(super) const MIGRATION: Check =
     check("migration tests on the cluster", |workspace, profile| {
-        cluster_tests(workspace, "migration", profile, 1)
+        cluster_tests(workspace, "migration", profile, Spec::default())
     });
 pub(super) const TWO_NODES: Check = check("two-node cluster tests", |workspace, profile| {
-    cluster_tests(workspace, "two-nodes", profile, 2)
+    cluster_tests(workspace, "two-nodes", profile, Spec::with_nodes(2))
 });
 
 /// External binaries for the process tests. These tests run the binaries alongside Trilby's
@@ -167,13 +168,19 @@ fn api_server_tests(workspace: &Path, profile: Profile) -> Result<()> {
     run_tier(workspace, "api-server", profile)
 }
 
-fn cluster_tests(workspace: &Path, tier: &str, profile: Profile, nodes: u8) -> Result<()> {
+/// Runs the tests of `tier`, which is a nextest profile, on a cluster with this `spec`.
+pub(crate) fn cluster_tests(
+    workspace: &Path,
+    tier: &str,
+    profile: Profile,
+    spec: Spec,
+) -> Result<()> {
     debian::ensure(&PACKAGE_TOOLS, Progress)?;
     process_tools(workspace)?;
     nextest::run(
         workspace,
-        &mut local::nextest(workspace, tier, profile, nodes)?,
-        "run `cargo xtask test --keep-cluster` to keep the cluster for debugging",
+        &mut local::nextest(workspace, tier, profile, spec)?,
+        "add --keep-cluster to keep the cluster for debugging",
     )
 }
 

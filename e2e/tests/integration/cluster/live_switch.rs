@@ -4,6 +4,7 @@ mod dapr_1_19;
 mod edits;
 mod jobs;
 pub(crate) mod releases;
+mod shop;
 pub(crate) mod traffic;
 
 use rstest::rstest;

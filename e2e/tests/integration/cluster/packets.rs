@@ -5,6 +5,8 @@ use std::{
     process::{Command, Stdio},
 };
 
+use trilby_cluster::Cluster;
+
 const TABLE: &str = "trilby-dropped";
 
 /// A set of nftables rules that discard packets. The rules are removed when this value goes out of
@@ -24,6 +26,16 @@ impl PacketDrop {
         drop(input);
         assert!(nft.wait().unwrap().success());
         Self
+    }
+
+    /// Drops all packets to and from a node other than the first. The network interface stays up,
+    /// because disabling it would remove its routes.
+    pub(crate) fn of_node(node: &str) -> Self {
+        let link = Cluster::interface_to(node).unwrap();
+        Self::new(&format!(
+            "chain in {{ type filter hook prerouting priority -400; iifname \"{link}\" drop; }}\n\
+             chain out {{ type filter hook postrouting priority 400; oifname \"{link}\" drop; }}\n"
+        ))
     }
 }
 

@@ -1,11 +1,17 @@
 //! Starts an app while the API server takes long to respond to the control plane.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use rstest::rstest;
 use trilby_e2e::{Kube, SERVICES};
 use trilby_testbed::{Link, SLOW_DEVICE, SlowRoute};
 
-use crate::cluster::{late, packets::PacketDrop, stage::with_exclusive_cluster};
+use crate::cluster::{
+    late,
+    live_switch::releases::{Implementation, Releases},
+    packets::PacketDrop,
+    stage::with_exclusive_empty_cluster,
+};
 
 /// daprd waits three seconds for its certificate, which allows one such delay but not two.
 const LINK: Link = Link {
@@ -13,19 +19,28 @@ const LINK: Link = Link {
     loss: 0.0,
 };
 
-#[test]
-fn sidecar_with_a_configuration_starts() {
-    with_exclusive_cluster(|install, apps| {
+#[rstest]
+fn sidecar_with_a_configuration_starts(
+    #[values(Implementation::Dapr, Implementation::Trilby)] implementation: Implementation,
+) {
+    with_exclusive_empty_cluster(|install, apps| {
+        let releases = Releases::with_default_values(install).with_example_values();
+        releases.reinstall(implementation, apps);
+        apps.up().unwrap();
         let log = tempfile::NamedTempFile::new().unwrap();
         // Connection tracking has already translated the packets that return from the device.
         let _untracked = PacketDrop::new(&format!(
             "chain slow {{ type filter hook prerouting priority -400; iifname {SLOW_DEVICE} notrack; }}\n"
         ));
-        let _route = SlowRoute::start(LINK, responses(install.kube), log.path()).unwrap();
+        let route = SlowRoute::start(LINK, responses(install.kube), log.path()).unwrap();
 
+        let start = Instant::now();
         late::start(apps, "slow", "dapr.io/config: demo");
+        println!("{implementation:?}: ready after {:.1?}", start.elapsed());
 
         late::wait_until_reachable(apps, &["front".to_owned()], "slow");
+        drop(route);
+        releases.remove(apps);
     });
 }
 

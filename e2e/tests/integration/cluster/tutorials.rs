@@ -6,7 +6,7 @@ use trilby_e2e::{Apps, Install, Tutorial, disks};
 use trilby_test_process::programs_folder;
 
 use crate::cluster::{
-    live_switch::releases::{Releases, dapr_image_values},
+    live_switch::releases::Releases,
     stage::{local_cluster, wait_for_terminations, with_exclusive_empty_cluster, workspace},
 };
 
@@ -27,7 +27,7 @@ fn migrate_from_dapr() {
         let chart = format!(
             "{} --set {},dapr_sidecar_injector.image.name={daprd}",
             releases.dapr_chart.display(),
-            dapr_image_values().join(","),
+            releases.dapr_image_values().join(","),
         );
         let tutorial = read("migrate-from-dapr", install, apps);
         run(&tutorial.replace("dapr/dapr", &chart).unwrap(), install);

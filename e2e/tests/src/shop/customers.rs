@@ -93,6 +93,19 @@ impl<'a> Customers<'a> {
         self.call("counts", None)
     }
 
+    /// Returns the longest time in which no view, no order or no coupon has succeeded, since the
+    /// previous call. Each kind of request starts at least once per second.
+    pub fn take_longest_pause(&self) -> Result<Duration> {
+        self.call("longest-pause", Some(""))
+            .map(Duration::from_millis)
+    }
+
+    /// Orders all items of a product. [`Customers::finish`] then fails unless the reminder of the
+    /// product's actor has refilled the stock since the previous order.
+    pub fn order_whole_stock(&self) -> Result<()> {
+        self.call("order-whole-stock", Some(""))
+    }
+
     /// Returns the IDs of the accepted orders and coupons that do not have the right receipt yet.
     pub fn missing(&self) -> Result<Vec<String>> {
         self.call("missing", None)

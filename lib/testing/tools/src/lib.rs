@@ -17,6 +17,8 @@ pub use api_server::ApiServer;
 pub use certificates::Certificates;
 pub use checkout::Checkout;
 pub use module::{DaprModule, DaprRelease, go_command, module_source};
-pub use tools::{Group, Tools, from_conda_forge, with_dependencies_from_conda_forge};
+pub use tools::{
+    Group, KubernetesRelease, Tools, from_conda_forge, with_dependencies_from_conda_forge,
+};
 pub use trilby_packaging::debian;
 pub use trilby_packaging::progress::{Count, Progress};

@@ -21,8 +21,7 @@ pub enum DaprRelease {
     /// The release whose control plane is the control in comparisons, and the source of migrations.
     /// It is older than the baseline, because a module of the baseline's scheduler is unavailable.
     Control,
-    /// The last release of the previous minor version. The tests upgrade from its chart, and build
-    /// none of its programs.
+    /// The last release of the previous minor version. It is the oldest source of migrations.
     Previous,
 }
 

@@ -3,9 +3,11 @@ mod conda;
 mod dapr_e2e;
 mod ecosystem;
 mod go;
+mod kubernetes;
 mod release;
 
 pub use conda::{from_conda_forge, with_dependencies_from_conda_forge};
+pub use kubernetes::KubernetesRelease;
 
 use crate::checkout::Checkout;
 use anyhow::{Context, Result};
@@ -37,6 +39,10 @@ const CLUSTER_PACKAGES: [Requirement; 12] = [
 pub enum Group {
     /// The API server and its controllers, kubelet, kube-proxy, etcd, `CoreDNS`, kubectl, helm.
     Kubernetes,
+    /// The server and node components of [`KubernetesRelease::Newest`] (`kubernetes-newest/NAME`).
+    NewestKubernetes,
+    /// kube-router, which enforces `NetworkPolicies`.
+    Firewall,
     /// Helm only.
     Helm,
     /// The unmodified sidecar, with the components that the demo and the tests use.
@@ -48,6 +54,8 @@ pub enum Group {
     /// Dapr's control plane, as a baseline for benchmarks. Each binary is installed as
     /// `original/NAME`.
     Originals,
+    /// The sidecar and the control plane of the previous minor version of Dapr (`previous/NAME`).
+    PreviousDapr,
     /// Dapr's sentry, placement and scheduler, installed as `unoptimized/NAME`. They compile faster
     /// than [`Group::Originals`], and are not intended for benchmarks.
     DaprServices,
@@ -82,12 +90,15 @@ impl Group {
 
     fn builds(self) -> &'static [Build] {
         match self {
-            Self::Kubernetes => &build::KUBERNETES,
-            Self::Helm => &build::HELM,
+            Self::Kubernetes => &kubernetes::DEFAULT,
+            Self::NewestKubernetes => &kubernetes::NEWEST,
+            Self::Firewall => &kubernetes::FIREWALL,
+            Self::Helm => &kubernetes::HELM,
             Self::Daprd => &build::DAPRD,
             Self::CompleteDaprd => &build::COMPLETE_DAPRD,
             Self::OriginalDaprd => &build::ORIGINAL_DAPRD,
             Self::Originals => &build::ORIGINALS,
+            Self::PreviousDapr => &build::PREVIOUS,
             Self::DaprServices => &build::DAPR_SERVICES,
             Self::Suite => &build::SUITE,
             Self::Cli => &build::CLI,
@@ -119,6 +130,9 @@ impl Tools {
         let checkout = Checkout::new(workspace)?;
         if groups.contains(&Group::Kubernetes) {
             debian::ensure(&CLUSTER_PACKAGES, progress)?;
+        }
+        if groups.contains(&Group::Firewall) {
+            debian::ensure(&[("/sbin/ipset", "ipset")], progress)?;
         }
         let builds = || groups.iter().flat_map(|group| group.builds());
         let outdated = || -> Vec<_> {

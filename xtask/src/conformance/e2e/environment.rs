@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use trilby_cluster::images;
+use trilby_cluster::{Spec, images};
 use trilby_e2e::{Apps, Install, Kube};
 use trilby_packaging::image::Image;
 use trilby_packaging::image::PROGRAMS;
@@ -82,7 +82,12 @@ impl Environment {
         apps: impl Iterator<Item = (&'a str, PathBuf)>,
     ) -> Result<Self> {
         debian::ensure(&[("/usr/lib/postgresql", "postgresql")], Progress)?;
-        let (cluster, images) = local::prepare(workspace, profile, &PROGRAMS, model.nodes())?;
+        let (cluster, images) = local::prepare(
+            workspace,
+            profile,
+            &PROGRAMS,
+            Spec::with_nodes(model.nodes()),
+        )?;
         let kube = Kube::local(&cluster).in_namespace(NAMESPACES[0]);
         let install = Install {
             kube: &kube,

@@ -12,10 +12,7 @@ use super::{
 };
 use crate::cluster::{
     late::wait_until_reachable,
-    live_switch::{
-        releases::{Releases, dapr_image_values},
-        traffic::during,
-    },
+    live_switch::{releases::Releases, traffic::during},
     stage::with_exclusive_cluster,
 };
 
@@ -117,7 +114,8 @@ fn dapr_cli_switches_from_dapr_to_trilby_and_back() {
             dapr.healthy("1");
             apply_dapr_crds(install, &releases);
         });
-        let images: Vec<String> = dapr_image_values()
+        let images: Vec<String> = releases
+            .dapr_image_values()
             .iter()
             .map(|value| format!("--set {value}"))
             .collect();
@@ -159,14 +157,7 @@ fn apply_dapr_crds(install: &Install<'_>, releases: &Releases<'_>) {
     let sample = ["--filename", sample.to_str().unwrap()];
     let run = |args: &[&str]| install.kube.run(args).unwrap();
     run(&[&["apply", "--namespace", "default"], &sample[..]].concat());
-    let folder = releases.dapr_chart.join("crds").display().to_string();
-    run(&[
-        "apply",
-        "--server-side",
-        "--force-conflicts",
-        "--filename",
-        &folder,
-    ]);
+    releases.apply_dapr_crds();
     until(
         "Subscriptions can be read in both versions",
         TIMEOUT,

@@ -42,7 +42,7 @@ const KINDS: [&str; 7] = [
 ];
 
 /// A control plane implementation.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Implementation {
     Dapr,
     Trilby,
@@ -50,6 +50,7 @@ pub(crate) enum Implementation {
 
 pub(crate) struct Releases<'a> {
     install: &'a Install<'a>,
+    dapr: DaprRelease,
     pub(crate) dapr_chart: PathBuf,
     /// The sidecar image that both charts inject.
     pub(crate) daprd: String,
@@ -62,32 +63,54 @@ pub(crate) struct Releases<'a> {
 impl<'a> Releases<'a> {
     /// Prepares a migration: the user has the example values, and the sidecar of Dapr's release.
     pub(crate) fn prepare(install: &'a Install<'a>, ha: bool) -> Self {
-        let tools = Tools::ensure(install.workspace, &[Group::OriginalDaprd], Progress).unwrap();
-        let daprd = images::original_daprd(&tools).unwrap();
+        let releases = Self::with_sidecar_of(install, DaprRelease::Control);
+        Self {
+            ha,
+            ..releases.with_example_values()
+        }
+    }
+
+    /// Prepares a release of Dapr with its own sidecar, and with default values.
+    pub(crate) fn with_sidecar_of(install: &'a Install<'a>, dapr: DaprRelease) -> Self {
+        let tools = build(install, dapr, Group::OriginalDaprd);
+        let daprd = images::original_daprd(&tools, dapr).unwrap();
         let name = daprd.name.clone();
         local_cluster().load(&[daprd], Progress).unwrap();
         Self {
             daprd: name,
-            ha,
-            values: &VALUES,
-            ..Self::with_default_values(install)
+            ..Self::with_control_plane_of(install, dapr)
         }
     }
 
-    /// Prepares a comparison: only the images differ from each chart's defaults. Builds Dapr's
-    /// control plane and loads its images into the cluster.
+    /// Prepares a comparison: only the images differ from each chart's defaults.
     pub(crate) fn with_default_values(install: &'a Install<'a>) -> Self {
-        let tools = Tools::ensure(install.workspace, &[Group::Originals], Progress).unwrap();
-        let images = images::originals(&tools).unwrap();
+        Self::with_control_plane_of(install, DaprRelease::Control)
+    }
+
+    /// Builds a control plane of Dapr, and loads its images into the cluster.
+    fn with_control_plane_of(install: &'a Install<'a>, dapr: DaprRelease) -> Self {
+        let images = images::originals(&build(install, dapr, Group::Originals), dapr).unwrap();
         local_cluster().load(&images, Progress).unwrap();
-        let module = DaprRelease::Control.module(install.workspace).unwrap();
         Self {
             install,
-            dapr_chart: module.chart(),
+            dapr,
+            dapr_chart: dapr.module(install.workspace).unwrap().chart(),
             daprd: install.images.daprd.clone(),
             ha: false,
             values: &[],
         }
+    }
+
+    /// Adds the values that the demo's apps need with Dapr's chart.
+    pub(crate) fn with_example_values(self) -> Self {
+        Self {
+            values: &VALUES,
+            ..self
+        }
+    }
+
+    pub(crate) fn with_high_availability(self) -> Self {
+        Self { ha: true, ..self }
     }
 
     /// Deletes the apps, the release and the CRDs.
@@ -171,6 +194,19 @@ impl<'a> Releases<'a> {
         self.upgrade(implementation, &[WITHOUT_VOLUMES]);
     }
 
+    /// Upgrades an older release of Dapr, as Dapr's documentation describes.
+    pub(crate) fn upgrade_dapr(&self) {
+        self.apply_dapr_crds();
+        self.upgrade(Implementation::Dapr, &[]);
+    }
+
+    /// Applies the CRDs of Dapr's chart, which Helm does not upgrade.
+    pub(crate) fn apply_dapr_crds(&self) {
+        let folder = format!("--filename={}", self.dapr_chart.join("crds").display());
+        let apply = ["apply", "--server-side", "--force-conflicts", &folder];
+        self.install.kube.run(&apply).unwrap();
+    }
+
     /// If placement's StatefulSet has volume claim templates, deletes the StatefulSet but keeps its
     /// pods. Kubernetes does not allow removing these templates from an existing StatefulSet. A new
     /// StatefulSet later adopts the pods.
@@ -190,7 +226,7 @@ impl<'a> Releases<'a> {
     /// ready.
     fn upgrade(&self, implementation: Implementation, values: &[&str]) {
         let (chart, own) = match implementation {
-            Implementation::Dapr => (self.dapr_chart.clone(), dapr_image_values()),
+            Implementation::Dapr => (self.dapr_chart.clone(), self.dapr_image_values()),
             Implementation::Trilby => (
                 self.install.workspace.join("charts/dapr"),
                 self.trilby_image_values(),
@@ -216,6 +252,20 @@ impl<'a> Releases<'a> {
         self.install.ready().unwrap();
     }
 
+    /// Returns the chart values that select the images of Dapr's control plane.
+    pub(crate) fn dapr_image_values(&self) -> Vec<String> {
+        let version = self.dapr.version();
+        let image = |value, name| format!("{value}.name=docker.io/local/original-{name}:{version}");
+        vec![
+            format!("global.tag={version}"),
+            image("dapr_operator.image", "operator"),
+            image("dapr_sentry.image", "sentry"),
+            image("dapr_placement.image", "placement"),
+            image("dapr_scheduler.image", "scheduler"),
+            image("dapr_sidecar_injector.injectorImage", "injector"),
+        ]
+    }
+
     fn trilby_image_values(&self) -> Vec<String> {
         let images = self.install.images;
         vec![
@@ -238,18 +288,13 @@ impl<'a> Releases<'a> {
     }
 }
 
-/// Returns the chart values that select the images of Dapr's control plane.
-pub(crate) fn dapr_image_values() -> Vec<String> {
-    let image = |name| format!("docker.io/local/original-{name}:1.18.2");
-    vec![
-        "global.tag=1.18.2".to_owned(),
-        format!("dapr_operator.image.name={}", image("operator")),
-        format!("dapr_sentry.image.name={}", image("sentry")),
-        format!("dapr_placement.image.name={}", image("placement")),
-        format!("dapr_scheduler.image.name={}", image("scheduler")),
-        format!(
-            "dapr_sidecar_injector.injectorImage.name={}",
-            image("injector")
-        ),
-    ]
+/// Builds `group` of the control release, or all programs of the previous release.
+fn build(install: &Install<'_>, dapr: DaprRelease, group: Group) -> Tools {
+    let is_previous = dapr == DaprRelease::Previous;
+    let group = if is_previous {
+        Group::PreviousDapr
+    } else {
+        group
+    };
+    Tools::ensure(install.workspace, &[group], Progress).unwrap()
 }

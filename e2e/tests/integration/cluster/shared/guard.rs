@@ -28,10 +28,19 @@ spec:
   annotations: {trilby.dev/api-tls-secret: sealed-tls}
 ";
 
+/// The instance must also protect itself on a cluster that enforces no `NetworkPolicy`.
+const ALLOW_ALL: &str = "
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: allow-all}
+spec: {podSelector: {}, ingress: [{}]}
+";
+
 #[test]
 fn other_pods_are_denied_and_no_private_key_is_exposed() {
     with_apps(|_, apps| {
         apps.plain().unwrap();
+        apps.kube.apply(ALLOW_ALL).unwrap();
         TestApp::new("vault", SHARED).up(apps).unwrap();
         let pod = instances(apps, "vault").pop().unwrap();
         let address = pod["status"]["podIP"].as_str().unwrap();

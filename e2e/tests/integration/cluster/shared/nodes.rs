@@ -18,17 +18,6 @@ const SECONDS: u64 = 60;
 /// The longest outage that pods on the surviving node may experience after the other node is lost.
 const MAX_OUTAGE: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_mins(2);
-/// The host's network interface to the second node.
-const LINK: &str = "trilby-2";
-
-/// Drops all packets to and from the second node. The network interface stays up, because disabling
-/// the interface would remove its routes.
-fn cut_off() -> PacketDrop {
-    PacketDrop::new(&format!(
-        "chain in {{ type filter hook prerouting priority -400; iifname \"{LINK}\" drop; }}\n\
-         chain out {{ type filter hook postrouting priority 400; oifname \"{LINK}\" drop; }}\n"
-    ))
-}
 
 #[test]
 fn node_loss_causes_only_a_short_outage_on_the_other_node() {
@@ -67,7 +56,7 @@ fn node_loss_causes_only_a_short_outage_on_the_other_node() {
             let outcome = thread::scope(|scope| {
                 let calls = scope.spawn(|| call(apps, caller, &url));
                 thread::sleep(Duration::from_secs(10));
-                let _lost = cut_off();
+                let _lost = PacketDrop::of_node(&nodes[1]);
                 calls.join().unwrap()
             });
             let failed = outcome["failed"].as_u64().unwrap();

@@ -1,4 +1,4 @@
-// The Dapr release whose chart the upgrade tests start from. No program is built from this module.
+// The oldest Dapr release from which the tests migrate. Its programs are built in a copy of its source.
 module trilby.dev/tools/dapr-previous
 
 go 1.26.11

@@ -58,45 +58,6 @@ macro_rules! programs {
 }
 pub(super) use programs;
 
-/// Binaries of the local cluster. The cluster and the scheduler use the same etcd version, so etcd
-/// is compiled at most once.
-pub(super) const KUBERNETES: [Build; 2] = [
-    CLUSTER,
-    Build {
-        programs: &[("etcd", "go.etcd.io/etcd/server/v3")],
-        ..ETCD[0]
-    },
-];
-
-/// The build of Kubernetes, `CoreDNS` and Helm. The Kubernetes version is set at link time.
-/// Otherwise, the API server reports a version that kubectl cannot parse.
-pub(super) const CLUSTER: Build = Build {
-    module: "kubernetes",
-    flags: &[
-        QUICK,
-        "-ldflags=-s -w -X k8s.io/component-base/version.gitVersion=v1.36.3",
-    ],
-    programs: &[
-        ("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
-        (
-            "kube-controller-manager",
-            "k8s.io/kubernetes/cmd/kube-controller-manager",
-        ),
-        ("kube-scheduler", "k8s.io/kubernetes/cmd/kube-scheduler"),
-        ("kubelet", "k8s.io/kubernetes/cmd/kubelet"),
-        ("kube-proxy", "k8s.io/kubernetes/cmd/kube-proxy"),
-        ("kubectl", "k8s.io/kubernetes/cmd/kubectl"),
-        ("coredns", "./coredns"),
-        ("helm", "helm.sh/helm/v4/cmd/helm"),
-    ],
-    ..MODULE
-};
-
-pub(super) const HELM: [Build; 1] = [Build {
-    programs: &[("helm", "helm.sh/helm/v4/cmd/helm")],
-    ..CLUSTER
-}];
-
 /// Linker flags that embed Dapr's version, as in released binaries. Sidecars report this version.
 const BASELINE_VERSION: &str = "-ldflags=-s -w \
     -X github.com/dapr/dapr/pkg/buildinfo.version=1.18.12 \
@@ -106,6 +67,11 @@ const BASELINE_VERSION: &str = "-ldflags=-s -w \
 const CONTROL_VERSION: &str = "-ldflags=-s -w \
     -X github.com/dapr/dapr/pkg/buildinfo.version=1.18.2 \
     -X github.com/dapr/kit/logger.DaprVersion=1.18.2";
+
+/// Like [`BASELINE_VERSION`], for [`DaprRelease::Previous`].
+const PREVIOUS_VERSION: &str = "-ldflags=-s -w \
+    -X github.com/dapr/dapr/pkg/buildinfo.version=1.17.21 \
+    -X github.com/dapr/kit/logger.DaprVersion=1.17.21";
 
 const DAPRD_PACKAGE: &str = "github.com/dapr/dapr/cmd/daprd";
 
@@ -161,9 +127,30 @@ pub(super) const ORIGINAL_DAPRD: [Build; 1] = [Build {
         "pubsub_redis",
         "secretstores_kubernetes",
         "state_in-memory",
+        "state_postgres",
         "state_redis",
     ],
     ..CONTROL
+}];
+
+/// The sidecar and the control plane of [`DaprRelease::Previous`].
+pub(super) const PREVIOUS: [Build; 1] = [Build {
+    module: DaprRelease::Previous.pins(),
+    flags: &[QUICK, "-tags=allcomponents", PREVIOUS_VERSION],
+    programs: programs!(
+        "previous",
+        "github.com/dapr/dapr/cmd",
+        [
+            "daprd",
+            "operator",
+            "sentry",
+            "placement",
+            "injector",
+            "scheduler"
+        ]
+    ),
+    copy_of: Some(DaprRelease::Previous),
+    components: ORIGINAL_DAPRD[0].components,
 }];
 
 pub(super) const ORIGINALS: [Build; 1] = [Build {
@@ -295,12 +282,14 @@ impl Program {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tools::kubernetes::{DEFAULT, NEWEST};
 
     #[test]
     fn binaries_report_the_version_that_is_pinned() {
         for (release, flags) in [
             (DaprRelease::Baseline, BASELINE_VERSION),
             (DaprRelease::Control, CONTROL_VERSION),
+            (DaprRelease::Previous, PREVIOUS_VERSION),
         ] {
             let version = release.version();
             assert_eq!(flags.matches(&format!("={version}")).count(), 2);
@@ -314,7 +303,7 @@ mod tests {
     /// together. In that case, `go build` chooses the file names from the package names.
     #[test]
     fn programs_built_together_are_named_after_their_packages() {
-        let together = [&CLUSTER, &ORIGINALS[0]];
+        let together = [&DEFAULT[0], &DEFAULT[1], &NEWEST[0], &ORIGINALS[0]];
         for program in together.into_iter().flat_map(Build::programs) {
             let last = |path: &'static str| path.rsplit('/').next();
             assert_eq!(last(program.name), last(program.package));

@@ -16,9 +16,9 @@ use trilby_packaging::progress::Progress;
 /// instead.
 const TIMEOUT_SECS: &str = "180";
 
-/// Returns the conda-forge package that provides a binary. The Kubernetes and `CoreDNS` packages
-/// are older than the versions that the Go modules pin.
-fn package(program: &Program) -> Option<&'static str> {
+/// Returns the conda-forge package that provides a binary. The `CoreDNS` package is older than the
+/// version that the Go module pins.
+pub(super) fn package(program: &Program) -> Option<&'static str> {
     Some(match program.name {
         "kube-apiserver" | "kube-controller-manager" | "kube-scheduler" => {
             "kubernetes-server=1.34.3"

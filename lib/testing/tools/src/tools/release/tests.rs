@@ -1,5 +1,5 @@
 use super::*;
-use crate::tools::build::{CLUSTER, HELM};
+use crate::tools::kubernetes::{DEFAULT, HELM};
 use sha2::{Digest, Sha256};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -21,7 +21,7 @@ impl Fixture {
             files::write(
                 &folder
                     .path()
-                    .join("lib/testing/tools/pins/kubernetes")
+                    .join("lib/testing/tools/pins/cluster-tools")
                     .join(file),
                 "",
             )
@@ -129,8 +129,12 @@ fn release_versions_match_go_modules() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let list = fs::read(workspace.join(LIST)).unwrap();
     let list: Vec<Release> = serde_json::from_slice(&list).unwrap();
-    let module = workspace.join("lib/testing/tools/pins/kubernetes/go.mod");
-    let pinned = fs::read_to_string(module).unwrap();
+    let [kubernetes, cluster_tools, _] = &DEFAULT;
+    let pinned = [kubernetes, cluster_tools].map(|build| {
+        let pins = workspace.join("lib/testing/tools/pins");
+        fs::read_to_string(pins.join(build.module).join("go.mod")).unwrap()
+    });
+    let pinned = pinned.concat();
     for release in &list {
         let mut parts = release.address.split(['/', '-']);
         let version = parts.find(|part| part.starts_with('v')).unwrap();
@@ -141,5 +145,8 @@ fn release_versions_match_go_modules() {
         );
     }
     let named: usize = list.iter().map(|release| release.programs.len()).sum();
-    assert_eq!(named, CLUSTER.programs().count());
+    assert_eq!(
+        named,
+        kubernetes.programs.len() + cluster_tools.programs.len()
+    );
 }
