@@ -179,8 +179,8 @@ global:
     serviceAddress: ""
     # Time for which actors stay assigned to an unreachable sidecar, such as `2m`. This keeps an
     # actor from running twice during a network partition, but the actors of a failed node are
-    # unavailable for that long. `0s` moves the actors immediately, as Dapr does. See
-    # docs/guides/high-availability.md.
+    # unavailable for that long. `0s` moves the actors immediately, as Dapr does. Any other value
+    # also makes `trilby.dev/tcp-keepalive` the default. See docs/guides/high-availability.md.
     unreachableHostTimeout: 0s
   reminders:
     # Name of a custom service that sidecars use for actor reminders. If empty, sidecars use their

@@ -30,6 +30,7 @@ mod conflicts;
 mod defaults;
 mod environment;
 mod injection;
+mod keepalive;
 mod listeners;
 mod operations;
 mod options;
@@ -57,6 +58,7 @@ pub use defaults::{Defaults, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
 pub use injection::Injection;
 pub use listeners::Listener;
+pub use options::TCP_KEEPALIVE;
 pub use pod::{Metadata, Owner, PartialPod, Toleration, nullable};
 pub use restored::Destination;
 pub use sidecar_config::{

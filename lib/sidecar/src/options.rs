@@ -17,6 +17,7 @@ use trilby_model::Release;
 use self::{reader::Reader, runtime::default_delay};
 use crate::{Defaults, Native, SidecarConfig, Warning, defaults::SettingSources, pod::Metadata};
 
+pub use self::runtime::TCP_KEEPALIVE;
 pub(crate) use self::{
     app::{App, PROTOCOL},
     container::{Components, Container, Mount, Probe, START_BEFORE},

@@ -65,6 +65,7 @@ impl Candidate {
         self.add_labels(&mut operations)?;
         self.add_annotations(&mut operations)?;
         self.add_to_apps(&mut operations, component_count + 1)?;
+        self.add_keepalive(&mut operations)?;
         let delay_additions = delay
             .into_iter()
             .flat_map(|delay| delay.additions(&self.pod));

@@ -84,8 +84,9 @@ pub(crate) struct Spec {
     pub(crate) volumes: Vec<Named>,
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) tolerations: Vec<Toleration>,
-    #[serde(default, deserialize_with = "nullable")]
-    security_context: SecurityContext,
+    pub(crate) security_context: Option<SecurityContext>,
+    #[serde(default, deserialize_with = "lenient")]
+    pub(crate) node_selector: NodeSelector,
     #[serde(default, deserialize_with = "nullable")]
     os: Named,
     pub(crate) termination_grace_period_seconds: Option<i64>,
@@ -169,8 +170,16 @@ pub(crate) struct Named {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct SecurityContext {
+pub(crate) struct SecurityContext {
     seccomp_profile: Option<IgnoredAny>,
+    #[serde(default, deserialize_with = "nullable")]
+    pub(crate) sysctls: Vec<Named>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct NodeSelector {
+    #[serde(default, rename = "kubernetes.io/os")]
+    pub(crate) os: String,
 }
 
 /// A pod toleration. Two tolerations are equal if all their fields are equal. A missing string
@@ -361,7 +370,8 @@ impl AdmissionPod {
 
     /// Returns true if the pod's security context sets a seccomp profile for all containers.
     pub(crate) fn has_seccomp_profile(&self) -> bool {
-        self.spec.security_context.seccomp_profile.is_some()
+        let context = self.spec.security_context.as_ref();
+        context.is_some_and(|context| context.seccomp_profile.is_some())
     }
 
     /// Returns true if `spec.os.name` is `windows`. The API server rejects Linux security fields in

@@ -32,6 +32,7 @@
 - [Deployment, POD/hostNetwork, true, restricted]
 - [Deployment, POD/hostPID, true, restricted]
 - [Deployment, POD/securityContext, {supplementalGroups: [0]}, restricted]
+- [Deployment, POD/securityContext, {sysctls: [{name: net.ipv4.ip_forward, value: "1"}]}, restricted]
 - [Deployment, POD/securityContext, {seccompProfile: {type: Unconfined}}, restricted]
 - [Deployment, DAPRD/securityContext/runAsUser, 0, restricted]
 - [Deployment, DAPRD/securityContext, {privileged: true}, restricted]

@@ -34,6 +34,27 @@ fn replicas_prefer_different_zones_and_different_nodes() {
 }
 
 #[test]
+fn timeout_for_unreachable_hosts_shortens_the_keepalive_unless_that_is_turned_off() {
+    let defaults = |values: &[&str]| {
+        let objects = objects(values);
+        let pod = &named(&objects, "Deployment", INJECTOR)["spec"]["template"]["spec"];
+        let mut variables = pod["containers"][0]["env"].as_array().unwrap().iter();
+        let found = variables.find(|variable| variable["name"] == "SIDECAR_DEFAULTS");
+        found.map(|variable| variable["value"].clone())
+    };
+    let keepalive = |value| {
+        Some(json!(
+            json!({"trilby.dev/tcp-keepalive": value}).to_string()
+        ))
+    };
+    let timeout = "global.actors.unreachableHostTimeout=1m";
+    let off = r"dapr_sidecar_injector.sidecarDefaults.trilby\.dev/tcp-keepalive=off";
+    assert_eq!(defaults(&[]), None);
+    assert_eq!(defaults(&[timeout]), keepalive("true"));
+    assert_eq!(defaults(&[timeout, off]), keepalive("off"));
+}
+
+#[test]
 fn ha_runs_three_replicas_of_each_service_on_different_nodes() {
     let chart = Rendering::of("ha");
     for service in SERVICES {

@@ -14,6 +14,8 @@ pub(crate) const SHUTDOWN_DELAY: &str = "trilby.dev/shutdown-delay-seconds";
 /// Maximum default shutdown delay, in seconds, for pods where a long delay does more harm than
 /// good. This time is long enough for clients that watch endpoints to stop calling the pod.
 pub(crate) const SHORT_DELAY: u32 = 5;
+/// Annotation that shortens the TCP keepalive of a pod with a sidecar, or of a shared instance.
+pub const TCP_KEEPALIVE: &str = "trilby.dev/tcp-keepalive";
 const LEVELS: [&str; 5] = ["debug", "info", "warn", "error", "fatal"];
 
 /// Listen addresses and ports of daprd.
@@ -47,6 +49,7 @@ pub(crate) struct Services {
     pub(crate) scheduler: Option<String>,
     pub(crate) jwt_audiences: String,
     pub(crate) no_secret_store: bool,
+    pub(crate) tcp_keepalive: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -116,6 +119,7 @@ impl Services {
             scheduler: reader.optional_address("dapr.io/scheduler-host-address"),
             jwt_audiences: reader.text("dapr.io/sentry-request-jwt-audiences", ""),
             no_secret_store: reader.flag("dapr.io/disable-builtin-k8s-secret-store", false),
+            tcp_keepalive: reader.flag(TCP_KEEPALIVE, false),
         }
     }
 }

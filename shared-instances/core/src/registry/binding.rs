@@ -11,6 +11,7 @@ use trilby_model::{
     APP_ID, ENABLED, ObjectKey, opt_in,
     shared::{API_TLS_SECRET, FUNCTION_CONTEXTS, INSTANCE, function_app_id},
 };
+use trilby_sidecar::TCP_KEEPALIVE;
 
 use super::function;
 use super::knative::KnativeService;
@@ -27,8 +28,8 @@ pub(crate) struct Binding {
     pub(crate) app_id: Box<str>,
     /// The mode (sidecar or shared) that the pod template selects, if any.
     pub(crate) mode: Option<Box<str>>,
-    /// The annotations that configure daprd. These are `trilby.dev/api-tls-secret` and the
-    /// `dapr.io/` annotations. `dapr.io/enabled` and `dapr.io/app-id` are excluded.
+    /// The annotations that configure daprd. These are `trilby.dev/api-tls-secret`,
+    /// `trilby.dev/tcp-keepalive` and the `dapr.io/` annotations. `dapr.io/enabled` and `dapr.io/app-id` are excluded.
     pub(crate) settings: BTreeMap<String, String>,
     /// Service account of the workload's pods.
     pub(crate) account: Box<str>,
@@ -126,7 +127,8 @@ fn string_map(map: &Value) -> BTreeMap<String, String> {
 fn settings(annotations: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let is_dapr_setting =
         |key: &str| key.starts_with(DAPR_PREFIX) && key != ENABLED && key != APP_ID;
-    let is_setting = |key: &str| is_dapr_setting(key) || key == API_TLS_SECRET;
+    let is_setting =
+        |key: &str| is_dapr_setting(key) || [API_TLS_SECRET, TCP_KEEPALIVE].contains(&key);
     let settings = annotations.iter().filter(|(key, _)| is_setting(key));
     settings
         .map(|(key, value)| (key.clone(), value.clone()))

@@ -185,7 +185,9 @@ validations:
   - expression: >-
       ['hostNetwork', 'hostPID', 'hostIPC', 'nodeName', 'runtimeClassName', 'resourceClaims'].all(field,
       !(field in variables.pod))
-      && variables.pod.securityContext.all(field, field in ['runAsNonRoot', 'seccompProfile'])
+      && variables.pod.securityContext.all(field, field in ['runAsNonRoot', 'seccompProfile', 'sysctls'])
+      && variables.pod.securityContext.?sysctls.orValue([]).all(sysctl,
+      sysctl.name in ['net.ipv4.tcp_keepalive_intvl', 'net.ipv4.tcp_keepalive_time'])
       && variables.pod.securityContext.?seccompProfile.?type.orValue('RuntimeDefault') == 'RuntimeDefault'
       && variables.containers.all(each, each.?ports.orValue([]).all(port, !has(port.hostPort))
       && each.?securityContext.orValue({}).all(field, field in ['allowPrivilegeEscalation', 'capabilities',

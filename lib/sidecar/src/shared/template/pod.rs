@@ -17,7 +17,8 @@ use trilby_model::{
 
 use super::{Instance, daprd::Daprd, proxy, stop};
 use crate::{
-    InjectionInputs, SidecarConfig, options::CONFIGURATION, patch::METRICS_ENABLED, volumes,
+    InjectionInputs, SidecarConfig, keepalive, options::CONFIGURATION, patch::METRICS_ENABLED,
+    volumes,
 };
 
 /// File mode of Secret volumes. The files are world-readable, because the user ID that a container
@@ -54,7 +55,7 @@ impl Instance {
             automount_service_account_token: Some(true),
             enable_service_links: Some(false),
             termination_grace_period_seconds: Some(stop::seconds(&daprd.options.shutdown)),
-            security_context: Some(security()),
+            security_context: Some(security(daprd.options.services.tcp_keepalive)),
             image_pull_secrets: self.pull_secrets(),
             priority_class_name: self.priority_class.clone(),
             node_selector: Some(self.nodes()),
@@ -179,8 +180,9 @@ fn secret(volume: &str, secret: &str, keys: &[&str]) -> Volume {
     }
 }
 
-fn security() -> PodSecurityContext {
+fn security(tcp_keepalive: bool) -> PodSecurityContext {
     PodSecurityContext {
+        sysctls: tcp_keepalive.then(|| keepalive::sysctls().collect()),
         run_as_non_root: Some(true),
         seccomp_profile: Some(SeccompProfile {
             type_: "RuntimeDefault".into(),

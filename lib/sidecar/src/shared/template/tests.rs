@@ -525,3 +525,16 @@ fn revision_of_the_pods_selects_the_image_during_a_rollout() {
         .insert(REVISION.to_owned(), revision("daprd:test"));
     assert_eq!(daprd(&built(&instance, &config).0)["image"], "daprd:test");
 }
+
+#[test]
+fn keepalive_is_shortened_only_on_request() {
+    let mut instance = instance(App::None, &[]);
+    let sysctls = |instance: &Instance| {
+        built(instance, &config()).0["spec"]["securityContext"]["sysctls"].take()
+    };
+    assert_eq!(sysctls(&instance), Value::Null);
+    instance
+        .annotations
+        .insert(crate::TCP_KEEPALIVE.into(), "true".into());
+    assert_eq!(sysctls(&instance)[0]["name"], "net.ipv4.tcp_keepalive_time");
+}
