@@ -1,5 +1,6 @@
 #!/bin/sh
 # Copies the shop to the folder $1, and installs the dependencies of its apps there.
+# If $2 is `kafka`, also installs that broker.
 set -eu
 mkdir -p "$1"
 cp -rp "$(dirname "$0")/." "$1"
@@ -15,3 +16,8 @@ cd catalog
 mvn --quiet compile dependency:copy-dependencies -DincludeScope=runtime
 # The host's Java runtime keeps its configuration in /etc. This one is self-contained.
 [ -d jre ] || jlink --add-modules java.se,jdk.unsupported --output jre
+
+[ "${2:-}" = kafka ] || exit 0
+cd ../kafka
+mvn --quiet dependency:copy-dependencies -DincludeScope=runtime
+[ -d jre ] || jlink --add-modules java.se,jdk.management,jdk.unsupported --output jre

@@ -11,7 +11,7 @@ pub use update::update;
 
 use crate::command::{output, output_bytes};
 use crate::image::{Image, Layer, Node, Tree};
-use crate::{architecture, download, glibc};
+use crate::{download, glibc};
 use anyhow::{Context, Result, bail};
 use lock::Lock;
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ const KEPT: [&str; 8] = [
     "usr/share/doc/libgcc-s1",
 ];
 
-/// The base layer for the host's architecture.
+/// The base layer for one architecture.
 #[derive(Debug)]
 pub struct Base {
     layer: Layer,
@@ -50,15 +50,16 @@ pub struct Base {
 // === impl Base ===
 
 impl Base {
-    /// Builds the layer. Downloads the packages that are not yet in the workspace's cache.
+    /// Builds the layer for `amd64` or `arm64`. Downloads the packages that are not yet in the
+    /// workspace's cache.
     ///
     /// # Errors
     /// Fails if a package cannot be downloaded, has a wrong digest or cannot be unpacked.
-    pub fn build(workspace: &Path) -> Result<Self> {
+    pub fn build(workspace: &Path, architecture: &str) -> Result<Self> {
         let lock = Lock::read(workspace)?;
-        let packages = lock.packages.get(architecture());
-        let packages = packages
-            .with_context(|| format!("no base layer for architecture {}", architecture()))?;
+        let packages = lock.packages.get(architecture);
+        let packages =
+            packages.with_context(|| format!("no base layer for architecture {architecture}"))?;
         let site = download::site();
         let cache = workspace.join(CACHE);
         let mut tree = Tree::system();

@@ -88,9 +88,9 @@ fn bar(line: &str) -> Option<(usize, usize)> {
 
 /// Returns an image tag that changes whenever the binaries change. The new tag makes an upgrade
 /// replace the pods. The tag is formatted as a version, because Dapr's tools parse it as one.
-pub(crate) fn tag(workspace: &Path, profile: Profile, programs: &[&str]) -> Result<String> {
+pub(crate) fn tag(folder: &Path, programs: &[&str]) -> Result<String> {
     let mut sums = Command::new("cksum");
-    sums.current_dir(profile.folder(workspace)).args(programs);
+    sums.current_dir(folder).args(programs);
     let mut hasher = DefaultHasher::new();
     output(&mut sums)?.hash(&mut hasher);
     Ok(format!(

@@ -49,6 +49,8 @@ enum Program {
     Oauth2Proxy,
     /// A shop that uses the Python, JavaScript and Java SDKs, Redis and Postgres
     Shop,
+    /// Kafka, as the broker of that shop
+    Kafka,
     /// Patroni, which moves the PostgreSQL primary while workflows and jobs run
     Patroni,
     /// The oldest and the newest supported PostgreSQL, as the scheduler's job store
@@ -99,6 +101,7 @@ impl Program {
             Self::Prometheus => ("ecosystem::prometheus::", &[]),
             Self::Oauth2Proxy => ("single_sign_on::", &[]),
             Self::Shop => ("ecosystem::shop::", &[]),
+            Self::Kafka => ("ecosystem::kafka::", &[Group::KafkaDaprd]),
             Self::Patroni | Self::Postgresql => return None,
         })
     }

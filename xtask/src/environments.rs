@@ -1,6 +1,8 @@
 //! `cargo xtask environments`: runs the tests on clusters that differ from the default one
 //! (docs/testing/environments.md).
 
+mod arm64;
+
 use std::path::Path;
 
 use anyhow::Result;
@@ -31,6 +33,8 @@ enum Environment {
     OldestKubernetes,
     /// The newest version of Kubernetes, which takes about 15 minutes to compile
     NewestKubernetes,
+    /// Images for arm64, which qemu emulates
+    Arm64,
 }
 
 /// Tests in each selected environment, even if one fails.
@@ -69,6 +73,7 @@ impl Environment {
             }
             Self::OldestKubernetes => run("cluster", with_release(KubernetesRelease::Oldest)),
             Self::NewestKubernetes => run("cluster", with_release(KubernetesRelease::Newest)),
+            Self::Arm64 => arm64::test(workspace),
         }
     }
 }

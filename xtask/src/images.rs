@@ -5,6 +5,7 @@ use std::{path::Path, process::Command};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use trilby_packaging::{
+    architecture,
     base::{self, Base},
     debian,
     image::{self, Image, PROGRAMS},
@@ -97,7 +98,9 @@ pub(crate) fn write(
 
 /// Builds the base layer of the images, and prints progress while doing so.
 pub(crate) fn base(workspace: &Path) -> Result<Base> {
-    Progress.step("build the base layer", || Base::build(workspace))
+    Progress.step("build the base layer", || {
+        Base::build(workspace, architecture())
+    })
 }
 
 fn update_base(workspace: &Path) -> Result<()> {

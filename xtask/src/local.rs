@@ -1,11 +1,14 @@
 //! Prepares the local cluster for the demo and for the tests.
 
-use std::{path::Path, process::Command};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use anyhow::Result;
 use trilby_cluster::{Cluster, Spec, images};
 use trilby_e2e::Images;
-use trilby_packaging::image::PROGRAMS;
+use trilby_packaging::{base::Base, image::PROGRAMS};
 use trilby_test_tools::{Group, Progress, Tools};
 
 use crate::{
@@ -15,6 +18,15 @@ use crate::{
     images::base,
     nextest,
 };
+
+/// The contents of Trilby's images.
+pub(crate) struct Binaries<'a> {
+    pub(crate) base: Base,
+    pub(crate) programs: &'a [&'a str],
+    /// Directory of the `programs`.
+    pub(crate) folder: PathBuf,
+    pub(crate) etcd: PathBuf,
+}
 
 /// Starts the local cluster as `spec` describes. Builds `programs`, and loads their images into it.
 pub(crate) fn prepare(
@@ -35,12 +47,28 @@ pub(crate) fn prepare(
         },
         || build::programs(workspace, profile, "the services", programs, Progress),
     )?;
-    let tag = build::tag(workspace, profile, programs)?;
-    let etcd = tools.path("scheduler/etcd");
-    let folder = profile.folder(workspace);
+    let binaries = Binaries {
+        base,
+        programs,
+        folder: profile.folder(workspace),
+        etcd: tools.path("scheduler/etcd"),
+    };
+    let images = load(&cluster, &tools, &binaries)?;
+    Ok((cluster, images))
+}
+
+/// Loads the images of `binaries`, daprd and Redis into a running cluster.
+pub(crate) fn load(cluster: &Cluster, tools: &Tools, binaries: &Binaries<'_>) -> Result<Images> {
+    let Binaries {
+        base,
+        programs,
+        folder,
+        etcd,
+    } = binaries;
+    let tag = build::tag(folder, programs)?;
     let registry = Images::LOCAL_REGISTRY;
-    let mut needed = base.program_images(programs, &folder, &etcd, registry, &tag)?;
-    let daprd = images::daprd(&tools)?;
+    let mut needed = base.program_images(programs, folder, etcd, registry, &tag)?;
+    let daprd = images::daprd(tools)?;
     let names = Images {
         registry: registry.to_owned(),
         tag,
@@ -48,7 +76,7 @@ pub(crate) fn prepare(
     };
     needed.extend([daprd, images::redis()?]);
     cluster.load(&needed, Progress)?;
-    Ok((cluster, names))
+    Ok(names)
 }
 
 /// Starts the local cluster with the images of `profile`. Returns the command that runs the tests

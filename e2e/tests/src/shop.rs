@@ -81,6 +81,19 @@ impl Shop {
     /// # Errors
     /// Fails if a download or the build of an app fails.
     pub fn install(workspace: &Path, kube: &Kube) -> Result<Self> {
+        Self::install_variant(workspace, kube, "deploy")
+    }
+
+    /// Like [`Shop::install`], with Kafka as the broker. The default daprd of the tests lacks that
+    /// component.
+    ///
+    /// # Errors
+    /// Fails if a download or the build of an app fails.
+    pub fn install_with_kafka(workspace: &Path, kube: &Kube) -> Result<Self> {
+        Self::install_variant(workspace, kube, "kafka")
+    }
+
+    fn install_variant(workspace: &Path, kube: &Kube, variant: &str) -> Result<Self> {
         install_sdk_toolchains()?;
         let stores = [
             ("/usr/lib/postgresql", "postgresql"),
@@ -88,8 +101,12 @@ impl Shop {
         ];
         debian::ensure(&stores, Progress)?;
         let folder = workspace.join(".cache/shop");
-        output(Command::new(workspace.join("e2e/shop/install.sh")).arg(&folder))?;
-        let text = output(kube.kubectl(&["kustomize"]).arg(folder.join("deploy")))?;
+        output(
+            Command::new(workspace.join("e2e/shop/install.sh"))
+                .arg(&folder)
+                .arg(variant),
+        )?;
+        let text = output(kube.kubectl(&["kustomize"]).arg(folder.join(variant)))?;
         let folder = folder.to_str().context("the path is not valid UTF-8")?;
         let objects = yaml::documents(&text.replace("${SHOP}", folder))?;
         Ok(Self { objects })
@@ -111,8 +128,8 @@ impl Shop {
         self.with_deployments(|deployment| {
             let pod = &mut deployment["spec"]["template"];
             if pod["metadata"]["annotations"]["dapr.io/enabled"] == "true" {
-                pod["metadata"]["annotations"]["dapr.io/block-shutdown-duration"] = json!("10s");
-                let wait = json!({"preStop": {"sleep": {"seconds": 15}}});
+                pod["metadata"]["annotations"]["dapr.io/block-shutdown-duration"] = json!("25s");
+                let wait = json!({"preStop": {"sleep": {"seconds": 27}}});
                 pod["spec"]["containers"][0]["lifecycle"] = wait;
             }
         })

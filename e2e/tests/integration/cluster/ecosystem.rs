@@ -4,6 +4,7 @@ mod cert_manager;
 mod gateway;
 mod gitops;
 mod helm;
+mod kafka;
 mod keda;
 mod knative;
 mod prometheus;

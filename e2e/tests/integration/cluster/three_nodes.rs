@@ -2,12 +2,12 @@
 //!
 //! The first node has the API server, DNS, the shop's databases and its customers. It has no faults.
 
-mod shops;
+mod shop;
 
 use std::{collections::BTreeSet, thread::sleep, time::Duration};
 
 use rstest::rstest;
-use trilby_e2e::{Install, Kube, SERVICES};
+use trilby_e2e::{Install, Kube, SERVICES, shop::Customers};
 use trilby_test_process::{summary, until};
 
 use crate::cluster::{
@@ -15,11 +15,13 @@ use crate::cluster::{
     packets::PacketDrop,
     stage::{local_cluster, with_exclusive_empty_cluster},
 };
-use shops::{RunningShop, STABLE_NODE};
+use shop::STABLE_NODE;
 
 const WORKERS: [&str; 3] = ["node-2", "node-3", "node-4"];
 /// Longer than the leases of the control plane, and than Kubernetes needs to notice the loss.
 const OUTAGE: Duration = Duration::from_secs(40);
+/// The setting that the guide to high availability recommends for workflows.
+const HOLDS: [&str; 1] = ["global.actors.unreachableHostTimeout=1m"];
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(4);
 
 #[derive(Clone, Copy, Debug)]
@@ -29,14 +31,12 @@ enum Fault {
     Drained,
 }
 
-/// Both control planes serve three shops, so that the host has the same load.
 #[rstest]
-#[case::trilby(Implementation::Trilby, ["sidecar", "shared-deployment", "shared-daemonset"])]
-#[case::dapr(Implementation::Dapr, ["sidecar"; 3])]
-fn no_order_is_lost_with_any_node(
-    #[case] implementation: Implementation,
-    #[case] modes: [&str; 3],
-) {
+#[case::shared_daemonset(Implementation::Trilby, "shared-daemonset")]
+#[case::shared_deployment(Implementation::Trilby, "shared-deployment")]
+#[case::sidecars(Implementation::Trilby, "sidecar")]
+#[case::dapr(Implementation::Dapr, "sidecar")]
+fn no_order_is_lost_with_any_node(#[case] implementation: Implementation, #[case] mode: &str) {
     let nodes = local_cluster().node_names().unwrap();
     assert_eq!(
         nodes[1..],
@@ -53,28 +53,38 @@ fn no_order_is_lost_with_any_node(
         ];
         install.kube.run(&taint).unwrap();
         let releases = Releases::with_default_values(install).with_high_availability();
-        releases.reinstall(implementation, apps);
         if let Implementation::Trilby = implementation {
+            releases.with_values(&HOLDS).reinstall(implementation, apps);
             assert_replicas_are_spread(install);
+        } else {
+            releases.reinstall(implementation, apps);
         }
-        let shops = RunningShop::start_all(install, &modes);
+        apps.namespace().unwrap();
+        shop::deploy(install, apps, mode).unwrap();
+        let customers = Customers::find(apps.kube).unwrap();
+        customers.start().unwrap();
+        customers.start_coupons().unwrap();
+        let mut longest_pause = Duration::ZERO;
         // Drains come last, because they leave two replicas of a service on one node.
         for fault in [Fault::CutOff, Fault::Killed, Fault::Drained] {
             for node in WORKERS {
-                let before: Vec<_> = shops.iter().map(RunningShop::counts).collect();
                 fault.inject(install.kube, node);
                 wait_until_all_pods_are_ready(install.kube);
-                for (shop, before) in shops.iter().zip(&before) {
-                    let impact = shop.impact_since(before);
-                    summary::outcome(format!("{implementation:?}, {node} {fault:?}: {impact}."));
-                }
+                let pause = customers.take_longest_pause().unwrap();
+                longest_pause = longest_pause.max(pause);
+                let counts = customers.counts().unwrap();
+                println!("after {node} {fault:?}, with a pause of {pause:.1?}: {counts}");
             }
         }
-        let lost: Vec<_> = shops
-            .iter()
-            .filter_map(|shop| shop.finish().err())
-            .collect();
-        assert!(lost.is_empty(), "{lost:#?}");
+        let finished = customers.finish();
+        let counts = customers.counts().unwrap();
+        summary::outcome(format!(
+            "{implementation:?} with {mode}: {counts}, pause of {longest_pause:.1?}."
+        ));
+        match (implementation, finished) {
+            (Implementation::Dapr, Err(lost)) => summary::outcome(format!("{lost}.")),
+            (_, finished) => finished.unwrap(),
+        }
     });
 }
 

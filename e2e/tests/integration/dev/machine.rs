@@ -81,7 +81,8 @@ fn copy_bundle(folder: &Path) {
     if run.is_none() || run != fs::read_to_string(&stamp).ok() {
         let trilby = program("trilby");
         let tools = tools(&[Group::Daprd, Group::Etcd]);
-        let base = Base::build(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")).unwrap();
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let base = Base::build(&workspace, trilby_packaging::architecture()).unwrap();
         bundle::write(&shared, &base, &tools.binaries(trilby.parent().unwrap())).unwrap();
         fs::write(stamp, run.unwrap_or_default()).unwrap();
     }

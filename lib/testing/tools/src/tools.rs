@@ -56,6 +56,8 @@ pub enum Group {
     Originals,
     /// The sidecar and the control plane of the previous minor version of Dapr (`previous/NAME`).
     PreviousDapr,
+    /// The unmodified sidecar with Kafka as its only broker (`kafka/daprd`).
+    KafkaDaprd,
     /// Dapr's sentry, placement and scheduler, installed as `unoptimized/NAME`. They compile faster
     /// than [`Group::Originals`], and are not intended for benchmarks.
     DaprServices,
@@ -66,6 +68,8 @@ pub enum Group {
     /// The etcd binary (`scheduler/etcd`). Trilby's scheduler starts this etcd and stores its data
     /// there.
     Etcd,
+    /// The same etcd for arm64 (`arm64/etcd`).
+    Arm64Etcd,
     /// The short suites among Dapr's end-to-end suites (`dapr-e2e/suites/NAME`), and their apps
     /// (`dapr-e2e/apps/NAME`).
     ShortE2eSuites,
@@ -99,10 +103,12 @@ impl Group {
             Self::OriginalDaprd => &build::ORIGINAL_DAPRD,
             Self::Originals => &build::ORIGINALS,
             Self::PreviousDapr => &build::PREVIOUS,
+            Self::KafkaDaprd => &build::KAFKA_DAPRD,
             Self::DaprServices => &build::DAPR_SERVICES,
             Self::Suite => &build::SUITE,
             Self::Cli => &build::CLI,
             Self::Etcd => &build::ETCD,
+            Self::Arm64Etcd => &build::ARM64_ETCD,
             Self::ShortE2eSuites => &dapr_e2e::SHORT,
             Self::LongE2eSuites => &dapr_e2e::LONG,
             Self::Knative => &ecosystem::KNATIVE,

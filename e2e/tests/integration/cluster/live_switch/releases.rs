@@ -103,10 +103,11 @@ impl<'a> Releases<'a> {
 
     /// Adds the values that the demo's apps need with Dapr's chart.
     pub(crate) fn with_example_values(self) -> Self {
-        Self {
-            values: &VALUES,
-            ..self
-        }
+        self.with_values(&VALUES)
+    }
+
+    pub(crate) fn with_values(self, values: &'static [&'static str]) -> Self {
+        Self { values, ..self }
     }
 
     pub(crate) fn with_high_availability(self) -> Self {

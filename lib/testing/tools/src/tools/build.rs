@@ -22,6 +22,8 @@ pub(super) struct Build {
     pub(super) copy_of: Option<DaprRelease>,
     /// daprd components to keep in the copy. If empty, all components are kept.
     pub(super) components: &'static [&'static str],
+    /// The value of `GOARCH`, if the binaries are not for the host.
+    pub(super) architecture: Option<&'static str>,
 }
 
 pub(super) const MODULE: Build = Build {
@@ -30,6 +32,7 @@ pub(super) const MODULE: Build = Build {
     programs: &[],
     copy_of: None,
     components: &[],
+    architecture: None,
 };
 
 /// The base of each build from the Dapr release that Trilby follows.
@@ -151,6 +154,20 @@ pub(super) const PREVIOUS: [Build; 1] = [Build {
     ),
     copy_of: Some(DaprRelease::Previous),
     components: ORIGINAL_DAPRD[0].components,
+    ..MODULE
+}];
+
+/// The build of daprd with the components of the shop on Kafka.
+pub(super) const KAFKA_DAPRD: [Build; 1] = [Build {
+    programs: &[("kafka/daprd", DAPRD_PACKAGE)],
+    components: &[
+        "nameresolution_kubernetes",
+        "pubsub_kafka",
+        "secretstores_kubernetes",
+        "state_postgres",
+        "state_redis",
+    ],
+    ..DAPRD[0]
 }];
 
 pub(super) const ORIGINALS: [Build; 1] = [Build {
@@ -198,6 +215,12 @@ pub(super) const ETCD: [Build; 1] = [Build {
     module: "etcd",
     programs: &[("scheduler/etcd", "go.etcd.io/etcd/server/v3")],
     ..MODULE
+}];
+
+pub(super) const ARM64_ETCD: [Build; 1] = [Build {
+    programs: &[("arm64/etcd", ETCD[0].programs[0].1)],
+    architecture: Some("arm64"),
+    ..ETCD[0]
 }];
 
 /// One binary of a [`Build`].

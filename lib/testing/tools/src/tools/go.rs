@@ -136,6 +136,7 @@ impl<'a> PendingBuild<'a> {
 
     fn go(&self, verb: &str) -> Command {
         let mut go = go_command();
+        go.envs(self.build.architecture.map(|name| ("GOARCH", name)));
         go.current_dir(self.folder()).arg(verb);
         go.env("CGO_ENABLED", "0").env_remove("GOFLAGS");
         go
