@@ -6,10 +6,15 @@ name: build
 
 on:
   push:
-    branches: [main]
+    branches: [main, "release-*"]
   pull_request:
     paths: [".github/**", "cli/**", "packaging/**", "Cargo.lock"]
   workflow_call:
+    inputs:
+      qualify:
+        description: Run all blocking suites on the binaries, instead of only `conformance`.
+        type: boolean
+        default: false
     outputs:
       checksums:
         description: The word SHA256:NAME for each file, separated by spaces.
@@ -41,12 +46,14 @@ jobs:
           - {arch: amd64, runner: ubuntu-24.04}
           - {arch: arm64, runner: ubuntu-24.04-arm}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 180
-    # Debian 12 has the oldest glibc that a release supports. Dapr's suite needs namespaces.
+    timeout-minutes: 330
+    # Debian 12 has the oldest glibc that a release supports. The local cluster needs root, the
+    # host's cgroups and the host's kernel modules.
     container:
       image: rust:1.95-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1
-      options: --privileged --init
+      options: --privileged --cgroupns=host --init
       volumes:
+        - /lib/modules:/lib/modules:ro
         - /usr/local/lib/android:/unused/android
         - /usr/share/dotnet:/unused/dotnet
     env:
@@ -73,9 +80,17 @@ jobs:
         uses: ./.github/actions/upload
         with:
           name: packages-${{ matrix.arch }}
-      # `cargo xtask test` uses the dev profile. This suite runs the binaries that ship.
-      - run: cargo xtask conformance
-      - name: Verify that the suite used the packaged binaries
+      # `cargo xtask test` uses the dev profile. These suites run the binaries that ship.
+      - run: cargo xtask qualify ${{ !inputs.qualify && 'conformance' || '' }}
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: results-${{ matrix.arch }}
+          path: |
+            docs/testing/results
+            target/qualify/*.log
+          overwrite: true
+      - name: Verify that the suites used the packaged binaries
         run: sha256sum --check "$RUNNER_TEMP/binaries"
 
   cli:
@@ -131,7 +146,7 @@ jobs:
         with:
           name: sbom
 
-  # Most tests run an older daprd, so they do not notice a default image that was never published.
+  # The tests compile daprd, so they do not notice a default image that was never published.
   sidecar-image:
     runs-on: ubuntu-24.04
     timeout-minutes: 10

@@ -48,6 +48,8 @@ jobs:
   build:
     needs: source
     uses: ./.github/workflows/build.yml
+    with:
+      qualify: true
 
   publish:
     needs: [test, build]

@@ -39,11 +39,12 @@ jobs:
         with:
           cache-key: sidecars
       - name: Install the tools, including the pinned daprd
-        run: cargo xtask test --only "build programs"
+        run: cargo xtask test --extended --only build
       - name: Replace daprd
         env:
           IMAGE: ${{ matrix.image }}
         run: |
           apt-get install --yes --no-install-recommends jq skopeo
           .github/scripts/extract-daprd.sh "${IMAGE:-$(.github/scripts/default-sidecar-image.sh)}" .cache/bin
-      - run: cargo xtask test --only "parity,build Dapr,Dapr"
+      - run: cargo xtask parity --quick
+      - run: cargo xtask conformance --e2e --short --debug

@@ -1,10 +1,10 @@
-# Runs the checks of `cargo xtask test` as parallel jobs. The release workflow also calls this one.
+# Runs the checks of `.ci/run` as parallel jobs. The release workflow also calls this one.
 name: test
 
 on:
   pull_request:
   push:
-    branches: [main]
+    branches: [main, "release-*"]
   workflow_call:
 
 permissions:
@@ -23,10 +23,11 @@ jobs:
         # Pull requests run only on amd64.
         runner: ${{ fromJSON(github.event_name == 'pull_request' && '["ubuntu-24.04"]' || '["ubuntu-24.04", "ubuntu-24.04-arm"]') }}
         job:
-          - {name: lints, checks: "format,dependency,docs,workflows,licenses,lints"}
-          - {name: unit, checks: "build programs,unit,chart"}
-          - {name: cluster, checks: "build programs,cluster"}
-          - {name: dapr, checks: "parity,build Dapr,Dapr"}
+          - {name: lints, command: lint}
+          - {name: unit, command: test --extended --no-cluster}
+          - {name: cluster, command: "test --extended --only build,cluster"}
+          - {name: parity, command: parity --quick}
+          - {name: dapr, command: conformance --e2e --short --debug}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     # Debian 12 has the oldest glibc that a release supports. The local cluster needs root, the
@@ -45,13 +46,11 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           cache-key: ${{ matrix.job.name }}
-      - run: cargo xtask test --only "$CHECKS"
-        env:
-          CHECKS: ${{ matrix.job.checks }}
+      - run: cargo xtask ${{ matrix.job.command }}
 
   # The runner's image includes Docker, kind, Helm, kubectl, Go and rustup.
-  readme:
-    name: README on kind
+  tutorial:
+    name: tutorial on kind
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -63,10 +62,6 @@ jobs:
       - uses: Swatinem/rust-cache@779680da715d629ac1d338a641029a2f4372abb5 # v2.8.2
         with:
           save-if: ${{ github.ref == 'refs/heads/main' }}
-      - name: Run the README's installation commands
-        run: .github/scripts/run-shell-blocks.sh README.md Install Status
-      - name: Run the rest of the first tutorial
-        run: |
-          export PATH="$PWD/target/release:$PATH"
+      - run: |
           .github/scripts/run-shell-blocks.sh docs/tutorials/first-app.md \
-            "Create a state store" "What's next"
+            "Before you begin" "What's next"

@@ -1,4 +1,4 @@
-# The limits that `cargo xtask bench --check` enforces. Each limit bounds Trilby's result divided by
+# The goals that `cargo xtask bench --goals` reports. Each limit bounds Trilby's result divided by
 # Dapr's result from the same run. The limits allow for the noise of a shared host with two cores.
 #
 # `group` and `measure` name a row of the report. A row with a `label` also appears in the chart.

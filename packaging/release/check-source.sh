@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Checks that a run may publish. REF must be the main branch for a trial, or a signed tag on that
-# branch with the version of its commit. Needs the whole history.
+# Checks that a run may publish. REF must be the main branch for a trial. Otherwise, REF must be a
+# signed tag with the version of its commit, on the main branch or on a release branch. Needs the whole
+# history.
 # Usage: check-source.sh push|workflow_dispatch REF
 # shellcheck source=packaging/release/common.sh
 source "$(dirname "$0")/common.sh"
@@ -11,7 +12,8 @@ chart_version() {
   git show "$1:charts/$2/Chart.yaml" | sed -n 's/^version: //p'
 }
 
-git merge-base --is-ancestor HEAD origin/main || fail "the commit is not on the main branch"
+[[ -n $(git branch --remotes --contains HEAD --list origin/main 'origin/release-*') ]] ||
+  fail "the commit is neither on the main branch nor on a branch release-*"
 if [[ $1 != push ]]; then
   # On a tag, the signatures of the trial would have the identity of a release.
   [[ $2 == refs/heads/main ]] || fail "a trial must run on the main branch"

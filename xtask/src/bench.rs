@@ -26,9 +26,9 @@ pub(crate) struct Bench {
     /// Skip the slowest load tests and shorten the others
     #[arg(long)]
     quick: bool,
-    /// Fail unless the results meet the limits in e2e/bench/limits.yaml
+    /// Compare the results with the goals in e2e/bench/limits.yaml
     #[arg(long, conflicts_with_all = ["services", "workloads"])]
-    check: bool,
+    goals: bool,
 }
 
 /// Measurements that run instead of the default benchmarks.
@@ -68,7 +68,7 @@ pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
             services
                 .chain(bench.workloads.then(|| "--workloads".into()))
                 .chain(bench.quick.then(|| "--quick".into()))
-                .chain(bench.check.then(|| "--check".into()))
+                .chain(bench.goals.then(|| "--goals".into()))
                 .collect()
         }
     };
@@ -101,7 +101,7 @@ fn models(workspace: &Path) -> Result<()> {
     local::run_on_new_cluster(workspace, "bench", "models", false)
 }
 
-/// Runs the scale benchmark (docs/testing/scale.md), which needs no Kubernetes.
+/// Runs the scale benchmark (docs/testing/method.md), which needs no Kubernetes.
 fn scale(workspace: &Path, options: &[String]) -> Result<()> {
     let arguments = [&["scale".into()], options].concat();
     let has = |flag: &str| options.iter().any(|option| option == flag);

@@ -1,4 +1,4 @@
-//! `cargo xtask chaos`: builds and runs the black-box fault test (docs/testing/fault-testing.md).
+//! `cargo xtask chaos`: builds and runs the black-box fault test (docs/testing/method.md).
 
 use std::{path::Path, process::Command};
 

@@ -63,6 +63,9 @@ pub(crate) struct Conformance {
     /// Run Dapr's end-to-end suites on the local cluster, instead of its integration suite
     #[arg(long, conflicts_with_all = ["originals", "all_in_one", "postgres", "parallel"])]
     e2e: bool,
+    /// Run only the short end-to-end suites
+    #[arg(long, requires = "e2e")]
+    short: bool,
     /// Run the apps of the end-to-end suites in this deployment model
     #[arg(long, value_enum, default_value_t, requires = "e2e")]
     model: e2e::Model,
@@ -116,7 +119,12 @@ impl Conformance {
 pub(crate) fn run(workspace: &Path, args: &Conformance) -> Result<()> {
     if args.e2e {
         let filter = args.focus.as_deref().unwrap_or_default();
-        let run = || e2e::all(workspace, args.profile(), args.model, filter);
+        let groups: &[Group] = if args.short {
+            &[Group::ShortE2eSuites]
+        } else {
+            &[Group::LongE2eSuites, Group::ShortE2eSuites]
+        };
+        let run = || e2e::run(workspace, args.profile(), args.model, groups, filter);
         return crate::cluster::while_running(workspace, args.keep_cluster, run);
     }
     let groups = [Group::Daprd, Group::Suite, Group::Helm, Group::Etcd];

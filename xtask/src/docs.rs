@@ -1,11 +1,12 @@
 //! `cargo xtask docs`: builds the documentation site. Also checks spelling, Markdown and links.
 
 use std::{
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 use trilby_test_process::output;
 
@@ -13,6 +14,8 @@ use crate::helpers::{LYCHEE, MARKDOWNLINT, MDBOOK, MERMAID, TYPOS, run_command};
 
 /// The folder of the built site, as set in `docs/book.toml`.
 const SITE: &str = "target/docs";
+/// A visitor reads about this many words. Code blocks do not count.
+const MAX_README_WORDS: usize = 650;
 
 /// The arguments of `cargo xtask docs`.
 #[derive(Debug, Args)]
@@ -33,6 +36,7 @@ pub(crate) fn check(workspace: &Path) -> Result<()> {
         typos.args(["--config", ".config/typos.toml"]),
         "fix the spelling, or add the word to .config/typos.toml",
     )?;
+    readme_length(workspace)?;
     let pages = markdown_files(workspace)?;
     let mut markdownlint = MARKDOWNLINT.command(workspace)?;
     run_command(
@@ -43,6 +47,20 @@ pub(crate) fn check(workspace: &Path) -> Result<()> {
     )?;
     mdbook(workspace, "build")?;
     links(workspace, &pages)
+}
+
+fn readme_length(workspace: &Path) -> Result<()> {
+    let text = fs::read_to_string(workspace.join("README.md"))?;
+    let outside_code = text.split("```").step_by(2);
+    let words = outside_code.flat_map(str::split_whitespace);
+    let count = words
+        .filter(|word| word.contains(char::is_alphabetic))
+        .count();
+    ensure!(
+        count <= MAX_README_WORDS,
+        "README.md has {count} words, but the limit is {MAX_README_WORDS}: move text into docs"
+    );
+    Ok(())
 }
 
 fn mdbook(workspace: &Path, action: &str) -> Result<()> {

@@ -1,5 +1,5 @@
 //! `cargo xtask environments`: runs the tests on clusters that differ from the default one
-//! (docs/testing/environments.md).
+//! (docs/testing/method.md).
 
 mod arm64;
 
@@ -10,7 +10,7 @@ use clap::{Args, ValueEnum};
 use trilby_cluster::Spec;
 use trilby_test_tools::{Group, KubernetesRelease, Progress, Tools};
 
-use crate::{build::Profile, cluster::while_running, test::checks::cluster_tests};
+use crate::{cluster::while_running, test::Scope};
 
 /// Arguments of `cargo xtask environments`.
 #[derive(Debug, Args)]
@@ -53,7 +53,7 @@ pub(crate) fn run(workspace: &Path, args: &Environments) -> Result<()> {
 
 impl Environment {
     fn test(self, workspace: &Path) -> Result<()> {
-        let run = |tier, spec| cluster_tests(workspace, tier, Profile::Release, spec);
+        let run = |tier, spec| Scope::RELEASE.cluster_tests(workspace, tier, spec);
         let with_release = |release| Spec {
             release,
             ..Spec::default()

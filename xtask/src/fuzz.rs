@@ -1,5 +1,5 @@
 //! `cargo xtask fuzz`: coverage-guided fuzzing of the targets in `e2e/fuzz`
-//! (docs/testing/fuzzing.md).
+//! (docs/testing/method.md).
 
 use std::{
     fs,
@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use trilby_test_process::{stream_stderr, summary};
-use trilby_test_tools::Progress;
+use trilby_test_tools::{Progress, debian};
 
 use crate::build::{self, Profile};
 
@@ -75,6 +75,8 @@ struct Report {
 /// Fuzzes the targets one after the other and prints a table of results. Returns an error if the
 /// fuzzer finds a failing input.
 pub(crate) fn run(workspace: &Path, args: &Fuzz) -> Result<()> {
+    // libFuzzer is written in C++.
+    debian::ensure(&[("/usr/bin/c++", "g++")], Progress)?;
     let targets = targets(workspace, args.target.as_deref())?;
     let fuzzer = compile(workspace)?;
     let mut reports = Vec::new();
@@ -97,7 +99,7 @@ pub(crate) fn run(workspace: &Path, args: &Fuzz) -> Result<()> {
     ));
     ensure!(
         reports.iter().all(|report| report.finding.is_none()),
-        "fuzzing found failing inputs; see target/fuzz/TARGET/log and docs/testing/fuzzing.md"
+        "fuzzing found failing inputs; see target/fuzz/TARGET/log and e2e/README.md"
     );
     Ok(())
 }

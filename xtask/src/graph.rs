@@ -1,4 +1,4 @@
-//! `cargo xtask graph`: checks the dependencies between crates, and between the modules of each
+//! Checks the dependencies between crates, and between the modules of each
 //! crate (docs/concepts/architecture.md).
 
 mod crates;

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail};
 use trilby_test_process::output;
-use trilby_test_tools::{Progress, debian, from_conda_forge};
+use trilby_test_tools::{Progress, debian, from_conda_forge, go_command};
 
 /// A tool at a pinned version.
 pub(crate) struct Helper {
@@ -86,12 +86,14 @@ impl Helper {
         let root = workspace.join(".cache/helpers").join(&name);
         let program = root.join("bin").join(self.name);
         if !program.is_file() {
-            Progress.step(&format!("install {}", self.name), || self.install(&root))?;
+            Progress.step(&format!("install {}", self.name), || {
+                self.install(workspace, &root)
+            })?;
         }
         Ok(program)
     }
 
-    fn install(&self, root: &Path) -> Result<()> {
+    fn install(&self, workspace: &Path, root: &Path) -> Result<()> {
         if let Some(version) = self.conda_forge {
             match from_conda_forge(root, &[&format!("{}={version}", self.name)]) {
                 Ok(()) => return Ok(()),
@@ -101,7 +103,7 @@ impl Helper {
             }
         }
         fs::create_dir_all(root)?;
-        output(&mut self.fallback.installer(root)?).map(drop)
+        output(&mut self.fallback.installer(workspace, root)?).map(drop)
     }
 }
 
@@ -114,7 +116,7 @@ impl Package {
     }
 
     /// Returns the command that installs the executable into `root/bin`.
-    fn installer(&self, root: &Path) -> Result<Command> {
+    fn installer(&self, workspace: &Path, root: &Path) -> Result<Command> {
         let mut command;
         match self {
             // A debug build takes minutes, and optimization would double that.
@@ -124,7 +126,9 @@ impl Package {
                 command.arg("--root").arg(root);
             }
             Self::Go(package) => {
-                command = Command::new("go");
+                command = go_command(workspace)?;
+                // The package may need a newer toolchain than the pinned one.
+                command.env("GOTOOLCHAIN", "auto");
                 command
                     .args(["install", package])
                     .env("GOBIN", root.join("bin"));

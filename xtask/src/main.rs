@@ -4,6 +4,7 @@ mod bench;
 mod build;
 mod bundle;
 mod chaos;
+mod checks;
 mod cluster;
 mod conformance;
 mod demo;
@@ -15,6 +16,7 @@ mod generate;
 mod graph;
 mod helpers;
 mod images;
+mod lint;
 mod local;
 mod nextest;
 mod packages;
@@ -47,8 +49,10 @@ enum Command {
     /// Install Trilby and sample apps on a local cluster or your own cluster, and demonstrate
     /// Trilby's features
     Demo(demo::Demo),
-    /// Run all checks, from formatting and lints to cluster tests
+    /// Run Trilby's tests, from unit tests to cluster tests
     Test(test::Test),
+    /// Check the formatting, Clippy's lints, the dependencies, the workflows and the documentation
+    Lint(checks::Selection),
     /// Build container images, without a container engine, and optionally push them
     Images(images::Images),
     /// Build an offline bundle with `trilby` for `dapr init --slim --from-dir` (self-hosted mode)
@@ -79,13 +83,11 @@ enum Command {
     Docs(docs::Docs),
     /// Regenerate the CRDs, the protobuf code, the reference pages and the rendered chart
     Generate,
-    /// Check the dependency rules between crates and between modules
-    Graph,
     /// Set the version of the next release in the workspace, chart and docs
     Release(release::Release),
     /// Publish a release to a registry on this host, interrupt and repeat it, and install the result
     Rehearse,
-    /// Run every suite on the release build, and write the results into the docs
+    /// Run the blocking or the informing suites on the release build, and write the results into the docs
     Qualify(qualify::Qualify),
 }
 
@@ -108,7 +110,7 @@ impl Command {
                 [&on_cluster()[..], &[Prerequisite::Micromamba]].concat()
             }
             Self::Ecosystem(args) => args.prerequisites(),
-            Self::Demo(_) | Self::Cluster(_) | Self::Docs(_) | Self::Graph => Vec::new(),
+            Self::Demo(_) | Self::Cluster(_) | Self::Docs(_) => Vec::new(),
             Self::Release(_) => vec![GIT],
             _ => BUILD.to_vec(),
         }
@@ -134,6 +136,7 @@ fn run() -> Result<()> {
     match command {
         Command::Demo(demo) => demo::run(&workspace, &demo),
         Command::Test(args) => test::run(&workspace, &args),
+        Command::Lint(selection) => lint::run(&workspace, &selection),
         Command::Images(args) => images::run(&workspace, &args),
         Command::Bundle(args) => bundle::run(&workspace, &args),
         Command::Packages(args) => packages::run(&workspace, &args),
@@ -149,7 +152,6 @@ fn run() -> Result<()> {
         Command::Fuzz(args) => fuzz::run(&workspace, &args),
         Command::Docs(args) => docs::run(&workspace, &args),
         Command::Generate => generate::run(&workspace),
-        Command::Graph => graph::check(&workspace),
         Command::Release(args) => release::run(&workspace, &args),
         Command::Rehearse => rehearsal::run(&workspace),
         Command::Qualify(args) => qualify::run(&workspace, &args),

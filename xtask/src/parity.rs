@@ -1,5 +1,5 @@
 //! `cargo xtask parity`: runs the same scenarios on Dapr's and Trilby's control plane
-//! (docs/testing/parity.md).
+//! (docs/testing/method.md).
 
 use std::{path::Path, process::Command};
 
@@ -22,6 +22,7 @@ const IPROUTE: (&str, &str) = ("/usr/sbin/ip", "iproute2");
 
 /// Arguments of `cargo xtask parity`.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct Parity {
     /// Run only these scenarios [default: all scenarios that need no Kubernetes]
     scenarios: Vec<String>,
@@ -34,6 +35,9 @@ pub(crate) struct Parity {
     /// Run the scenario in a large cluster instead
     #[arg(long, conflicts_with_all = ["scenarios", "pods", "postgres"])]
     large_cluster: bool,
+    /// Run two scenarios with debug builds, and compare no durations
+    #[arg(long, conflicts_with_all = ["scenarios", "pods", "postgres", "large_cluster"])]
+    quick: bool,
     /// Pass these flags to the scenario in a large cluster, such as `-- --size small --only trilby`
     #[arg(last = true, value_name = "FLAGS", requires = "large_cluster")]
     large_cluster_flags: Vec<String>,
@@ -50,6 +54,9 @@ impl Parity {
 
 /// Runs the selected scenarios.
 pub(crate) fn run(workspace: &Path, args: &Parity) -> Result<()> {
+    if args.quick {
+        return quick(workspace);
+    }
     if args.pods {
         return pods(workspace);
     }
@@ -104,8 +111,8 @@ fn large_cluster(workspace: &Path, flags: &[String]) -> Result<()> {
 }
 
 /// Runs the short selection of scenarios with the binaries of the other tests.
-pub(crate) fn quick(workspace: &Path, profile: Profile) -> Result<()> {
-    let mut parity = command(workspace, profile, &[Group::DaprServices])?;
+fn quick(workspace: &Path) -> Result<()> {
+    let mut parity = command(workspace, Profile::Dev, &[Group::DaprServices])?;
     parity.args(["--quick", "--dapr=.cache/bin/unoptimized"]);
     run_command(&mut parity, REMEDY)
 }

@@ -1,12 +1,12 @@
-//! `cargo xtask qualify`: runs every suite on one release build, and writes the results into the
-//! documentation (docs/testing/qualification.md).
+//! `cargo xtask qualify`: runs suites on the release build, and writes the results into the
+//! documentation (docs/testing/results.md).
 //!
 //! ```text
-//! suites.yaml --> for each suite without a result for this Build: cargo xtask ... --> Record
-//! Build and all Records (docs/testing/results) --> the generated parts of the pages
+//! suites.yaml --> for each selected suite: cargo xtask ... --> Record (docs/testing/results)
+//! all Records --> the generated parts of the pages
 //! ```
 
-mod checksums;
+mod highlights;
 mod page;
 mod record;
 mod regions;
@@ -28,12 +28,13 @@ use trilby_test_process::{
     output,
     summary::{self, Summary},
 };
-use trilby_test_tools::{DaprRelease, Group, Progress, Tools};
+
+use trilby_test_tools::Progress;
 
 use self::{
-    record::{Record, Status},
+    record::{MODIFIED, Record},
     results::Results,
-    suite::Suite,
+    suite::{Suite, Tier},
 };
 use crate::cluster::while_running;
 
@@ -43,55 +44,73 @@ const LOGS: &str = "target/qualify";
 /// Arguments of `cargo xtask qualify`.
 #[derive(Debug, Args)]
 pub(crate) struct Qualify {
-    /// Run these suites, even if they have a result [default: all suites that have no result for
-    /// this build]
+    /// Run these suites [default: the blocking suites that have not passed on this commit]
     #[arg(value_name = "SUITE")]
     suites: Vec<String>,
-    /// Show the result of each suite for the current build, and run nothing
+    /// Run the informing suites instead of the blocking suites
     #[arg(long, conflicts_with = "suites")]
-    list: bool,
+    informing: bool,
 }
 
-/// Runs the selected suites. Fails unless each of them has passed on the current build.
+// === impl Qualify ===
+
+impl Qualify {
+    const fn tier(&self) -> Tier {
+        if self.informing {
+            Tier::Informing
+        } else {
+            Tier::Blocking
+        }
+    }
+}
+
+/// Runs the selected suites. Fails if one of them fails.
 pub(crate) fn run(workspace: &Path, args: &Qualify) -> Result<()> {
     let suites = suite::all()?;
-    let selected = suite::select(&suites, &args.suites)?;
-    let mut results = Results::read(workspace)?;
-    env!("CARGO_PKG_VERSION").clone_into(&mut results.version);
-    results.build = checksums::build(workspace)?;
-    if !args.list {
-        // The cluster of an interrupted run would disturb the measurements.
-        while_running(workspace, false, || Ok(()))?;
-    }
-    for suite in &selected {
-        let tests = checksums::of_files(workspace, &suite.tests)?;
-        if !args.list && (!args.suites.is_empty() || results.is_due(suite, &tests)) {
-            let name = format!("{} (log in {LOGS}/{}.log)", suite.name, suite.name);
-            let record = Progress.step(&name, || execute(workspace, suite, &results, tests))?;
-            results.store(workspace, suite, record)?;
-            for (file, text) in page::outdated(workspace, &results, &suites)? {
-                files::write(&file, text)?;
-            }
+    let selected = suite::select(&suites, &args.suites, args.tier())?;
+    let commit = describe_commit(workspace)?;
+    // The cluster of an interrupted run would disturb the measurements.
+    while_running(workspace, false, || Ok(()))?;
+    let mut failed = Vec::new();
+    for suite in selected {
+        let results = Results::read(workspace)?;
+        if args.suites.is_empty() && results.has_passed_on(suite, &commit) {
+            continue;
         }
-        print_result(&results, suite);
+        let name = format!("{} (log in {LOGS}/{}.log)", suite.name, suite.name);
+        let record = Progress.step(&name, || execute(workspace, suite, &commit))?;
+        let record = results::store(workspace, suite, record)?;
+        for (file, text) in page::outdated(workspace, &Results::read(workspace)?, &suites)? {
+            files::write(&file, text)?;
+        }
+        println!("{:<24}{}", suite.name, record.status());
+        record.causes().for_each(|cause| println!("  {cause}"));
+        if !record.has_passed {
+            failed.push(suite.name.as_str());
+        }
     }
-    let has_passed = |suite: &&Suite| results.status(suite) == Status::Passed;
-    ensure!(
-        args.list || selected.iter().all(has_passed),
-        "not every suite has passed; see docs/testing/qualification.md"
-    );
+    ensure!(failed.is_empty(), "failed suites: {}", failed.join(", "));
     Ok(())
 }
 
-fn print_result(results: &Results, suite: &Suite) {
-    println!("{:<24}{}", suite.name, results.status(suite));
-    for cause in results.current(suite).into_iter().flat_map(Record::causes) {
-        println!("  {cause}");
-    }
+/// Returns the abbreviated commit. It has the suffix [`MODIFIED`] if a file has uncommitted changes,
+/// other than the pages that show results.
+fn describe_commit(workspace: &Path) -> Result<String> {
+    let git = |args: &[&str]| output(Command::new("git").current_dir(workspace).args(args));
+    let commit = git(&["rev-parse", "--short=8", "HEAD"])?;
+    let changes = git(&[
+        "status",
+        "--short",
+        "--untracked-files=no",
+        ":!docs",
+        ":!README.md",
+    ])?;
+    let suffix = if changes.is_empty() { "" } else { MODIFIED };
+    Ok(format!("{}{suffix}", commit.trim()))
 }
 
-/// Runs the command of a suite. `tests` is the checksum of the suite's own code.
-fn execute(workspace: &Path, suite: &Suite, results: &Results, tests: String) -> Result<Record> {
+/// Runs the command of a suite.
+fn execute(workspace: &Path, suite: &Suite, commit: &str) -> Result<Record> {
     let folder = workspace.join(LOGS).join(&suite.name);
     files::fresh(&folder)?;
     let file = File::create(folder.with_extension("log"))?;
@@ -105,28 +124,22 @@ fn execute(workspace: &Path, suite: &Suite, results: &Results, tests: String) ->
     let has_passed = xtask.status().context("failed to start cargo")?.success();
     let minutes = clock.elapsed().as_secs().div_ceil(60);
 
-    let checksums = suite.checksums(&results.build);
-    ensure!(
-        checksums == suite.checksums(&checksums::build(workspace)?),
-        "the build changed while {} ran, so its result was discarded",
-        suite.name
-    );
     copy_images(workspace, suite, started)?;
     Ok(Record {
+        commit: commit.to_owned(),
         date: output(Command::new("date").args(["--utc", "+%F"]))?
             .trim()
             .to_owned(),
         minutes,
-        host: describe_host(workspace)?,
-        daprd: suite
-            .has_sidecars
-            .then(|| DaprRelease::Baseline.version().to_owned()),
+        host: format!(
+            "Linux on {} with {} cores",
+            architecture(),
+            thread::available_parallelism()?
+        ),
         has_passed,
         explanation: None,
         earlier_failures: Vec::new(),
         summary: read_summary(workspace, &folder, has_passed)?,
-        checksums,
-        tests,
     })
 }
 
@@ -155,15 +168,4 @@ fn copy_images(workspace: &Path, suite: &Suite, started: SystemTime) -> Result<(
         }
     }
     Ok(())
-}
-
-fn describe_host(workspace: &Path) -> Result<String> {
-    let tools = Tools::ensure(workspace, &[Group::Kubernetes], Progress)?;
-    let version = output(Command::new(tools.path("kube-apiserver")).arg("--version"))?;
-    Ok(format!(
-        "Linux on {} with {} cores and {}",
-        architecture(),
-        thread::available_parallelism()?,
-        version.trim()
-    ))
 }

@@ -1,5 +1,5 @@
 //! `cargo xtask soak`: runs the shop for hours while the local cluster changes
-//! (docs/testing/soak.md).
+//! (docs/testing/method.md).
 
 use std::path::Path;
 

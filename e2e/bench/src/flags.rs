@@ -21,9 +21,9 @@ pub(crate) struct Flags {
     /// Skip the slowest load tests and shorten the others
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Fail unless the ratios to Dapr are within the limits in limits.yaml
+    /// Compare the ratios to Dapr with the goals in limits.yaml
     #[arg(long, conflicts_with_all = ["services", "workloads"])]
-    pub(crate) check: bool,
+    pub(crate) goals: bool,
     /// Keep each service idle for this many seconds before reading its memory usage
     #[arg(long, default_value_t = 20, default_value_if("quick", "true", "5"))]
     seconds: u64,

@@ -1,4 +1,4 @@
-//! Compares both control planes in a large cluster (docs/testing/parity.md).
+//! Compares both control planes in a large cluster (docs/testing/method.md).
 //!
 //! ```text
 //! for each Size: seed (cached etcd data)
@@ -113,8 +113,12 @@ async fn compare(paths: &Paths, flags: &LargeClusterFlags) -> Result<bool> {
         summary::table(&size.to_string(), &table);
         let problems = table.problems();
         problems.iter().for_each(summary::problem);
-        let missed = problems.len();
+        let slow = table.slow_results();
+        let missed = problems.len() + slow.len();
         summary::outcome(format!("Goals missed at the {size} size: {missed}."));
+        for result in slow {
+            summary::outcome(format!("{result}."));
+        }
         passed &= problems.is_empty();
     }
     Ok(passed)

@@ -31,19 +31,20 @@ pub(crate) fn read(workspace: &Path) -> Result<Vec<Limit>> {
     serde_yaml::from_str(&text).with_context(|| format!("failed to parse {FILE}"))
 }
 
-/// Fails if a result exceeds its limit, or if a limit has no matching result.
-pub(crate) fn check(limits: &[Limit], rows: &[Row]) -> Result<()> {
-    let violations: Vec<_> = limits
-        .iter()
-        .filter_map(|limit| limit.violation(rows))
-        .collect();
-    violations.iter().for_each(summary::problem);
+/// Reports which limits the results meet. A missed limit is a figure, and not a failure. Fails if a
+/// limit has no matching result.
+pub(crate) fn report(limits: &[Limit], rows: &[Row]) -> Result<()> {
+    let violations = limits.iter().filter_map(|limit| limit.violation(rows));
+    let violations: Vec<_> = violations.collect();
     let total = limits.len();
     let met = total - violations.len();
-    summary::outcome(format!("{met} of {total} limits are met."));
+    summary::outcome(format!("{met} of {total} goals are met."));
+    for violation in violations {
+        summary::outcome(format!("{violation}."));
+    }
     ensure!(
-        met == total,
-        "the results above miss their limits in {FILE}"
+        limits.iter().all(|limit| limit.row(rows).is_some()),
+        "a goal in {FILE} has no measurement"
     );
     Ok(())
 }

@@ -4,7 +4,7 @@
 //! Stage: etcd, API server, sentry, copies of all binaries   (a temporary folder)
 //!   for each Service, for each Implementation: Launch -> Process -> usage, load -> Figures
 //! Workloads: each control plane with a real daprd and the test app -> Figures
-//! Report: a table, a chart and JSON; with --check, a comparison with limits.yaml
+//! Report: a table, a chart and JSON; with --goals, a comparison with limits.yaml
 //!
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
 //! models: one app in each deployment model, on the local cluster -> two tables and a plot

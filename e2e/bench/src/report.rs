@@ -28,8 +28,8 @@ pub(crate) async fn run(flags: &Flags) -> Result<()> {
     let directory = workspace.join(".cache/bench");
     write(&directory, "results.json", &json)?;
     write(&directory, "benchmarks.svg", &chart::render(&limits, &rows))?;
-    if flags.check {
-        limits::check(&limits, &rows)?;
+    if flags.goals {
+        limits::report(&limits, &rows)?;
     }
     Ok(())
 }

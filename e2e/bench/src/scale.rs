@@ -1,4 +1,4 @@
-//! The benchmark of restarts, backups and recovery with many jobs (docs/testing/scale.md).
+//! The benchmark of restarts, backups and recovery with many jobs (docs/testing/method.md).
 //!
 //! ```text
 //! restore ─► saved volume ─┬─ copy ─► Trilby, one replica: restart, backup

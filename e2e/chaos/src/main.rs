@@ -1,4 +1,4 @@
-//! Black-box tests of the scheduler and placement (docs/testing/fault-testing.md).
+//! Black-box tests of the scheduler and placement (docs/testing/method.md).
 //!
 //! ```text
 //! Testbed: sentry, schedulers, their store, placement, daprds   (one network namespace each)

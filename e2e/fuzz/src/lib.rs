@@ -1,4 +1,4 @@
-//! Fuzz targets for the code that reads untrusted input (docs/testing/fuzzing.md).
+//! Fuzz targets for the code that reads untrusted input (docs/testing/method.md).
 //!
 //! `cargo xtask fuzz` runs the targets under libFuzzer. `cargo test -p trilby-fuzz` replays the
 //! inputs in `corpus/` through the same functions. Each module describes the format of its input.

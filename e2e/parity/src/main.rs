@@ -1,4 +1,4 @@
-//! Runs the same scenarios on Dapr's and on Trilby's control plane (docs/testing/parity.md).
+//! Runs the same scenarios on Dapr's and on Trilby's control plane (docs/testing/method.md).
 //!
 //! ```text
 //! for each scenario, for each control plane:

@@ -1,5 +1,5 @@
 //! Tests that Patroni can move the PostgreSQL primary while workflows and jobs run
-//! (docs/testing/ecosystem.md). Nothing is reconfigured or restarted for the schedulers.
+//! (docs/testing/method.md). Nothing is reconfigured or restarted for the schedulers.
 
 mod pauses;
 

@@ -1,4 +1,4 @@
-//! The soak test (docs/testing/soak.md). `cargo xtask soak` starts the cluster and this program.
+//! The soak test (docs/testing/method.md). `cargo xtask soak` starts the cluster and this program.
 //!
 //! ```text
 //! customers --> the shop --> sidecars and a shared instance --> a control plane with high availability
@@ -72,11 +72,6 @@ fn main() -> Result<()> {
     let (timeline, samples) = apply_load(&stage, Duration::from_mins(flags.minutes))?;
     let plots = flags.workspace.join(OUTPUT).join("plots.svg");
     files::write(&plots, plot::render(&samples)?)?;
-    // `cargo xtask qualify` copies the plots next to the page that shows this line.
-    summary::table(
-        "plots",
-        "![Resource usage of each control plane pod](soak.svg)",
-    );
     let problems = verdict::report(&stage, &timeline, &samples, flags.minutes)?;
     problems.iter().for_each(summary::problem);
     ensure!(

@@ -36,6 +36,8 @@ mod operations;
 mod options;
 mod patch;
 mod pod;
+#[cfg(test)]
+mod reference;
 mod restored;
 pub mod shared;
 mod shutdown;

@@ -25,14 +25,15 @@ static SETTING_KEYS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
     config.as_ref().map(Options::keys).unwrap_or_default()
 });
 
+/// Returns the names of all annotations that users set on a pod template.
+pub(crate) fn known() -> impl Iterator<Item = &'static str> {
+    let settings = SETTING_KEYS.iter().map(String::as_str);
+    OTHER_KEYS.into_iter().chain(settings)
+}
+
 /// Returns a warning for each unknown `dapr.io/` annotation that closely resembles a known one.
 /// Other unknown annotations are not reported, because they may belong to a newer Dapr release.
 pub fn misspelt(annotations: &Value) -> Vec<Warning> {
-    let known = || {
-        OTHER_KEYS
-            .into_iter()
-            .chain(SETTING_KEYS.iter().map(String::as_str))
-    };
     let names = annotations.as_object().into_iter().flatten();
     let names = names.map(|(name, _)| name.as_str());
     let unknown = names.filter(|name| name.starts_with(PREFIX) && known().all(|key| key != *name));

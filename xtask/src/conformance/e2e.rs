@@ -25,24 +25,8 @@ use suite::{Outcome, Suite};
 /// Number of suites that run at the same time. The suites mostly wait.
 const CONCURRENT_SUITES: usize = 3;
 
-/// Runs the suites whose name contains `filter`, and leaves the cluster running.
-pub(super) fn all(workspace: &Path, profile: Profile, model: Model, filter: &str) -> Result<()> {
-    let groups = [Group::LongE2eSuites, Group::ShortE2eSuites];
-    run(workspace, profile, model, &groups, filter)
-}
-
-/// Runs the short suites, and leaves the cluster running.
-pub(crate) fn short(workspace: &Path, profile: Profile) -> Result<()> {
-    run(
-        workspace,
-        profile,
-        Model::Sidecar,
-        &[Group::ShortE2eSuites],
-        "",
-    )
-}
-
-fn run(
+/// Runs the suites of `groups` whose name contains `filter`, and leaves the cluster running.
+pub(super) fn run(
     workspace: &Path,
     profile: Profile,
     model: Model,

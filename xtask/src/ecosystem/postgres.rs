@@ -7,9 +7,7 @@ use trilby_test_postgres as postgres;
 use trilby_test_process::summary;
 use trilby_test_tools::python;
 
-use crate::{
-    build::Profile, helpers::run_command, nextest, parity, test::checks::prepare_process_tests,
-};
+use crate::{build::Profile, helpers::run_command, nextest, parity, test::Scope};
 
 /// The oldest and the newest supported major version, in the releases that conda-forge has.
 const VERSIONS: [&str; 2] = ["13.23", "18.6"];
@@ -30,7 +28,7 @@ pub(super) fn test_patroni(workspace: &Path) -> Result<()> {
 
 /// Runs the scheduler's tests with each of [`VERSIONS`].
 pub(super) fn test_versions(workspace: &Path) -> Result<()> {
-    prepare_process_tests(workspace, Profile::Release)?;
+    Scope::RELEASE.prepare_process_tests(workspace)?;
     let mut result = Ok(());
     for version in VERSIONS {
         // Otherwise, the download would count toward the timeouts of the first tests.

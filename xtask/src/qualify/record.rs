@@ -5,39 +5,35 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use trilby_test_process::summary::Summary;
 
-use super::checksums::Checksums;
+/// The suffix of a commit whose working tree had other changes.
+pub(super) const MODIFIED: &str = "-dirty";
 
-/// The result of a suite on one build.
+/// The result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Status {
     Passed,
-    /// The suite or one of its cases has both failed and passed, without a fix in between.
+    /// The suite or one of its cases has both failed and passed on the same commit.
     Flaky,
     Failed,
-    NotRun,
 }
 
 /// The latest run of a suite.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Record {
+    /// The abbreviated commit that was tested.
+    pub(super) commit: String,
     /// The day on which the run ended, in UTC.
     pub(super) date: String,
     /// The duration of the command, which includes any download or build of its tools.
     pub(super) minutes: u64,
     pub(super) host: String,
-    /// The version number of the sidecars, if the suite ran any.
-    pub(super) daprd: Option<String>,
     pub(super) has_passed: bool,
     /// The cause of a failure. A maintainer writes it into the file after the run.
     pub(super) explanation: Option<String>,
-    /// What has failed in earlier runs with the same `checksums` and `tests`.
+    /// What has failed in earlier runs on the same commit.
     pub(super) earlier_failures: Vec<String>,
     pub(super) summary: Summary,
-    /// The parts of the build that the run used.
-    pub(super) checksums: Checksums,
-    /// The checksum of the suite's own code.
-    pub(super) tests: String,
 }
 
 // === impl Status ===
@@ -48,7 +44,6 @@ impl fmt::Display for Status {
             Self::Passed => "Passed",
             Self::Flaky => "Flaky",
             Self::Failed => "Failed",
-            Self::NotRun => "Not run",
         })
     }
 }
@@ -74,9 +69,14 @@ impl Record {
         problems.iter().chain(flaky).chain(&self.earlier_failures)
     }
 
-    /// Keeps the failures of the `previous` run, unless the product or the suite has changed since.
+    /// Returns true if the run tested exactly the files of `commit`.
+    pub(super) fn is_of(&self, commit: &str) -> bool {
+        self.commit == commit && !commit.ends_with(MODIFIED)
+    }
+
+    /// Keeps the failures of the `previous` run, if it tested the same commit.
     pub(super) fn follow(&mut self, previous: &Self) {
-        if self.checksums == previous.checksums && self.tests == previous.tests {
+        if previous.is_of(&self.commit) {
             let is_new = |cause: &&String| !self.causes().any(|own| own == *cause);
             self.earlier_failures = previous.causes().filter(is_new).cloned().collect();
             self.explanation.clone_from(&previous.explanation);

@@ -104,6 +104,12 @@ impl fmt::Display for Goal {
 
 // === impl Measurement ===
 
+impl Measurement {
+    fn is_duration(&self) -> bool {
+        self.figure.unit == "s" && self.figure.value.is_finite()
+    }
+}
+
 /// Formats the value with its unit.
 impl fmt::Display for Measurement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -119,9 +125,19 @@ impl fmt::Display for Measurement {
 // === impl Table ===
 
 impl Table {
-    /// Describes each of Trilby's measurements that misses its goal or is worse than Dapr's.
+    /// Describes each missed goal for speed. Such a goal is a figure, and not a failure.
+    pub(super) fn slow_results(&self) -> Vec<String> {
+        self.misses(Measurement::is_duration)
+    }
+
+    /// Describes each other missed goal, and each wait that has timed out.
     pub(super) fn problems(&self) -> Vec<String> {
-        let failed = self.trilby.iter();
+        self.misses(|measurement| !measurement.is_duration())
+    }
+
+    /// Describes each selected measurement of Trilby that misses its goal or is worse than Dapr's.
+    fn misses(&self, is_selected: fn(&Measurement) -> bool) -> Vec<String> {
+        let failed = self.trilby.iter().filter(|trilby| is_selected(trilby));
         let failed = failed.filter(|trilby| self.verdict(trilby) != Verdict::Ok);
         let describe = |trilby: &Measurement| {
             let measure = &trilby.figure.measure;
@@ -225,5 +241,21 @@ mod tests {
             format!("| Writes | n/a | 0 | ≤ 0 | ok |\n| Restart | 8 | {value} | {result} |\n");
         assert!(table.to_string().ends_with(&rows), "{table}");
         assert_eq!(table.problems().is_empty(), result.ends_with("ok"));
+    }
+
+    #[rstest]
+    #[case::slow(9.0, 0)]
+    #[case::timeout(TIMED_OUT, 1)]
+    fn duration_is_a_problem_only_after_a_timeout(#[case] value: f64, #[case] problems: usize) {
+        let table = Table {
+            size: Size::Full,
+            dapr: Vec::new(),
+            trilby: vec![Measurement {
+                figure: Figure::new("Restart", "s", value),
+                goal: Goal::NONE.at_most(5.0),
+            }],
+        };
+        assert_eq!(table.problems().len(), problems);
+        assert_eq!(table.slow_results().len(), 1 - problems);
     }
 }

@@ -19,6 +19,14 @@ fn first_app() {
 }
 
 #[test]
+fn change_model() {
+    with_exclusive_empty_cluster(|install, apps| {
+        install.down().unwrap();
+        run(&read("change-model", install, apps), install);
+    });
+}
+
+#[test]
 fn migrate_from_dapr() {
     with_exclusive_empty_cluster(|install, apps| {
         let releases = Releases::prepare(install, false);

@@ -11,12 +11,14 @@ mod module;
 pub mod prometheus;
 pub mod python;
 pub mod services;
+mod toolchain;
 mod tools;
 
 pub use api_server::ApiServer;
 pub use certificates::Certificates;
 pub use checkout::Checkout;
-pub use module::{DaprModule, DaprRelease, go_command, module_source};
+pub use module::{DaprModule, DaprRelease, module_source};
+pub use toolchain::go_command;
 pub use tools::{
     Group, KubernetesRelease, Tools, from_conda_forge, with_dependencies_from_conda_forge,
 };

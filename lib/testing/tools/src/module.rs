@@ -1,3 +1,4 @@
+use crate::toolchain::go_command;
 use anyhow::{Context, Result};
 use serde::{Deserialize, de::DeserializeOwned};
 use std::fs;
@@ -8,10 +9,6 @@ use trilby_packaging::files::fresh;
 
 /// Directory in which daprd's `main` package registers its components, one file per component.
 const COMPONENTS: &str = "cmd/daprd/components";
-
-/// The Go toolchain of all builds, which is the one that Dapr's release uses. The `go` command
-/// downloads the toolchain like a module.
-pub(crate) const TOOLCHAIN: &str = "go1.26.11";
 
 /// A Dapr release that is pinned in `lib/testing/tools/pins`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,15 +46,8 @@ pub fn module_source(workspace: &Path, pinned_by: &str, module: &str) -> Result<
     download(workspace, pinned_by, module).map(|Module { dir }| dir)
 }
 
-/// Returns the `go` command with the pinned toolchain.
-pub fn go_command() -> Command {
-    let mut go = Command::new("go");
-    go.env("GOTOOLCHAIN", TOOLCHAIN);
-    go
-}
-
 fn download<T: DeserializeOwned>(workspace: &Path, pinned_by: &str, module: &str) -> Result<T> {
-    let mut go = go_command();
+    let mut go = go_command(workspace)?;
     go.current_dir(workspace.join("lib/testing/tools/pins").join(pinned_by));
     let json = output(go.args(["mod", "download", "-json", module]))?;
     serde_json::from_str(&json).context("failed to parse the output of `go mod download`")

@@ -1,7 +1,8 @@
 //! Defines which binaries are built from which Go module, and tracks whether they are up to date.
 
 use crate::checkout::Checkout;
-use crate::module::{DaprRelease, TOOLCHAIN};
+use crate::module::DaprRelease;
+use crate::toolchain::TOOLCHAIN;
 use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 use std::fs;

@@ -3,7 +3,7 @@
 
 use super::build::{Build, Program};
 use crate::checkout::Checkout;
-use crate::module::go_command;
+use crate::toolchain::go_command;
 use anyhow::Result;
 use std::fs;
 use std::path::PathBuf;
@@ -63,7 +63,7 @@ impl<'a> PendingBuild<'a> {
                 let module = release.module(self.checkout.root())?;
                 module.copy(&self.folder(), self.build.components)?;
             }
-            let mut list = self.go("list");
+            let mut list = self.go("list")?;
             // `go list` needs `-test` where `go test` takes `-c` (compile only).
             let flags = self.build.flags.iter();
             list.arg("-deps");
@@ -74,7 +74,7 @@ impl<'a> PendingBuild<'a> {
 
     fn build(&self, packages: usize, progress: Progress) -> Result<()> {
         let testing = self.build.flags.contains(&"-c");
-        let mut go = self.go(if testing { "test" } else { "build" });
+        let mut go = self.go(if testing { "test" } else { "build" })?;
         go.args(self.build.flags);
         go.args(["-v", "-trimpath", "-buildvcs=false", "-o"]);
         go.arg(self.target()).args(self.packages());
@@ -134,11 +134,11 @@ impl<'a> PendingBuild<'a> {
         }
     }
 
-    fn go(&self, verb: &str) -> Command {
-        let mut go = go_command();
+    fn go(&self, verb: &str) -> Result<Command> {
+        let mut go = go_command(self.checkout.root())?;
         go.envs(self.build.architecture.map(|name| ("GOARCH", name)));
         go.current_dir(self.folder()).arg(verb);
         go.env("CGO_ENABLED", "0").env_remove("GOFLAGS");
-        go
+        Ok(go)
     }
 }
