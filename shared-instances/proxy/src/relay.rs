@@ -72,7 +72,9 @@ impl Relay {
             wait: INSTANCE_WAIT,
             required: None,
             refused: CancellationToken::new(),
-            upstream: Upstream::new(connect, None).with_token(token),
+            upstream: Upstream::new(connect, None)
+                .with_token(token)
+                .for_replicas(),
         }
     }
 
@@ -84,6 +86,7 @@ impl Relay {
         Self {
             wait: Duration::ZERO,
             required: Some(required),
+            upstream: Upstream::new(connect, None),
             ..Self::to_instance(&app.ip().to_string(), app.port(), None, connect)
         }
     }

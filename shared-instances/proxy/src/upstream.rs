@@ -47,10 +47,17 @@ const MAX_CLIENTS: usize = 256;
 /// connections that ping frequently.
 const TCP_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// TCP timeout for an HTTP/2 connection to a replica of the instance. If the replica's node fails, all
+/// calls on the connection are stuck for this long. A slow reader would also trigger the timeout, but a
+/// proxy keeps reading such a connection.
+pub(crate) const REPLICA_TCP_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Clients for HTTP/1.1 and HTTP/2. Clones share their connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Upstream {
-    tcp: HttpConnector,
+    connect_timeout: Duration,
+    /// TCP timeout for HTTP/2 connections.
+    http2_tcp_timeout: Duration,
     /// The authority of all requests. `None` uses the destination's address, and keeps the `Host`
     /// header.
     authority: Option<Authority>,
@@ -97,7 +104,8 @@ impl Upstream {
     /// Creates the clients, with `connect_timeout` for new connections.
     pub(crate) fn new(connect_timeout: Duration, authority: Option<Authority>) -> Self {
         Self {
-            tcp: connector(connect_timeout),
+            connect_timeout,
+            http2_tcp_timeout: TCP_TIMEOUT,
             authority,
             token: None,
             http2_idle_timeout: Some(IDLE_TIMEOUT),
@@ -110,6 +118,14 @@ impl Upstream {
     /// Returns clients that authenticate with `token`.
     pub(crate) fn with_token(self, token: Option<HeaderValue>) -> Self {
         Self { token, ..self }
+    }
+
+    /// Returns clients for the replicas of an instance, which give up an unreachable replica sooner.
+    pub(crate) fn for_replicas(self) -> Self {
+        Self {
+            http2_tcp_timeout: REPLICA_TCP_TIMEOUT,
+            ..self
+        }
     }
 
     /// Adds or removes the connection of the tunnel with this address.
@@ -199,12 +215,12 @@ impl Upstream {
             clients.clear();
         }
         let client = clients.entry(address).or_insert_with(|| {
-            let tcp = self.tcp.clone();
-            let idle_timeout = if http2 {
-                self.http2_idle_timeout
+            let (idle_timeout, tcp_timeout) = if http2 {
+                (self.http2_idle_timeout, self.http2_tcp_timeout)
             } else {
-                Some(IDLE_TIMEOUT)
+                (Some(IDLE_TIMEOUT), TCP_TIMEOUT)
             };
+            let tcp = connector(self.connect_timeout, tcp_timeout);
             windows(MAX_STREAMS)
                 .client()
                 .pool_idle_timeout(idle_timeout)
@@ -259,13 +275,16 @@ pub(crate) const fn windows(streams: u32) -> Windows {
     Windows::streaming(192 << 10, streams)
 }
 
-/// Returns the TCP connector of all clients.
-pub(crate) fn connector(connect_timeout: Duration) -> HttpConnector {
+/// Returns a connector whose connections fail if the peer is unreachable for `tcp_timeout`, even
+/// while they are idle.
+pub(crate) fn connector(connect_timeout: Duration, tcp_timeout: Duration) -> HttpConnector {
     let mut tcp = HttpConnector::new();
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(connect_timeout));
-    tcp.set_keepalive(Some(TCP_TIMEOUT / 2));
-    tcp.set_tcp_user_timeout(Some(TCP_TIMEOUT));
+    tcp.set_keepalive(Some(tcp_timeout / 2));
+    // Linux checks the timeout of an idle connection only when a probe is due.
+    tcp.set_keepalive_interval(Some(tcp_timeout / 5));
+    tcp.set_tcp_user_timeout(Some(tcp_timeout));
     tcp
 }
 

@@ -36,7 +36,7 @@ pub(super) const fn status_of(presence: Presence) -> StatusCode {
 
 impl PeerClient {
     pub(super) fn new(tls: ClientConfig, connect_timeout: Duration) -> Self {
-        let mut tcp = upstream::connector(connect_timeout);
+        let mut tcp = upstream::connector(connect_timeout, upstream::REPLICA_TCP_TIMEOUT);
         tcp.enforce_http(false);
         let name = Arc::new(FixedServerNameResolver::new(tls::server_name()));
         let connector = HttpsConnector::new(tcp, tls, true, name);

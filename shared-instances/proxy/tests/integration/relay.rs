@@ -3,6 +3,8 @@
 use std::{net::SocketAddr, time::Duration};
 
 use rstest::rstest;
+use socket2::{SockFilter, SockRef};
+use tokio::{net::TcpListener, time::timeout};
 use trilby_proxy::relay::Relay;
 
 use crate::{
@@ -48,6 +50,23 @@ async fn call_waits_for_an_instance_that_is_starting() {
     };
     let (response, _instance) = tokio::join!(caller.call("POST", "/", &[], "body"), start_later);
     assert_eq!(response.body, "body");
+}
+
+/// All gRPC calls of an app share one connection, so they would all wait for the lost node.
+#[tokio::test]
+async fn closes_the_connection_to_a_replica_whose_node_is_lost() {
+    /// The BPF program `ret #0`, which discards every packet.
+    const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
+    let replica = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let caller = to_instance(replica.local_addr().unwrap(), Http::Two);
+    let lose_node = async {
+        let (connection, _) = replica.accept().await.unwrap();
+        SockRef::from(&connection).attach_filter(&DROP_ALL).unwrap();
+        connection
+    };
+    let call = timeout(Duration::from_secs(20), caller.call("GET", "/", &[], ""));
+    let (response, _connection) = tokio::join!(call, lose_node);
+    assert_eq!(response.expect("the call is stuck").status, 502);
 }
 
 #[rstest]
