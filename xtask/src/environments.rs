@@ -10,7 +10,7 @@ use clap::{Args, ValueEnum};
 use trilby_cluster::Spec;
 use trilby_test_tools::{Group, KubernetesRelease, Progress, Tools};
 
-use crate::{cluster::while_running, test::Scope};
+use crate::{build::Profile, cluster::while_running, local, nextest};
 
 /// Arguments of `cargo xtask environments`.
 #[derive(Debug, Args)]
@@ -49,11 +49,19 @@ pub(crate) fn run(workspace: &Path, args: &Environments) -> Result<()> {
     })
 }
 
+/// Runs the tests of a nextest profile, except for those of self-hosted mode, which use no cluster.
+fn run_tier(workspace: &Path, tier: &str, spec: Spec) -> Result<()> {
+    Tools::ensure(workspace, &[Group::Cli], Progress)?;
+    let mut tests = local::nextest(workspace, tier, Profile::Release, spec)?;
+    tests.arg("--filterset=test(/^cluster::/)");
+    nextest::run(workspace, &mut tests, "see the failed tests above")
+}
+
 // === impl Environment ===
 
 impl Environment {
     fn test(self, workspace: &Path) -> Result<()> {
-        let run = |tier, spec| Scope::RELEASE.cluster_tests(workspace, tier, spec);
+        let run = |tier, spec| run_tier(workspace, tier, spec);
         let with_release = |release| Spec {
             release,
             ..Spec::default()

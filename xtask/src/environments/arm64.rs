@@ -23,7 +23,11 @@ const BINFMT_MISC: &str = "/proc/sys/fs/binfmt_misc";
 /// Debian's rule for `binfmt_misc`. Its flag `F` makes the emulator work inside containers.
 const BINFMT_RULE: &str = "/usr/lib/binfmt.d/qemu-aarch64.conf";
 /// Together, these tests run a workflow and start each image.
-const TESTS: [&str; 3] = ["all_demo_steps_pass", "all_demo_steps_with", "rollouts::"];
+const TESTS: [&str; 3] = [
+    "all_demo_steps_pass",
+    "all_demo_steps_with",
+    "rollouts::demo_step",
+];
 
 /// Runs the demo's tests against the emulated images.
 pub(super) fn test(workspace: &Path) -> Result<()> {

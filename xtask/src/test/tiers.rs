@@ -88,7 +88,7 @@ impl Scope {
     }
 
     /// Runs the tests of `tier` on a cluster with this `spec`.
-    pub(crate) fn cluster_tests(self, workspace: &Path, tier: &str, spec: Spec) -> Result<()> {
+    pub(super) fn cluster_tests(self, workspace: &Path, tier: &str, spec: Spec) -> Result<()> {
         if self.is_extended {
             debian::ensure(&PACKAGE_TOOLS, Progress)?;
         }
