@@ -7,7 +7,7 @@
   - - dapr.io/app-id
     - "Name under which other apps call this app."
   - - trilby.dev/mode
-    - "The [deployment model](../concepts/deployment-models.md): `sidecar`, `shared-deployment` or `shared-daemonset`. Default: `sidecar`."
+    - "The [deployment model](../concepts/deployment-models.md): `sidecar`, `shared-deployment` or `shared-daemonset`. Default: the Helm value `global.sharedInstances.defaultMode`."
   - - trilby.dev/relay
     - "`true` lets an app on a shared instance [use `localhost`](../concepts/shared-instances.md#apps-that-use-localhost)."
   - - dapr.io/enable-native-sidecar
