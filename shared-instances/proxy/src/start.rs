@@ -3,14 +3,17 @@
 mod hosted;
 mod relay;
 
-use std::{convert::Infallible, io, net::SocketAddr, process::ExitCode, sync::Arc};
+use std::{convert::Infallible, io, net::SocketAddr, process::ExitCode, sync::Arc, time::Duration};
 
 use axum::{Json, Router, routing::get};
 use futures::{StreamExt, stream};
 use kube::{Api, Client};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    time::timeout,
+};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use trilby_config::listen::{ListenAddressError, addresses};
@@ -30,6 +33,9 @@ use crate::{
     server::{ConnectionLifetime, MAX_IDLE_CONNECTIONS},
     settings::positive,
 };
+
+/// Maximum time for which daprd waits until its pod is among the endpoints of the instance.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An error that prevents the proxy from starting.
 #[derive(Debug, thiserror::Error)]
@@ -70,6 +76,8 @@ pub struct Proxy {
     metrics: Metrics,
     forwarder: Arc<Forwarder>,
     draining: CancellationToken,
+    /// Canceled when the other replicas can find this one.
+    listed: CancellationToken,
 }
 
 /// Tells the proxy with the given process ID to drain its clients. A preStop hook calls this
@@ -100,6 +108,7 @@ impl Proxy {
         Self {
             forwarder: Forwarder::new(settings, metrics.clone()),
             draining: CancellationToken::new(),
+            listed: CancellationToken::new(),
             metrics,
             flags,
         }
@@ -172,15 +181,23 @@ impl Proxy {
     }
 
     /// daprd takes no jobs, messages or actors until the forwarder's port is open (Dapr:
-    /// `pkg/runtime/runtime.go`, `blockUntilAppIsReady`).
+    /// `pkg/runtime/runtime.go`, `blockUntilAppIsReady`). An actor can save its state only if the other
+    /// replicas know its host, so the port also waits until this pod is listed.
     fn start_forwarder(&self, may_start: CancellationToken, process: &Process) {
         let address = self.flags.app.forwarder_listen_address.clone();
         let port = self.flags.app.forwarder_port;
         let stopping = process.stopping();
         let lifetime = self.until_stopped(process);
         let forwarder = self.forwarder.clone();
+        let listed = self.listed.clone();
+        let may_open = async move {
+            if timeout(LISTING_TIMEOUT, listed.cancelled()).await.is_err() {
+                tracing::warn!("failed to find this pod among the endpoints of the instance");
+            }
+            may_start.cancelled().await;
+        };
         process.spawn("forwarder", async move {
-            let waited = lifetime.stopping.run_until_cancelled(may_start.cancelled());
+            let waited = lifetime.stopping.run_until_cancelled(may_open);
             if waited.await.is_some() {
                 let listener = listen("forwarder", &address, port)?;
                 forwarder.serve(listener, lifetime).await;

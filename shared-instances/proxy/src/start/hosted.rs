@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl Proxy {
-    /// Starts the listeners, and the watches that they need. Does nothing without `--instance`.
+    /// Starts the listeners, and the watches that they need. Starts nothing without `--instance`.
     pub(super) fn start_hosted(
         &self,
         client: Option<Client>,
@@ -26,6 +26,7 @@ impl Proxy {
     ) -> Result<(), StartError> {
         let flags = &self.flags.hosted;
         let (Some(client), Some(names)) = (client, &flags.instance) else {
+            self.listed.cancel();
             return Ok(());
         };
         let settings = self.flags.hosted_settings(names.app_id());
@@ -94,11 +95,17 @@ impl Proxy {
         process.spawn_until_stopping("usage", report_usage(hosted, api, names.usage()));
         let port = Some(self.flags.hosted.replica_port);
         let updates = service_endpoints(client, &namespace, &names.instance(), port);
+        let own_name = self.flags.hosted.pod_name.clone();
+        let listed = self.listed.clone();
         process.spawn_until_stopping("peers", async move {
             let mut updates = pin!(updates);
             while let Some(pods) = updates.next().await {
                 peers.set(&pods);
+                let is_listed = pods.iter().any(|pod| *pod.name == own_name);
                 replicas.set_pods(pods);
+                if is_listed {
+                    listed.cancel();
+                }
             }
         });
     }

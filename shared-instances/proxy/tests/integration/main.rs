@@ -33,6 +33,7 @@ mod results;
 mod setup;
 mod slow_apps;
 mod small_messages;
+mod startup;
 mod tls;
 mod tunnels;
 mod unready;
