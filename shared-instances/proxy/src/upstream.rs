@@ -48,9 +48,9 @@ const MAX_CLIENTS: usize = 256;
 const TCP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// TCP timeout for an HTTP/2 connection to a replica of the instance. If the replica's node fails, all
-/// calls on the connection are stuck for this long. A slow reader would also trigger the timeout, but a
-/// proxy keeps reading such a connection.
-pub(crate) const REPLICA_TCP_TIMEOUT: Duration = Duration::from_secs(5);
+/// calls on the connection are stuck for this long. A shorter timeout would fail them during a brief
+/// outage of the network, or while a stalled replica has a full receive buffer.
+pub(crate) const REPLICA_TCP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Clients for HTTP/1.1 and HTTP/2. Clones share their connections.
 #[derive(Clone, Debug)]
@@ -281,9 +281,10 @@ pub(crate) fn connector(connect_timeout: Duration, tcp_timeout: Duration) -> Htt
     let mut tcp = HttpConnector::new();
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(connect_timeout));
-    tcp.set_keepalive(Some(tcp_timeout / 2));
-    // Linux checks the timeout of an idle connection only when a probe is due.
-    tcp.set_keepalive_interval(Some(tcp_timeout / 5));
+    // For an idle connection, Linux counts the timeout from the last packet, and checks it only when a
+    // probe is due.
+    tcp.set_keepalive(Some(tcp_timeout / 5));
+    tcp.set_keepalive_interval(Some(tcp_timeout / 10));
     tcp.set_tcp_user_timeout(Some(tcp_timeout));
     tcp
 }

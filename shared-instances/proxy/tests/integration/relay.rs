@@ -1,10 +1,13 @@
 //! Tests of the relay in a pod of the app.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, pin::pin, time::Duration};
 
 use rstest::rstest;
 use socket2::{SockFilter, SockRef};
-use tokio::{net::TcpListener, time::timeout};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    time::timeout,
+};
 use trilby_proxy::relay::Relay;
 
 use crate::{
@@ -52,20 +55,27 @@ async fn call_waits_for_an_instance_that_is_starting() {
     assert_eq!(response.body, "body");
 }
 
+/// Discards all packets for a socket, as if its node were unreachable.
+fn cut_off(connection: &TcpStream) {
+    /// The BPF program `ret #0`.
+    const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
+    SockRef::from(connection).attach_filter(&DROP_ALL).unwrap();
+}
+
 /// All gRPC calls of an app share one connection, so they would all wait for the lost node.
 #[tokio::test]
-async fn closes_the_connection_to_a_replica_whose_node_is_lost() {
-    /// The BPF program `ret #0`, which discards every packet.
-    const DROP_ALL: [SockFilter; 1] = [SockFilter::new(0x06, 0, 0, 0)];
+async fn gives_up_a_replica_on_a_lost_node_but_not_after_a_brief_outage() {
     let replica = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let caller = to_instance(replica.local_addr().unwrap(), Http::Two);
-    let lose_node = async {
-        let (connection, _) = replica.accept().await.unwrap();
-        SockRef::from(&connection).attach_filter(&DROP_ALL).unwrap();
-        connection
+    let mut call = pin!(caller.call("GET", "/", &[], ""));
+    let connection = tokio::select! {
+        _ = &mut call => panic!("the replica has not responded"),
+        accepted = replica.accept() => accepted.unwrap().0,
     };
-    let call = timeout(Duration::from_secs(20), caller.call("GET", "/", &[], ""));
-    let (response, _connection) = tokio::join!(call, lose_node);
+    cut_off(&connection);
+    let during_brief_outage = timeout(Duration::from_secs(7), &mut call).await;
+    assert!(during_brief_outage.is_err());
+    let response = timeout(Duration::from_secs(18), call).await;
     assert_eq!(response.expect("the call is stuck").status, 502);
 }
 
