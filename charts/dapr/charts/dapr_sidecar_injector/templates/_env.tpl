@@ -39,7 +39,7 @@ SHARED_PROXY_IMAGE: {{ include "trilby.image" (list . $shared.proxyImage.name) |
 {{- $defaults = merge (dict "trilby.dev/mode" $shared.defaultMode) $defaults }}
 {{- end }}
 {{- /* A timeout would only postpone a second activation if daprd never noticed its dead stream. */}}
-{{- if regexMatch "[1-9]" (toString .Values.global.actors.unreachableHostTimeout) }}
+{{- if and .Values.global.actors.enabled (regexMatch "[1-9]" (toString .Values.global.actors.unreachableHostTimeout)) }}
 {{- $defaults = merge (dict) $defaults (dict "trilby.dev/tcp-keepalive" "true") }}
 {{- end }}
 {{- with $defaults }}
