@@ -22,10 +22,11 @@ pub(crate) fn run(apps: &Apps<'_>, app: &str, load: &Value) -> Value {
     trilby_e2e::load::run(apps, app, load).unwrap()
 }
 
-/// Waits until a request to `path` on the app succeeds.
+/// Waits until the app has a ready pod, and a request to `path` on it succeeds.
 pub(crate) fn wait_for_response(apps: &Apps<'_>, app: &str, path: &str, within: Duration) {
     until(&format!("{app} responds at {path}"), within, || {
-        Ok(apps.kube.call(&pod(apps.kube, app)?, path, None).ok())
+        let called = pod(apps.kube, app).and_then(|pod| apps.kube.call(&pod, path, None));
+        Ok(called.ok())
     })
     .unwrap();
 }
