@@ -2,14 +2,14 @@
 
 use rstest::rstest;
 use trilby_e2e::{
-    Kube, pod,
+    Images, Install, Kube, pod,
     shop::{self, APPS, Customers, Shop},
 };
 use trilby_test_process::summary;
 use trilby_test_tools::Group;
 
 use super::{load_image, tools};
-use crate::cluster::stage::{delay_shutdowns, with_own_control_plane_only};
+use crate::cluster::stage::{delay_shutdowns, with_exclusive_empty_cluster};
 
 /// daprd's Redis store increments the field `version` with each write of a key.
 const COUNT_REPEATED_WRITES: &str = "local repeats = 0
@@ -23,12 +23,14 @@ const COUNT_REPEATED_WRITES: &str = "local repeats = 0
 #[case::sidecars(["sidecar"; 4])]
 #[case::instances(["shared-deployment", "shared-deployment", "shared-daemonset", "sidecar"])]
 fn rolling_updates_lose_no_message(#[case] modes: [&str; 4]) {
-    let daprd = load_image(
-        "kafka-daprd",
-        &tools(&[Group::KafkaDaprd]).path("kafka/daprd"),
-    );
-    let image = format!("dapr_sidecar_injector.image.name={daprd}");
-    with_own_control_plane_only(&[&image], |install, apps| {
+    let daprd = tools(&[Group::KafkaDaprd]).path("kafka/daprd");
+    with_exclusive_empty_cluster(|install, apps| {
+        let images = &Images {
+            daprd: load_image("kafka-daprd", &daprd),
+            ..install.images.clone()
+        };
+        Install { images, ..*install }.up().unwrap();
+        apps.namespace().unwrap();
         let kube = apps.kube;
         delay_shutdowns(apps);
         let shop = Shop::install_with_kafka(install.workspace, kube).unwrap();
