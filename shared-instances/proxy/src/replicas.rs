@@ -52,7 +52,7 @@ pub struct Settings {
     pub daprd_token: DaprdToken,
     /// IP address of this pod, if it is known.
     pub own: Option<IpAddr>,
-    /// True if daprd calls the app's actors through the forwarder, which it does for HTTP apps.
+    /// True if the replicas' forwarders see the calls to actors, which they do for HTTP apps.
     pub forwards_actors: bool,
     /// Timeout for connecting to daprd or to another replica.
     pub connect: Duration,

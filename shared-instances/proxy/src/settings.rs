@@ -58,7 +58,8 @@ impl Flags {
             daprd_grpc: daprd(self.guard.daprd_grpc_port),
             daprd_token: DaprdToken::new(&env::var(API_TOKEN).unwrap_or_default()),
             own: self.own_address(),
-            forwards_actors: self.app.is_configured() && self.app.app_protocol != Protocol::Grpc,
+            // A replica that started before the app existed still serves it until it is replaced.
+            forwards_actors: self.app.app_protocol != Protocol::Grpc,
             connect: positive(self.app.connect_timeout),
         }
     }
@@ -167,5 +168,18 @@ impl GuardFlags {
         let paths = self.api_token_file.clone();
         let grace = positive(self.api_token_grace);
         (!paths.is_empty()).then(|| TokenFile::new(paths, grace))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use crate::flags::Flags;
+
+    #[test]
+    fn replica_without_an_app_passes_calls_about_actors_to_the_others() {
+        let flags = Flags::parse_from(["proxy", "--instance=cart"]);
+        assert!(flags.replica_settings().forwards_actors);
     }
 }
