@@ -22,7 +22,7 @@ const COMPILER: &str = "/usr/bin/aarch64-linux-gnu-gcc";
 const BINFMT_MISC: &str = "/proc/sys/fs/binfmt_misc";
 /// Debian's rule for `binfmt_misc`. Its flag `F` makes the emulator work inside containers.
 const BINFMT_RULE: &str = "/usr/lib/binfmt.d/qemu-aarch64.conf";
-/// Together, these tests run a workflow and start each image.
+/// Together, these tests run a workflow, and start each image except the CLI's.
 const TESTS: [&str; 3] = [
     "all_demo_steps_pass",
     "all_demo_steps_with",

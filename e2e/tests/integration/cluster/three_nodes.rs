@@ -99,9 +99,9 @@ fn assert_replicas_are_spread(install: &Install<'_>) {
 }
 
 fn wait_until_all_pods_are_ready(kube: &Kube) {
-    let not_ready = r#"--output=jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}"#;
+    let readiness = r#"--output=jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}"#;
     let all_ready = || {
-        let statuses = kube.run(&["get", "nodes,pods", "--all-namespaces", not_ready])?;
+        let statuses = kube.run(&["get", "nodes,pods", "--all-namespaces", readiness])?;
         Ok(statuses
             .split(' ')
             .all(|status| status == "True")

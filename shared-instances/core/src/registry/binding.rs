@@ -29,7 +29,8 @@ pub(crate) struct Binding {
     /// The mode (sidecar or shared) that the pod template selects, if any.
     pub(crate) mode: Option<Box<str>>,
     /// The annotations that configure daprd. These are `trilby.dev/api-tls-secret`,
-    /// `trilby.dev/tcp-keepalive` and the `dapr.io/` annotations. `dapr.io/enabled` and `dapr.io/app-id` are excluded.
+    /// `trilby.dev/tcp-keepalive` and the `dapr.io/` annotations. `dapr.io/enabled` and
+    /// `dapr.io/app-id` are excluded.
     pub(crate) settings: BTreeMap<String, String>,
     /// Service account of the workload's pods.
     pub(crate) account: Box<str>,
