@@ -1,15 +1,17 @@
-//! Checks that `docs/reference/findings.md` matches the code. Run `cargo xtask generate` to
-//! regenerate the file. Also checks the hand-written `docs/reference/events.md`.
-
-use std::collections::BTreeSet;
+//! Checks that `findings.md` and `events.md` in `docs/reference` match the catalog of reasons. Run
+//! `cargo xtask generate` to regenerate the pages.
 
 use expect_test::expect_file;
 use trilby_diagnostics::{Reason, Severity};
 
-const INTRODUCTION: &str = "\
-<!-- Generated from lib/diagnostics/src/reason.rs by `cargo xtask generate`. Do not edit. -->
+const HEADER: &str = "\
+<!-- Generated from lib/diagnostics by `cargo xtask generate`. Do not edit. -->
 <!-- markdownlint-disable line-length -->
 
+";
+/// The Events and conditions by their source, with a placeholder `{NAME}` for each reason.
+const EVENTS: &str = include_str!("events.md.in");
+const INTRODUCTION: &str = "\
 # Findings
 
 This page lists every reason that Trilby reports in a finding, a condition or an Event. The severity
@@ -71,7 +73,7 @@ fn markdown(text: &str) -> String {
 fn findings_page_is_up_to_date() {
     let findings = sections(Reason::FINDINGS);
     let others = sections(Reason::OTHERS);
-    let page = [INTRODUCTION, FINDINGS, &findings, OTHERS, &others].concat();
+    let page = [HEADER, INTRODUCTION, FINDINGS, &findings, OTHERS, &others].concat();
     expect_file!["../../../docs/reference/findings.md"].assert_eq(&page);
 }
 
@@ -85,38 +87,19 @@ fn each_reason_links_to_its_section() {
     assert!(section(Reason::CaExpiring).starts_with("\n### CaExpiring\n"));
 }
 
-/// The condition types in `events.md`, which look like reasons.
-const CONDITIONS: [&str; 13] = [
-    "AppReady",
-    "CanReceive",
-    "Complete",
-    "Conflict",
-    "Exposed",
-    "Halted",
-    "Isolated",
-    "Ready",
-    "ReferencesResolved",
-    "ScopesMatched",
-    "SecretsResolved",
-    "Stalled",
-    "Valid",
-];
-
 #[test]
-fn events_page_lists_the_reasons_of_the_catalog() {
-    let is_reason = |word: &&str| {
-        word.starts_with(char::is_uppercase)
-            && word.chars().all(char::is_alphanumeric)
-            && !CONDITIONS.contains(word)
-    };
-    let page = include_str!("../../../docs/reference/events.md");
-    let quoted = page.split('`').skip(1).step_by(2);
-    let listed: BTreeSet<_> = quoted.filter(is_reason).collect();
-    let names = |reasons: &[Reason]| reasons.iter().map(|reason| reason.name()).collect();
-    let others: BTreeSet<_> = names(Reason::OTHERS);
-    let missing: Vec<_> = others.difference(&listed).collect();
-    assert!(missing.is_empty(), "not on the page: {missing:?}");
-    let all = &others | &names(Reason::FINDINGS);
-    let unknown: Vec<_> = listed.difference(&all).collect();
-    assert!(unknown.is_empty(), "not in the catalog: {unknown:?}");
+fn events_page_is_up_to_date() {
+    let placeholder = |reason: &Reason| format!("{{{reason}}}");
+    let is_missing = |reason: &&Reason| !EVENTS.contains(&placeholder(reason));
+    let missing: Vec<_> = Reason::OTHERS.iter().filter(is_missing).collect();
+    assert!(missing.is_empty(), "not in events.md.in: {missing:?}");
+
+    let mut page = [HEADER, EVENTS].concat();
+    for reason in Reason::FINDINGS.iter().chain(Reason::OTHERS) {
+        let link = format!("[`{reason}`](findings.md#{})", reason.name().to_lowercase());
+        page = page.replace(&placeholder(reason), &link);
+    }
+    let unknown = page.lines().find(|line| line.contains('{'));
+    assert_eq!(unknown, None, "a placeholder names no reason");
+    expect_file!["../../../docs/reference/events.md"].assert_eq(&page);
 }
