@@ -41,6 +41,11 @@ pub(crate) struct Stage<'a> {
 /// A description, the allowed impact, and a function that receives the number of the round.
 type Change = (&'static str, Impact, fn(&Stage<'_>, u32) -> Result<()>);
 
+/// A rotation replaces the pods of the shared instance. It happens only in the first rounds, so that
+/// a proxy lives long enough to show a leak.
+const ROUNDS_WITH_ROTATION: u32 = 2;
+const ROTATION: &str = "Rotate the root certificate";
+
 const CHANGES: [Change; 10] = [
     ("Delete control plane pods", Impact::None, delete_replicas),
     (
@@ -48,7 +53,7 @@ const CHANGES: [Change; 10] = [
         Impact::None,
         stop_api_server,
     ),
-    ("Rotate the root certificate", Impact::None, rotate_root),
+    (ROTATION, Impact::None, rotate_root),
     (
         "Delete a replica of the shared instance",
         Impact::None,
@@ -75,6 +80,9 @@ const CHANGES: [Change; 10] = [
 pub(crate) fn repeat(stage: &Stage<'_>, end: Instant) -> Timeline {
     let mut timeline = Timeline::default();
     let rounds = (0..).flat_map(|round| CHANGES.map(|change| (round, change)));
+    let rounds = rounds.filter(|(round, (description, ..))| {
+        *description != ROTATION || *round < ROUNDS_WITH_ROTATION
+    });
     for (round, (description, impact, change)) in rounds.take_while(|_| Instant::now() < end) {
         let started = Timestamp::now();
         println!("{started:.0}  round {round}: {description}");
