@@ -28,6 +28,8 @@ pub(crate) fn command(workspace: &Path, tier: &str, profile: Profile) -> Result<
     let mut nextest = NEXTEST.command(workspace)?;
     nextest.args(["nextest", "run", "--workspace", "--locked"]);
     nextest.args(["--profile", tier]);
+    // The tests that need other programs are ignored, so that `cargo test` passes without them.
+    nextest.arg("--run-ignored=all");
     nextest.env(PROGRAMS_VARIABLE, profile.folder(workspace));
     Ok(nextest)
 }

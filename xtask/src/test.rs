@@ -26,7 +26,7 @@ pub(crate) struct Test {
     /// Skip the tests that need root and a local cluster
     #[arg(long)]
     no_cluster: bool,
-    /// Also run the slow tests of alpha features, and the tests with Dapr's CLI and control plane
+    /// Also run the slow tests of alpha features, and the tests with Dapr's CLI, control plane and chart
     #[arg(long)]
     extended: bool,
     /// Also run the extended tests, and the long tests (over an hour). These tests switch control

@@ -252,6 +252,7 @@ fn found<'a>(report: &'a Value, severities: &[&str]) -> BTreeSet<&'a str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver"]
 async fn reports_each_mistake_and_nothing_in_a_healthy_cluster() {
     let stage = Stage::set().await;
     let healthy = stage.check(&[]);

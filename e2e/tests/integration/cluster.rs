@@ -53,6 +53,7 @@ use trilby_test_process::{output, until};
 use stage::{with_apps, with_own_control_plane, without_apps, workspace};
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn all_demo_steps_pass() {
     with_apps(|_, apps| {
         for (claim, step) in STEPS.into_iter().chain(SLOW_STEPS) {
@@ -64,6 +65,7 @@ fn all_demo_steps_pass() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn all_demo_steps_with_shared_instances_pass() {
     with_apps(|_, apps| {
         for (claim, step) in SHARED_STEPS {
@@ -75,6 +77,7 @@ fn all_demo_steps_with_shared_instances_pass() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn demo_rejects_a_control_plane_that_it_did_not_install() {
     without_apps(|install, _| {
         // Only the Helm release matters here, so the chart is empty.
@@ -117,6 +120,7 @@ fn demo_rejects_a_control_plane_that_it_did_not_install() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn a_sample_of_every_kind_is_accepted() {
     without_apps(|install, _| {
         let samples = workspace().join("config/samples").display().to_string();
@@ -140,6 +144,7 @@ fn a_sample_of_every_kind_is_accepted() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn control_plane_meets_restricted_pod_security() {
     without_apps(|install, _| {
         let label = "pod-security.kubernetes.io/enforce=restricted";
@@ -162,6 +167,7 @@ fn control_plane_meets_restricted_pod_security() {
 /// Checks that calls from `front` to `back` keep working when control plane pods are deleted. The
 /// test deletes the pods of each service. New sidecars must work afterwards.
 #[test]
+#[ignore = "needs the local cluster"]
 fn sidecars_survive_restart_of_each_service() {
     with_own_control_plane(&[], |install, apps| {
         load::wait_for_response(apps, "front", "call/back/hello", late::DISCOVERY_TIMEOUT);

@@ -50,6 +50,7 @@ fn wait_for_event(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn jobs_reminders_and_workflows_outlive_the_control_plane() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -77,6 +78,7 @@ fn jobs_reminders_and_workflows_outlive_the_control_plane() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn console_operates_workflows_without_a_cluster() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -94,6 +96,7 @@ fn console_operates_workflows_without_a_cluster() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn first_workflow_tutorial() {
     let Some(host) = run_isolated_without_init() else {
         return;
@@ -105,6 +108,7 @@ fn first_workflow_tutorial() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn reports_the_process_that_blocks_startup() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -138,6 +142,7 @@ fn reports_the_process_that_blocks_startup() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn sidecars_get_certificates_with_mtls_enabled() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -152,6 +157,7 @@ fn sidecars_get_certificates_with_mtls_enabled() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn server_requires_a_token_to_issue_certificates() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -170,6 +176,7 @@ fn server_requires_a_token_to_issue_certificates() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn a_revoked_token_gets_no_certificate_and_a_renewed_one_does() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -198,6 +205,7 @@ fn a_revoked_token_gets_no_certificate_and_a_renewed_one_does() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn jobs_work_in_the_containers_of_dapr_init() {
     let Some(host) = run_isolated(&["--container-runtime", "podman"]) else {
         return;
@@ -216,6 +224,7 @@ fn jobs_work_in_the_containers_of_dapr_init() {
 /// Checks that a cluster of three hosts tolerates the loss of any one host. The test powers off
 /// each host in turn, because any host may own the pending jobs, reminders and workflows.
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn three_hosts_tolerate_the_loss_of_any_one() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -257,6 +266,7 @@ fn three_hosts_tolerate_the_loss_of_any_one() {
 /// this failure, because Linux sends none while data is unacknowledged. Instead, `tcp_retries2`
 /// limits how long the connection stays open.
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn sidecars_leave_a_leader_that_dies_during_a_ping() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -276,6 +286,7 @@ fn sidecars_leave_a_leader_that_dies_during_a_ping() {
 /// Checks that a partitioned placement leader steps down and can be elected again. The test causes
 /// four elections among three hosts, so at least one host becomes the leader twice.
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn partitioned_leader_steps_down_and_can_be_reelected() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -298,6 +309,7 @@ fn partitioned_leader_steps_down_and_can_be_reelected() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn wrong_peer_list_on_first_start_can_be_corrected() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -315,6 +327,7 @@ fn wrong_peer_list_on_first_start_can_be_corrected() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn new_host_can_join_at_a_corrected_address() {
     let Some(host) = run_isolated(&SLIM) else {
         return;

@@ -12,6 +12,7 @@ use trilby_test_process::{CommandLine, Signal, free_ports};
 use service::{Service, program};
 
 #[rstest]
+#[ignore = "needs the binaries of the services"]
 fn unknown_flag_exits_with_2_and_names_the_flag(
     #[values(
         "operator",
@@ -30,6 +31,7 @@ fn unknown_flag_exits_with_2_and_names_the_flag(
 }
 
 #[rstest]
+#[ignore = "needs the binaries of the services"]
 fn unknown_log_level_exits_with_1_and_names_the_flag(
     #[values(
         "operator",
@@ -51,6 +53,7 @@ fn unknown_log_level_exits_with_1_and_names_the_flag(
 /// Checks that `docs/reference/flags.md` matches the `--help` output of the programs. Set
 /// `UPDATE_EXPECT=1` to regenerate the page.
 #[test]
+#[ignore = "needs the binaries of the services"]
 fn list_of_flags_is_up_to_date() {
     let file =
         std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/flags.md");
@@ -116,6 +119,7 @@ fn placement(folder: &std::path::Path, sentry: u16) -> Service {
 }
 
 #[test]
+#[ignore = "needs the binaries of the services"]
 fn sentry_becomes_healthy_serves_metrics_and_exits_with_0() {
     let folder = tempfile::tempdir().unwrap();
     let mut sentry = sentry(folder.path(), &[]);
@@ -133,6 +137,7 @@ fn sentry_becomes_healthy_serves_metrics_and_exits_with_0() {
 }
 
 #[test]
+#[ignore = "needs the binaries of the services"]
 fn placement_gets_its_identity_from_sentry() {
     let folder = tempfile::tempdir().unwrap();
     let sentry = sentry(folder.path(), &[]);
@@ -150,6 +155,7 @@ fn placement_gets_its_identity_from_sentry() {
 /// Checks that a service accepts connections during its shutdown delay. Kubernetes may still route
 /// connections to the pod in that time.
 #[test]
+#[ignore = "needs the binaries of the services"]
 fn keeps_serving_during_shutdown_delay() {
     let folder = tempfile::tempdir().unwrap();
     let mut sentry = sentry(folder.path(), &["-shutdown-delay-duration=15s"]);
@@ -165,6 +171,7 @@ fn keeps_serving_during_shutdown_delay() {
 }
 
 #[test]
+#[ignore = "needs the binaries of the services"]
 fn service_without_sentry_stays_unready_and_exits_with_0() {
     let folder = tempfile::tempdir().unwrap();
     let unused_port = 1;

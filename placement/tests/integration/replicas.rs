@@ -108,6 +108,7 @@ async fn kills_and_pauses_leave_one_leader() {
 /// Checks that actors stay available while placement replicas are killed and paused. The test calls
 /// actors through unmodified daprd processes, and reads the placement orders from their logs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs daprd"]
 async fn actors_stay_available_during_kills_and_pauses() {
     let replicas = start_with_leader().await;
     let mut random = Random::seeded();
@@ -150,6 +151,7 @@ async fn actors_stay_available_during_kills_and_pauses() {
 /// replicas are replaced one by one, as in a StatefulSet rollout. Any two running replicas must
 /// elect a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs daprd and Dapr's placement"]
 async fn dapr_and_trilby_replicas_replace_each_other() {
     let replicas = start_with_leader().await;
     let daprds = Daprds::start(APPS.len(), &replicas);
@@ -187,6 +189,7 @@ async fn dapr_and_trilby_replicas_replace_each_other() {
 /// is down. This situation occurs when a rolling update is stuck at the second pod. The update then
 /// continues only if the third pod is ready.
 #[tokio::test]
+#[ignore = "needs Dapr's placement"]
 async fn one_dapr_and_one_trilby_replica_elect_a_leader() {
     let replicas = start_with_leader().await;
     replicas.remove(0).await;
@@ -204,6 +207,7 @@ async fn one_dapr_and_one_trilby_replica_elect_a_leader() {
 /// Receiving the same table again does not unblock these types. The new leader therefore first
 /// sends a table with different hash rings.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs daprd"]
 async fn leader_loss_during_a_round_leaves_no_actor_blocked() {
     let replicas = start_with_leader().await;
     let mut daprds = Daprds::start(APPS.len() - 1, &replicas);

@@ -81,6 +81,7 @@ fn backed_up(name: &str) -> ExportedJob {
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn create_keeps_an_existing_job(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
@@ -99,6 +100,7 @@ async fn create_keeps_an_existing_job(
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn a_new_version_has_no_progress_and_ignores_the_writes_of_the_old_one(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
@@ -122,6 +124,7 @@ async fn a_new_version_has_no_progress_and_ignores_the_writes_of_the_old_one(
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn a_late_write_neither_undoes_progress_nor_recreates_a_finished_job(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
@@ -146,6 +149,7 @@ async fn a_late_write_neither_undoes_progress_nor_recreates_a_finished_job(
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn list_and_export_return_each_job_once_and_in_order(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
@@ -171,6 +175,7 @@ async fn list_and_export_return_each_job_once_and_in_order(
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn delete_prefix_keeps_jobs_written_after_the_mark(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
@@ -192,6 +197,7 @@ async fn delete_prefix_keeps_jobs_written_after_the_mark(
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn only_one_restore_is_unfinished_at_a_time(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
@@ -210,6 +216,7 @@ async fn only_one_restore_is_unfinished_at_a_time(
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn import_keeps_progress_and_existing_jobs_and_ends_with_its_restore(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
@@ -243,6 +250,7 @@ async fn import_keeps_progress_and_existing_jobs_and_ends_with_its_restore(
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn restored_jobs_exist_for_apps_only_after_the_restore(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {

@@ -34,6 +34,7 @@ async fn count_requests(api: &ApiServer) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn replicas_send_no_requests_while_idle_and_few_while_one_is_down() {
     let api = ApiServer::new();
     let mut pods = three_pods(&api).await;
@@ -44,6 +45,7 @@ async fn replicas_send_no_requests_while_idle_and_few_while_one_is_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_failing_api_server_changes_no_member_and_causes_no_event() {
     let api = ApiServer::new();
     let mut pods = three_pods(&api).await;
@@ -60,6 +62,7 @@ async fn a_failing_api_server_changes_no_member_and_causes_no_event() {
 
 /// Checks a scale-down while the API server starts, and therefore denies requests for a moment.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_scale_down_keeps_the_quorum_if_the_first_requests_are_denied() {
     let api = ApiServer::new();
     let mut pods = three_pods(&api).await;

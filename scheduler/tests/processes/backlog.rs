@@ -19,6 +19,7 @@ async fn until(condition: &str, check: impl AsyncFnMut() -> bool) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn every_replica_reports_the_whole_backlog_or_fails() {
     let mut replicas: [Replica; 3] = Replica::cluster(&[]);
     for replica in &replicas {
@@ -51,6 +52,7 @@ async fn every_replica_reports_the_whole_backlog_or_fails() {
 
 /// A sidecar that works off a backlog sends each acknowledgment in its own HTTP/2 frame.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_burst_of_acknowledgments_does_not_close_the_connection() {
     let [replica] = Replica::cluster(&[]);
     replica.wait_for_hosts(1).await;
@@ -71,6 +73,7 @@ async fn a_burst_of_acknowledgments_does_not_close_the_connection() {
 
 /// A busy scheduler reads a sidecar's last acknowledgments together with the reset of its stream.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn jobs_that_are_acknowledged_just_before_a_reset_are_not_repeated() {
     let [replica] = Replica::cluster(&[]);
     replica.wait_for_hosts(1).await;

@@ -25,6 +25,7 @@ type Client = SchedulerClient<Channel>;
 #[case::etcd(&["--etcd-space-quota=16Mi"])]
 #[case::in_process(&["--etcd-space-quota=16Mi", "--etcd-in-process"])]
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_full_store_fires_jobs_after_a_restart_and_recovers_after_deletes(
     #[case] flags: &[&str],
 ) {
@@ -44,6 +45,7 @@ async fn a_full_store_fires_jobs_after_a_restart_and_recovers_after_deletes(
 /// Checks that etcd accepts deletes during a `NOSPACE` alarm and then recovers. The scheduler's
 /// soft limit normally prevents the alarm, so the test lowers the quota to trigger the alarm.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn an_etcd_with_an_alarm_accepts_deletes_and_recovers() {
     let [mut replica] = Replica::cluster(&["--etcd-space-quota=96Mi"]);
     let mut client = replica.client().await;
@@ -61,6 +63,7 @@ async fn an_etcd_with_an_alarm_accepts_deletes_and_recovers() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn large_jobs_do_not_raise_the_alarm_of_a_small_etcd() {
     let [replica] = Replica::cluster(&["--etcd-space-quota=16Mi"]);
     fill(&mut replica.client().await).await;
@@ -70,6 +73,7 @@ async fn large_jobs_do_not_raise_the_alarm_of_a_small_etcd() {
 /// etcd refuses the progress of the recurring job. If the finished job had to wait for that write,
 /// it would fire again after a restart.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_job_that_finishes_during_an_alarm_is_deleted() {
     let [replica] = Replica::cluster(&["--etcd-space-quota=16Mi", "--workers=1"]);
     let mut client = replica.client().await;
@@ -103,6 +107,7 @@ async fn a_job_that_finishes_during_an_alarm_is_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn full_etcd_accepts_jobs_again_with_a_larger_quota() {
     let [mut replica] = Replica::cluster(&["--etcd-space-quota=16Mi"]);
     fill(&mut replica.client().await).await;
@@ -114,6 +119,7 @@ async fn full_etcd_accepts_jobs_again_with_a_larger_quota() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn overwritten_versions_do_not_fill_the_store() {
     let [replica] = Replica::cluster(&["--etcd-space-quota=32Mi"]);
     let mut client = replica.client().await;
@@ -127,6 +133,7 @@ async fn overwritten_versions_do_not_fill_the_store() {
 /// Checks that many large jobs are loaded after a restart. Their total size exceeds the largest
 /// response that the scheduler accepts from etcd.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn many_large_jobs_are_loaded_after_a_restart() {
     let [mut replica] = Replica::cluster(&[]);
     let mut client = replica.client().await;

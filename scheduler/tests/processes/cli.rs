@@ -23,6 +23,7 @@ fn localhost() -> Ipv4Addr {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn dapr_cli_lists_deletes_exports_and_imports_jobs() {
     let address = format!("--etcd-client-listen-address={}", localhost());
     let [replica] = Replica::cluster(&["--etcd-in-process", &address, "--etcd-client-port=2379"]);

@@ -12,6 +12,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn etcd_has_no_json_gateway() {
     let [port] = free_ports().unwrap();
     let [replica] = Replica::cluster(&[&format!("--etcd-client-port={port}")]);
@@ -26,6 +27,7 @@ async fn etcd_has_no_json_gateway() {
 #[case::etcd(false)]
 #[case::in_process(true)]
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_socket_replaces_the_port(#[case] in_process: bool) {
     let [port] = free_ports().unwrap();
     let directory = tempfile::tempdir().unwrap();

@@ -113,6 +113,7 @@ fn backstop(data: &str) -> ScheduleJobRequest {
 
 /// daprd waits forever after an empty list, or after a host that offers placement.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn host_lists_send_the_sidecar_to_the_placement_service() {
     let replicas: [Replica; 3] = Replica::cluster(&[]);
     let lists = call(&replicas[0], "WatchHosts", stream::iter([()])).await;
@@ -140,6 +141,7 @@ async fn host_lists_send_the_sidecar_to_the_placement_service() {
 #[case::etcd(&[])]
 #[case::in_process(&["--etcd-in-process"])]
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn backstop_reminder_repeats_after_a_failure_until_it_is_deleted(#[case] flags: &[&str]) {
     let [replica] = Replica::cluster(flags);
     let mut client = replica.client().await;

@@ -110,6 +110,7 @@ async fn disturb(replica: &mut Replica) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn no_job_is_lost_or_early_when_replicas_die() {
     let mut replicas: [Replica; 3] = Replica::cluster(&[]);
     replicas[0].wait_for_hosts(3).await;

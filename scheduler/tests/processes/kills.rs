@@ -17,6 +17,7 @@ const KILLS: u32 = 10;
 const CALLERS: u32 = 16;
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn acknowledged_jobs_survive_each_kill() {
     let [mut replica] = Replica::cluster(&["--etcd-in-process"]);
     let mut acknowledged = BTreeSet::new();

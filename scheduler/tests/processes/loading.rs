@@ -17,6 +17,7 @@ const DELETED_JOBS: usize = 50;
 
 /// Checks that a load replays none of etcd's history, whose size in bytes is unknown.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_load_does_not_read_deleted_jobs() {
     let [port] = free_ports().unwrap();
     let [mut replica] = Replica::cluster(&[&format!("--etcd-client-port={port}")]);

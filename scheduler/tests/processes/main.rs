@@ -46,6 +46,7 @@ use crate::deployment::eventually;
 #[case::etcd(&[])]
 #[case::in_process(&["--etcd-in-process"])]
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn stores_delivers_and_deletes_jobs(#[case] flags: &[&str]) {
     let [replica] = Replica::cluster(flags);
     let mut client = replica.client().await;
@@ -96,6 +97,7 @@ async fn stores_delivers_and_deletes_jobs(#[case] flags: &[&str]) {
 #[case::etcd(&[])]
 #[case::in_process(&["--etcd-in-process"])]
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn jobs_survive_a_process_crash(#[case] flags: &[&str]) {
     let [mut replica] = Replica::cluster(flags);
     replica
@@ -113,6 +115,7 @@ async fn jobs_survive_a_process_crash(#[case] flags: &[&str]) {
 #[case::etcd(&[])]
 #[case::in_process(&["--etcd-in-process"])]
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn concurrent_requests_create_each_job_name_once(#[case] flags: &[&str]) {
     let [replica] = Replica::cluster(flags);
     let client = replica.client().await;
@@ -129,6 +132,7 @@ async fn concurrent_requests_create_each_job_name_once(#[case] flags: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn replicas_share_jobs_and_take_over_from_a_dead_replica() {
     let mut replicas: [Replica; 3] = Replica::cluster(&[]);
     for replica in &replicas {
@@ -163,6 +167,7 @@ async fn replicas_share_jobs_and_take_over_from_a_dead_replica() {
 /// would wait for a sidecar that cannot reach the new process, and that sidecar would get no new
 /// list of replicas to connect to.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_restart_after_a_crash_makes_sidecars_reconnect() {
     let mut replicas: [Replica; 3] = Replica::cluster(&[]);
     for replica in &replicas {
@@ -188,6 +193,7 @@ async fn a_restart_after_a_crash_makes_sidecars_reconnect() {
 /// The replica must keep its port open, because one call that cannot connect blocks all other calls
 /// in daprd.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_replica_that_has_left_sends_sidecars_to_the_others() {
     let replicas: [Replica; 3] = Replica::cluster(&["--shutdown-delay-duration=15s"]);
     for replica in &replicas {
@@ -211,6 +217,7 @@ async fn a_replica_that_has_left_sends_sidecars_to_the_others() {
 /// Checks that the only replica sends a changed list before it exits. daprd then replaces its
 /// streams, and keeps the results of the activities that finish during the restart.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_only_replica_makes_sidecars_reconnect_before_it_exits() {
     let [replica] = Replica::cluster(&[]);
     replica.wait_for_hosts(1).await;

@@ -14,6 +14,7 @@ use crate::{
 const JOBS: usize = 1100;
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn migration_neither_replaces_newer_jobs_nor_restores_deleted_ones() {
     let [mut source] = Replica::cluster(&["--etcd-in-process"]);
     let [mut replica] = Replica::cluster(&[]);

@@ -106,6 +106,7 @@ fn modified(path: &Path) -> SystemTime {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn one_replica_rebuilds_the_cluster_once_the_others_are_known_to_be_empty() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..3, 3).await;
@@ -153,6 +154,7 @@ async fn one_replica_rebuilds_the_cluster_once_the_others_are_known_to_be_empty(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn only_one_of_two_survivors_rebuilds_the_cluster_and_the_other_joins_it() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..5, 5).await;
@@ -187,6 +189,7 @@ async fn only_one_of_two_survivors_rebuilds_the_cluster_and_the_other_joins_it()
 
 /// A replica that starts without a quorum has an etcd that serves no requests.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_recovery_can_be_repeated_after_the_survivor_was_killed() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..3, 3).await;
@@ -221,6 +224,7 @@ async fn a_recovery_can_be_repeated_after_the_survivor_was_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn the_grpc_port_exports_jobs_only_to_the_backup_pod_and_changes_none() {
     const BACKUPS: &str = "spiffe://localhost/ns/default/dapr-scheduler-backups";
     let mut hosts = Deployment::new().await;

@@ -29,6 +29,7 @@ async fn revisions(port: u16) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn concurrent_jobs_do_not_share_a_revision() {
     let [port] = free_ports().unwrap();
     let [replica] = Replica::cluster(&[&format!("--etcd-client-port={port}")]);

@@ -30,6 +30,7 @@ const CONFLICT: &str = "has the data of another etcd cluster than scheduler-0";
 /// that Kubernetes uses with parallel pod management. New pods must be ready before an old pod gets
 /// the new peer list. Surplus pods terminate together with the first pod of the rolling update.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_stateful_set_scales_from_one_to_five_replicas_and_back() {
     let api = ApiServer::new();
     let mut pods = Deployment::new().await.in_kubernetes(&api).await;
@@ -77,6 +78,7 @@ async fn a_stateful_set_scales_from_one_to_five_replicas_and_back() {
 /// Checks that a self-hosted cluster scales from one replica to five and back. The test follows the
 /// procedure in `docs/guides/self-hosted.md`.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_list_of_peers_scales_from_one_to_five_replicas_and_back() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..1, 1).await;
@@ -96,6 +98,7 @@ async fn a_list_of_peers_scales_from_one_to_five_replicas_and_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn empty_replicas_wait_for_the_one_that_has_the_jobs() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..1, 1).await;
@@ -137,6 +140,7 @@ async fn wait_for_event(api: &ApiServer, text: &str) {
 
 #[rstest]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn replicas_refuse_to_run_a_second_cluster(#[values(1, 3)] founders: usize) {
     let api = ApiServer::new();
     let mut pods = two_clusters(&api, founders).await;
@@ -166,6 +170,7 @@ async fn replicas_refuse_to_run_a_second_cluster(#[values(1, 3)] founders: usize
 /// The first `newer` replicas belong to the second cluster, and the others to the first.
 #[rstest]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn older_volumes_do_not_stop_the_cluster_in_use(#[values(1, 2)] newer: usize) {
     let api = ApiServer::new();
     let mut pods = two_clusters(&api, 3).await;
@@ -188,6 +193,7 @@ async fn older_volumes_do_not_stop_the_cluster_in_use(#[values(1, 2)] newer: usi
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn older_replica_that_goes_down_no_longer_blocks_the_cluster_in_use() {
     let api = ApiServer::new();
     let mut pods = two_clusters(&api, 3).await;
@@ -205,6 +211,7 @@ async fn older_replica_that_goes_down_no_longer_blocks_the_cluster_in_use() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn replicas_stop_a_second_cluster_that_they_have_started_during_a_stall() {
     let api = ApiServer::new();
     let mut pods = two_clusters(&api, 3).await;
@@ -218,6 +225,7 @@ async fn replicas_stop_a_second_cluster_that_they_have_started_during_a_stall() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_replica_joins_again_after_losing_its_data_or_its_membership() {
     let api = ApiServer::new();
     let mut pods = Deployment::new().await.in_kubernetes(&api).await;
@@ -239,6 +247,7 @@ async fn a_replica_joins_again_after_losing_its_data_or_its_membership() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_learner_is_promoted_only_while_its_replica_responds() {
     let api = ApiServer::new();
     let mut pods = Deployment::new().await.in_kubernetes(&api).await;
@@ -262,6 +271,7 @@ async fn a_learner_is_promoted_only_while_its_replica_responds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn outdated_single_entry_peer_list_does_not_remove_a_running_majority() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..3, 3).await;
@@ -272,6 +282,7 @@ async fn outdated_single_entry_peer_list_does_not_remove_a_running_majority() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn rejects_app_calls_to_the_replicas_api() {
     let mut hosts = Deployment::new().await;
     hosts.start(0, 1);

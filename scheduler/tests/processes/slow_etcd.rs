@@ -25,6 +25,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Checks that a slow etcd does not use up the pause. daprd cancels the jobs that arrive together
 /// with a list of replicas, so they would run twice.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn jobs_wait_for_the_reconnection_after_a_slow_read() {
     let [etcd] = free_ports().unwrap();
     let [_owner] = Replica::cluster(&[&format!("--etcd-client-port={etcd}")]);

@@ -12,6 +12,7 @@ use crate::replica::Replica;
 #[case::default("--tenant-limits=false")]
 #[case::tenant_limits("--tenant-limits")]
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn every_port_accepts_full_windows(#[case] flag: &str) {
     let [admin, store] = free_ports().unwrap();
     let ports = [

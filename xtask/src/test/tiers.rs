@@ -22,11 +22,12 @@ pub(crate) struct Scope {
     pub(crate) is_extended: bool,
 }
 
-/// A nextest filterset for the slow tests of alpha features, and for the tests that need Dapr's CLI or
-/// control plane.
+/// A nextest filterset for the slow tests of alpha features, and for the tests that need Dapr's CLI,
+/// control plane or chart.
 const EXTENDED: &str = "binary(browser) \
     | (package(trilby-scheduler) & test(/^(cli|postgres|recovery|scaling)::/)) \
     | (package(trilby-placement) & test(/^replicas::.*dapr_and_/)) \
+    | (package(trilby-e2e) & test(/^chart::(original|upgrades)::/)) \
     | (package(trilby-e2e) & test(/^(dev|cluster::(cli|keys|mesh|revisions|rollouts))::/))";
 
 const KILL: Requirement = ("/bin/kill", "procps");

@@ -15,6 +15,7 @@ use trilby_test_process::free_ports;
 use crate::support::{console, login_listener, run_browser_tests, spawn};
 
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn other_users_of_the_host_cannot_guess_the_url() {
     let server = ApiServer::new();
     let url = console(server.client(), None).await;
@@ -38,6 +39,7 @@ async fn other_users_of_the_host_cannot_guess_the_url() {
 
 #[rstest]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Chromium"]
 async fn pages(
     #[values("accessible", "live", "logs", "picture", "plain", "proxied", "traffic")]
     tests: &'static str,

@@ -22,6 +22,7 @@ const GUIDE: &str = include_str!("../../../../docs/guides/console.md");
 struct Recipe(String);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Chromium and oauth2-proxy"]
 async fn recipe_in_the_guide_gives_each_user_their_own_rights() {
     trilby_identity::install_crypto_provider();
     let folder = TempDir::new().unwrap();

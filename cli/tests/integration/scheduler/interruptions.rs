@@ -92,6 +92,7 @@ fn a_damaged_file_changes_nothing() {
 }
 
 #[rstest]
+#[ignore = "needs etcd"]
 #[case::etcd(&["--etcd-space-quota=32Mi"])]
 #[case::in_process(&["--etcd-space-quota=32Mi", IN_PROCESS])]
 fn a_restore_that_does_not_fit_leaves_room_for_apps(#[case] flags: &[&str]) {

@@ -183,6 +183,7 @@ fn follow_guide(apps: &Apps) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs daprd and Redis"]
 fn workflows_that_have_not_advanced_continue_after_a_restore() {
     let mut apps = Apps::start();
     back_up(&mut apps);
@@ -211,6 +212,7 @@ fn workflows_that_have_not_advanced_continue_after_a_restore() {
 }
 
 #[test]
+#[ignore = "needs daprd and Redis"]
 fn no_reminder_reaches_a_run_with_a_purged_and_reused_id_unless_the_user_rules_that_out() {
     let mut apps = Apps::start();
     back_up(&mut apps);
@@ -259,6 +261,7 @@ fn no_reminder_reaches_a_run_with_a_purged_and_reused_id_unless_the_user_rules_t
 /// Checks the advice of docs/reference/scheduler-limits.md: daprd has stored a workflow whose start
 /// the scheduler rejects, so only a retry with the same instance ID is safe.
 #[test]
+#[ignore = "needs daprd and Redis"]
 fn rejected_start_runs_later_and_its_instance_id_prevents_a_second_run() {
     let mut apps = Apps::start();
     apps.create("earlier", "scheduled");

@@ -11,6 +11,7 @@ use crate::chart::{named, objects, of_kind};
     "global.ha.enabled=true,global.ha.replicaCount=",
     &["dapr-operator", "dapr-sentry", "dapr-sidecar-injector", "dapr-shared-instances"]
 )]
+#[ignore = "needs Helm"]
 fn a_missing_count_leaves_the_replicas_to_an_autoscaler(
     #[case] values: &str,
     #[case] expected: &[&str],
@@ -26,6 +27,7 @@ fn a_missing_count_leaves_the_replicas_to_an_autoscaler(
 /// Without these flags, each added pod would be the leader of its own sidecars, and the same actor
 /// could run twice.
 #[test]
+#[ignore = "needs Helm"]
 fn only_the_first_pod_of_a_single_placement_can_lead() {
     let objects = objects(&[]);
     let placement = named(&objects, "StatefulSet", "dapr-placement-server");

@@ -13,6 +13,7 @@ fn helm() -> Command {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn every_template_normalizes_the_values_first() {
     for file in templates(&workspace().join("charts/dapr")) {
         let is_partial = file.file_name().unwrap().to_string_lossy().starts_with('_');
@@ -27,6 +28,7 @@ fn every_template_normalizes_the_values_first() {
 #[case("global.mtls.enabled=false,global.scheduler.enabled=false")]
 #[case("dapr_scheduler.replicaCount=5,global.prometheus.port=9191")]
 #[case("dapr_sentry.livenessProbe.periodSeconds=7,dapr_placement.fsGroup=0")]
+#[ignore = "needs Helm"]
 fn quotes_around_numbers_and_booleans_change_nothing(#[case] values: &str) {
     let quoted = render(&["--set-string", values]).unwrap();
     assert_eq!(quoted, render(&["--set", values]).unwrap());
@@ -42,6 +44,7 @@ fn quotes_around_numbers_and_booleans_change_nothing(#[case] values: &str) {
 #[case("global.sharedInstances=null,global.networkPolicy=null,global.scheduler.placement=null")]
 #[case("dapr_scheduler.replicaCount=null,dapr_rbac.admissionPolicies=null")]
 #[case("global.strictValues=true")]
+#[ignore = "needs Helm"]
 fn unknown_keys_and_nulls_change_nothing(#[case] values: &str) {
     assert_eq!(render(&["--set", values]).unwrap(), render(&[]).unwrap());
 }
@@ -49,6 +52,7 @@ fn unknown_keys_and_nulls_change_nothing(#[case] values: &str) {
 #[rstest]
 #[case("dapr_sentry.replicaCount=null")]
 #[case("global.ha.replicaCount=null")]
+#[ignore = "needs Helm"]
 fn null_counts_change_nothing_in_ha_mode(#[case] values: &str) {
     let ha = "--set=global.ha.enabled=true";
     let with_null = render(&[ha, "--set", values]).unwrap();
@@ -69,6 +73,7 @@ fn notes(values: &str) -> String {
     "global.registry=mirror.example,dapr_sidecar_injector.image.name=mirror.example/daprd:1",
     false
 )]
+#[ignore = "needs Helm"]
 fn notes_warn_if_a_mirror_omits_the_sidecar_image(#[case] values: &str, #[case] warns: bool) {
     let notes = notes(values);
     assert_eq!(
@@ -79,6 +84,7 @@ fn notes_warn_if_a_mirror_omits_the_sidecar_image(#[case] values: &str, #[case] 
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn notes_list_the_values_without_effect() {
     let listed = notes("dapr_scheduler.ha=true,global.logLevel=warn,global.labels.team=a");
     let expected = "no effect:\n\n  dapr_scheduler.ha\n  global.logLevel\n\n";
@@ -104,6 +110,7 @@ fn notes_list_the_values_without_effect() {
     "dapr_sidecar_injector.injectorImage.name=mirror.example/injector:1.18.2",
     "dapr_sidecar_injector.injectorImage.name"
 )]
+#[ignore = "needs Helm"]
 fn rejects_images_of_dapr(#[case] values: &str, #[case] named: &str) {
     let error = format!("{:#}", render(&["--set", values]).unwrap_err());
     let expected = format!("cannot run: {named}. Remove them");
@@ -116,6 +123,7 @@ fn rejects_images_of_dapr(#[case] values: &str, #[case] named: &str) {
 #[case("global.registry=mirror.example,global.tag=1234567")]
 #[case("dapr_sentry.image.name=mirror.example:1443/sentry:1.18.12-trilby.1")]
 #[case("dapr_sidecar_injector.image.name=docker.io/daprio/daprd:1.18.2")]
+#[ignore = "needs Helm"]
 fn accepts_mirrors_and_the_sidecar_of_dapr(#[case] values: &str) {
     render(&["--set", values]).unwrap();
 }
@@ -123,6 +131,7 @@ fn accepts_mirrors_and_the_sidecar_of_dapr(#[case] values: &str) {
 /// Checks that the parent's condition and `global` values do not count as values without effect.
 #[cfg(unix)]
 #[test]
+#[ignore = "needs Helm"]
 fn works_as_a_subchart_with_a_condition() {
     let parent = tempfile::tempdir().unwrap();
     let chart = "{apiVersion: v2, name: parent, version: 1.0.0, dependencies: \

@@ -88,6 +88,7 @@ fn assert_refused(result: Result<String>, message: &str, attack: &str) {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn controller_can_create_only_the_objects_of_an_instance() {
     let cluster = Cluster::start(&[]);
     for object in parsed(OWN_OBJECTS) {
@@ -106,6 +107,7 @@ fn controller_can_create_only_the_objects_of_an_instance() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn controller_cannot_change_or_delete_other_objects() {
     let cluster = Cluster::start(&[]);
     for kind in ["Deployment", "Secret", "Service"] {
@@ -135,6 +137,7 @@ fn controller_cannot_change_or_delete_other_objects() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn controller_cannot_bind_another_role_or_expose_the_service_of_sidecars() {
     let cluster = Cluster::start(&[]);
     let mut binding = changed("RoleBinding", "/metadata/name", json!("shop-shared"));
@@ -151,6 +154,7 @@ fn controller_cannot_bind_another_role_or_expose_the_service_of_sidecars() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn objects_of_an_instance_keep_their_metadata() {
     let cluster = Cluster::start(&[]);
     for (kind, name) in [("ConfigMap", "shop-shared-usage"), ("Lease", "shop-shared")] {
@@ -185,6 +189,7 @@ fn objects_of_an_instance_keep_their_metadata() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn values_allow_more_images_annotations_accounts_and_secrets() {
     let cluster = Cluster::start(&[
         "dapr_shared.confinement.extraImages={own.example:5000/daprd}",

@@ -37,6 +37,7 @@ fn objects(values: &[&str]) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn uses_names_and_versions_that_dapr_cli_expects() {
     let chart = fs::read_to_string(workspace().join("charts/dapr-dashboard/Chart.yaml")).unwrap();
     let chart: Value = trilby_config::yaml::from_str(&chart).unwrap();
@@ -80,6 +81,7 @@ fn permissions(values: &[&str]) -> BTreeSet<(String, String)> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn service_account_is_read_only_and_cannot_read_secrets() {
     let defaults = permissions(&[]);
     for (verb, resource) in &defaults {
@@ -110,6 +112,7 @@ fn service_account_is_read_only_and_cannot_read_secrets() {
 /// Checks that other pods can reach the console only on its login port. That port requires a TLS
 /// certificate. If no certificate is configured, the console listens only on loopback.
 #[test]
+#[ignore = "needs Helm"]
 fn other_pods_can_reach_only_the_login_port() {
     let ports = |values: &[&str]| {
         let objects = objects(values);
@@ -136,6 +139,7 @@ fn container(values: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn unauthenticated_port_can_be_disabled() {
     let is_closed = |values: &[&str]| {
         container(values)["args"]
@@ -151,6 +155,7 @@ fn unauthenticated_port_can_be_disabled() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn ingress_routes_only_to_the_login_port() {
     assert!(render(&["ingress.host=tools.example.com", "ingress.tlsSecret=host"]).is_err());
     let values = [
@@ -173,6 +178,7 @@ fn ingress_routes_only_to_the_login_port() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn an_ingress_requires_tls() {
     let with = |value| {
         render(&[
@@ -188,6 +194,7 @@ fn an_ingress_requires_tls() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_network_policy_opens_only_ports_that_have_peers() {
     let rules = |values: &[&str]| {
         named(&objects(values), "NetworkPolicy", "dapr-dashboard")["spec"]["ingress"].clone()
@@ -207,6 +214,7 @@ fn the_network_policy_opens_only_ports_that_have_peers() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn sets_a_memory_limit() {
     assert_eq!(container(&[])["resources"]["limits"]["memory"], "1Gi");
 }

@@ -5,6 +5,7 @@ use crate::chart::{ALL_WORKLOADS, named, objects, of_kind};
 const POLICY: &str = "unhealthyPodEvictionPolicy";
 
 #[test]
+#[ignore = "needs Helm"]
 fn every_budget_lets_unready_pods_be_evicted() {
     let objects = objects(&[ALL_WORKLOADS]);
     let budgets = of_kind(&objects, "PodDisruptionBudget");
@@ -15,6 +16,7 @@ fn every_budget_lets_unready_pods_be_evicted() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn unready_schedulers_that_hold_their_jobs_in_memory_stay_protected() {
     let objects = objects(&["dapr_scheduler.cluster.inMemoryStorage=true"]);
     let name = "dapr-scheduler-server-disruption-budget";

@@ -40,6 +40,7 @@ const MAINTAINED: [(&str, &str); 5] = [
 ];
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn syncs_cause_no_drift_and_lose_no_maintained_field() {
     let temporary = tempfile::tempdir().unwrap();
     let folder = temporary.path();

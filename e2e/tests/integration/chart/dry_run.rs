@@ -19,6 +19,7 @@ const NAMESPACES: &str = "
 ";
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn api_server_accepts_every_values_file() {
     let folder = tempfile::tempdir().unwrap();
     let api = ApiServer::start(&workspace(), folder.path()).unwrap();

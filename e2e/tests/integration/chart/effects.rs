@@ -21,6 +21,7 @@ const SCHEDULER: &str = "dapr-scheduler-server";
 const SERVICES: [&str; 5] = [OPERATOR, SENTRY, INJECTOR, PLACEMENT, SCHEDULER];
 
 #[test]
+#[ignore = "needs Helm"]
 fn replicas_prefer_different_zones_and_different_nodes() {
     let objects = super::objects(&["global.ha.enabled=true"]);
     let pod = &super::named(&objects, "StatefulSet", SCHEDULER)["spec"]["template"]["spec"];
@@ -34,6 +35,7 @@ fn replicas_prefer_different_zones_and_different_nodes() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn timeout_for_unreachable_hosts_shortens_the_keepalive_unless_that_is_turned_off() {
     let defaults = |values: &[&str]| {
         let objects = objects(values);
@@ -55,6 +57,7 @@ fn timeout_for_unreachable_hosts_shortens_the_keepalive_unless_that_is_turned_of
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn ha_runs_three_replicas_of_each_service_on_different_nodes() {
     let chart = Rendering::of("ha");
     for service in SERVICES {
@@ -78,6 +81,7 @@ fn ha_runs_three_replicas_of_each_service_on_different_nodes() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn ha_adds_disruption_budgets_and_a_quota_for_its_priority_class() {
     let chart = Rendering::of("ha");
     let added = [
@@ -99,6 +103,7 @@ fn ha_adds_disruption_budgets_and_a_quota_for_its_priority_class() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn minimal_omits_placement_the_injector_and_the_default_configuration() {
     let removed = [
         "ClusterRole/dapr-placement",
@@ -118,6 +123,7 @@ fn minimal_omits_placement_the_injector_and_the_default_configuration() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn minimal_has_no_metrics_and_no_token_for_sentry() {
     let chart = Rendering::of("minimal");
     let workloads = [OPERATOR, SENTRY, SCHEDULER].map(|service| chart.workload(service));
@@ -134,6 +140,7 @@ fn minimal_has_no_metrics_and_no_token_for_sentry() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn namespaced_services_watch_only_their_namespace() {
     let chart = Rendering::of("namespaced");
     let operator = [
@@ -167,6 +174,7 @@ fn resources(role: &Value) -> BTreeSet<&str> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn namespaced_roles_replace_cluster_wide_access_to_namespaced_resources() {
     let chart = Rendering::of("namespaced");
     let default = objects(&[]);
@@ -204,6 +212,7 @@ fn namespaced_roles_replace_cluster_wide_access_to_namespaced_resources() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn openshift_sets_ip_families_and_pull_secrets_but_no_group() {
     let chart = Rendering::of("openshift");
     for service in chart.services() {
@@ -218,6 +227,7 @@ fn openshift_sets_ip_families_and_pull_secrets_but_no_group() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn shared_instances_add_a_controller_with_its_policies() {
     let chart = Rendering::of("shared-instances");
     let controller = "dapr-shared-instances";
@@ -259,6 +269,7 @@ fn shared_instances_add_a_controller_with_its_policies() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn shared_instances_extend_the_injector_and_the_operator() {
     let chart = Rendering::of("shared-instances");
     assert_eq!(chart.variable(INJECTOR, "SHARED_INSTANCES_ENABLED"), "true");
@@ -278,6 +289,7 @@ fn shared_instances_extend_the_injector_and_the_operator() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn supplied_certificates_fill_the_trust_bundle() {
     let chart = Rendering::of("supplied-bundle");
     let pem = |label, body| {
@@ -301,6 +313,7 @@ fn supplied_certificates_fill_the_trust_bundle() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn jwt_and_oidc_values_configure_sentry_and_open_its_port() {
     let chart = Rendering::of("supplied-bundle");
     let flags = [
@@ -327,6 +340,7 @@ fn jwt_and_oidc_values_configure_sentry_and_open_its_port() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn values_of_a_dapr_release_keep_their_effect() {
     let chart = Rendering::of("switched-over");
     let architecture = json!({"key": "kubernetes.io/arch", "operator": "In", "values": ["amd64"]});
@@ -348,6 +362,7 @@ fn values_of_a_dapr_release_keep_their_effect() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn trust_domain_of_a_dapr_release_reaches_every_service() {
     let chart = Rendering::of("switched-over");
     let domain = "example.internal";

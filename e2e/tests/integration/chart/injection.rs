@@ -17,6 +17,7 @@ const NAMESPACES: &str = "
 ";
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn only_pods_that_request_dapr_wait_for_the_injector() {
     let folder = tempfile::tempdir().unwrap();
     let api = ApiServer::start(&workspace(), folder.path()).unwrap();

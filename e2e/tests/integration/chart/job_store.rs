@@ -14,6 +14,7 @@ const CLAIM: &str = "dapr-scheduler-data-dir-dapr-scheduler-server-0";
 const WOULD_SWITCH: &str = "would switch the scheduler's job store";
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn helm_switches_the_store_only_in_the_steps_of_the_guide() {
     let folder = tempfile::tempdir().unwrap();
     let api = &ApiServer::start(&workspace(), folder.path()).unwrap();
@@ -42,6 +43,7 @@ fn helm_switches_the_store_only_in_the_steps_of_the_guide() {
 /// `GitOps` tools render the chart without its checks. With in-memory storage, neither
 /// `StatefulSet` has volume claim templates, which are also immutable.
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn the_api_server_refuses_to_switch_the_store_of_a_running_scheduler() {
     let folder = tempfile::tempdir().unwrap();
     let api = ApiServer::start(&workspace(), folder.path()).unwrap();

@@ -130,6 +130,7 @@ fn check_replacing(values: &[&str], existing: &[Value], cases: &[(Value, Option<
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn tenant_may_use_only_listed_component_settings() {
     let component = |kind: &str, setting: &str| {
         let metadata = json!([{"name": setting, "value": "/dev/zero"}]);
@@ -164,6 +165,7 @@ fn tenant_may_use_only_listed_component_settings() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn planting_a_token_requires_permission_to_read_it() {
     let secret = |name: &str, mut metadata: Value| {
         metadata["name"] = name.into();
@@ -214,6 +216,7 @@ fn planting_a_token_requires_permission_to_read_it() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn other_routes_cannot_take_the_host_names_of_keys() {
     let route = |gateway: &str, section: Option<&str>, hostnames: &[&str]| {
         let mut parent = json!({"name": gateway, "namespace": "gateways"});
@@ -245,6 +248,7 @@ fn other_routes_cannot_take_the_host_names_of_keys() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn selecting_the_configuration_of_an_instance_requires_permission_to_create_pods() {
     let folder = tempfile::tempdir().unwrap();
     let api = start(folder.path(), &VALUES);

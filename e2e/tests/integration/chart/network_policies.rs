@@ -33,6 +33,7 @@ fn addresses(cidr: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn renders_no_policies_by_default() {
     assert!(of_kind(&objects(&[]), "NetworkPolicy").is_empty());
 }
@@ -42,6 +43,7 @@ fn renders_no_policies_by_default() {
 #[case(
     "global.scheduler.enabled=false,global.actors.enabled=false,dapr_sidecar_injector.enabled=false"
 )]
+#[ignore = "needs Helm"]
 fn every_workload_has_a_policy(#[case] values: &str) {
     let objects = objects(&[ENABLED, values]);
     let workloads = workloads(&objects);
@@ -55,6 +57,7 @@ fn every_workload_has_a_policy(#[case] values: &str) {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn each_port_is_open_only_to_its_clients() {
     let objects = objects(&[
         ENABLED,
@@ -97,6 +100,7 @@ fn each_port_is_open_only_to_its_clients() {
 /// Checks that webhook ports accept all sources unless the API server's addresses are configured. A
 /// policy that blocks the API server would also block the creation of pods.
 #[test]
+#[ignore = "needs Helm"]
 fn webhook_ports_stay_open_unless_api_server_peers_are_set() {
     let objects = objects(&[ENABLED]);
     assert_eq!(
@@ -112,6 +116,7 @@ fn webhook_ports_stay_open_unless_api_server_peers_are_set() {
 /// Checks that a port is closed if its list of peers is empty in the chart values. The chart cannot
 /// pass the empty list on, because Kubernetes would then allow all sources.
 #[test]
+#[ignore = "needs Helm"]
 fn an_empty_list_of_peers_closes_a_port() {
     let values = r#"{"global": {"networkPolicy": {"enabled": true, "sidecars": []}},
         "dapr_placement": {"metadataEnabled": true}}"#;
@@ -130,6 +135,7 @@ fn an_empty_list_of_peers_closes_a_port() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn backups_reach_sentry_and_the_scheduler_without_being_listed_as_sidecars() {
     let values = r#"{"global": {"networkPolicy": {"enabled": true, "sidecars": []}},
         "dapr_scheduler": {"backups": {"enabled": true}}}"#;

@@ -62,6 +62,7 @@ fn listed(section: &str) -> Vec<(String, bool)> {
 #[case("scheduler backups", "scheduler/backup/src/service/metrics.rs")]
 #[case("proxy", "shared-instances/proxy/src/metrics.rs")]
 #[case("rollouts", "rollouts/src/metrics.rs")]
+#[ignore = "needs Helm"]
 fn metrics_reference_matches_the_code(#[case] section: &str, #[case] file: &str) {
     let code = code(file);
     let mut registered = quoted(&code, is_metric);
@@ -108,6 +109,7 @@ fn metrics_of(expression: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn dashboards_use_only_documented_metrics() {
     let folder = workspace().join("charts/dapr/dashboards");
     for entry in fs::read_dir(folder).unwrap() {
@@ -124,6 +126,7 @@ fn dashboards_use_only_documented_metrics() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn alert_rules_use_only_documented_metrics() {
     let rules = crate::chart::alerts::all_rules();
     assert!(!rules.is_empty());
@@ -150,6 +153,7 @@ const NOT_EXPORTED: [&str; 2] = ["go_goroutines", "go_memstats_alloc_bytes"];
     &["global.rbac.namespaced=true"],
     serde_json::json!({"matchNames": ["dapr-system"]})
 )]
+#[ignore = "needs Helm"]
 fn pod_monitors_scrape_existing_ports(#[case] values: &[&str], #[case] instances: Value) {
     let on = ["global.prometheus.podMonitor.enabled=true"];
     let objects = objects(&[&on[..], values].concat());
@@ -171,6 +175,7 @@ fn pod_monitors_scrape_existing_ports(#[case] values: &[&str], #[case] instances
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn every_workload_of_the_control_plane_is_scraped() {
     let objects = objects(&[ALL_WORKLOADS, "global.prometheus.podMonitor.enabled=true"]);
     let selector = &named(&objects, "PodMonitor", "dapr-control-plane")["spec"]["selector"];
@@ -184,6 +189,7 @@ fn every_workload_of_the_control_plane_is_scraped() {
 #[rstest]
 #[case::disabled("global.prometheus.podMonitor.sidecars=false", &["dapr-control-plane", "dapr-shared-instances"])]
 #[case::revision("global.revision=next", &["dapr-control-plane"])]
+#[ignore = "needs Helm"]
 fn sidecars_are_not_scraped(#[case] value: &str, #[case] expected: &[&str]) {
     let objects = objects(&["global.prometheus.podMonitor.enabled=true", value]);
     let monitors = of_kind(&objects, "PodMonitor");
@@ -196,6 +202,7 @@ fn sidecars_are_not_scraped(#[case] value: &str, #[case] expected: &[&str]) {
 
 /// Checks that Dapr's Grafana dashboard for the control plane also works with Trilby's metrics.
 #[test]
+#[ignore = "needs Helm"]
 fn dapr_dashboard_uses_metrics_that_trilby_exports() {
     let module = DaprRelease::Baseline.module(&workspace()).unwrap();
     let dashboard = module
@@ -222,6 +229,7 @@ fn dapr_dashboard_uses_metrics_that_trilby_exports() {
 /// Checks that a stalled service fails its liveness probe within 30 s. `/livez` starts to fail 10 s
 /// after a stall, so the kubelet must notice within the next 20 s.
 #[test]
+#[ignore = "needs Helm"]
 fn a_stalled_service_fails_its_liveness_probe_within_30_seconds() {
     let objects = objects(&[]);
     let workloads = workloads(&objects);

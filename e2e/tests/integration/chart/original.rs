@@ -27,6 +27,7 @@ fn yaml(file: &Path) -> Value {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn renders_with_all_default_values_of_dapr_chart_except_its_images() {
     let dapr_chart = DaprRelease::Baseline.module(&workspace()).unwrap().chart();
     let folder = tempfile::tempdir().unwrap();
@@ -54,6 +55,7 @@ fn renders_with_all_default_values_of_dapr_chart_except_its_images() {
 /// Checks that Trilby's values schema describes every value that Dapr's chart reads. The test scans
 /// Dapr's templates, because values without a default do not appear in any values file.
 #[test]
+#[ignore = "needs Helm"]
 fn schema_knows_every_value_that_dapr_chart_reads() {
     let dapr_chart = DaprRelease::Baseline.module(&workspace()).unwrap().chart();
     let text = fs::read_to_string(workspace().join("charts/dapr/values.schema.json")).unwrap();
@@ -149,6 +151,7 @@ fn crds(chart: &Path) -> Vec<Value> {
 
 /// Checks that Trilby's CRDs accept every field that Dapr's CRDs accept.
 #[test]
+#[ignore = "needs Helm"]
 fn crds_have_every_field_of_dapr_crds() {
     let module = DaprRelease::Baseline.module(&workspace()).unwrap();
     let trilby = crds(&workspace().join("charts/dapr"));

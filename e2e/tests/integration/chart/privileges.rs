@@ -32,6 +32,7 @@ struct Grant {
 
 /// Set `UPDATE_EXPECT=1` to regenerate the page.
 #[test]
+#[ignore = "needs Helm"]
 fn list_of_privileges_is_up_to_date() {
     let mut helm = Command::new(workspace().join(".cache/bin/helm"));
     helm.args(["template", "dapr", "--namespace", "dapr-system"]);
@@ -47,6 +48,7 @@ fn list_of_privileges_is_up_to_date() {
 
 /// Pod specs can contain passwords, and only services that watch pods need them.
 #[test]
+#[ignore = "needs Helm"]
 fn the_injector_cannot_read_pods_or_change_a_spec() {
     let grants = grants(&objects(&[ALL_WORKLOADS]));
     let own = grants

@@ -17,6 +17,7 @@ const SERVICES: [&str; 8] = [
 
 /// A quota rejects a pod if any of its containers lacks resources. This includes hook Jobs.
 #[test]
+#[ignore = "needs Helm"]
 fn every_container_gets_resources_from_the_values() {
     let limits = SERVICES.map(|service| format!("{service}.resources.limits.memory=1Gi"));
     let objects = objects(&[ALL_WORKLOADS, &limits.join(",")]);
@@ -33,6 +34,7 @@ fn every_container_gets_resources_from_the_values() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_quota_for_system_priority_classes_covers_the_class_of_each_service() {
     let objects = objects(&[
         "dapr_sentry.priorityClassName=system-node-critical",

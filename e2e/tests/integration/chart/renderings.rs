@@ -22,12 +22,14 @@ struct Rejection {
 
 /// Set `UPDATE_EXPECT=1` to regenerate the file.
 #[test]
+#[ignore = "needs Helm"]
 fn default_rendering_is_up_to_date() {
     let file = workspace().join("charts/tests/default/rendered.yaml");
     expect_test::expect_file![file].assert_eq(&render(&[]).unwrap());
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn invalid_values_are_rejected_with_their_message() {
     let text = fs::read_to_string(workspace().join("charts/tests/rejected.yaml")).unwrap();
     let cases: Vec<Rejection> = trilby_config::yaml::from_str(&text).unwrap();
@@ -68,6 +70,7 @@ const WITH_LOOKUP: [&str; 4] = [
 ];
 
 #[test]
+#[ignore = "needs Helm"]
 fn templates_use_no_lookup_time_or_randomness() {
     let files = templates(&workspace().join("charts/dapr"));
     for file in files {
@@ -90,6 +93,7 @@ fn templates_use_no_lookup_time_or_randomness() {
 }
 
 #[rstest]
+#[ignore = "needs Helm"]
 fn renders_the_same_bytes_twice(
     #[values(
         "full",

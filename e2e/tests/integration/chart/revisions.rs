@@ -20,6 +20,7 @@ fn cluster_scoped(objects: &[Value]) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn revisions_share_no_cluster_scoped_object() {
     let values = [
         "dapr_sentry.rotation.restarts=true",
@@ -59,6 +60,7 @@ fn serves(objects: &[Value], label: Option<&str>) -> bool {
 #[case(None, true, false)]
 #[case(Some("canary"), false, true)]
 #[case(Some("other"), false, false)]
+#[ignore = "needs Helm"]
 fn namespace_is_served_by_at_most_one_revision(
     #[case] label: Option<&str>,
     #[case] first: bool,
@@ -69,6 +71,7 @@ fn namespace_is_served_by_at_most_one_revision(
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn named_revision_disables_cluster_wide_features() {
     let objects = objects(&[CANARY]);
     assert!(

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::chart::{named, objects, variable, workspace};
 
 #[test]
+#[ignore = "needs Helm"]
 fn an_etcd_password_from_a_secret_is_not_in_the_pod_spec() {
     let objects = objects(&[
         "dapr_scheduler.etcdClientPassword=hunter2",
@@ -21,6 +22,7 @@ fn an_etcd_password_from_a_secret_is_not_in_the_pod_spec() {
 }
 
 #[rstest]
+#[ignore = "needs Helm"]
 fn sidecar_logs_can_be_kept_out_of_the_pod_status(
     #[values("dapr-sidecar-injector", "dapr-shared-instances")] deployment: &str,
 ) {
@@ -32,6 +34,7 @@ fn sidecar_logs_can_be_kept_out_of_the_pod_status(
 /// Makes every change to the rights of the optional controllers visible in a review. The default
 /// rendering does the same for the five services.
 #[test]
+#[ignore = "needs Helm"]
 fn list_of_optional_permissions_is_up_to_date() {
     let default = objects(&[]);
     let all = objects(&[

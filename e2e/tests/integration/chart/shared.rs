@@ -45,6 +45,7 @@ const PRIVILEGED: [&str; 6] = [
 #[case::off(&[OFF], false)]
 #[case::on(&[], true)]
 #[case::with_revision(&["global.revision=canary"], false)]
+#[ignore = "needs Helm"]
 fn only_shared_instances_service_gets_privileged_permissions(
     #[case] values: &[&str],
     #[case] expected: bool,
@@ -67,6 +68,7 @@ fn only_shared_instances_service_gets_privileged_permissions(
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn no_role_can_delete_secrets() {
     let objects = objects(&[]);
     for role in of_kind(&objects, "ClusterRole") {
@@ -83,6 +85,7 @@ fn no_role_can_delete_secrets() {
 /// Checks that a new sidecar setting changes the pod template of the service that manages shared
 /// instances. Kubernetes then replaces the service's pods one by one, as in any upgrade.
 #[test]
+#[ignore = "needs Helm"]
 fn sidecar_settings_change_the_pod_template() {
     let template = |values: &[&str]| {
         let objects = objects(values);
@@ -94,6 +97,7 @@ fn sidecar_settings_change_the_pod_template() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn default_mode_is_passed_to_operator_and_injector() {
     let objects = objects(&["global.sharedInstances.defaultMode=shared-daemonset"]);
     let operator = named(&objects, "Deployment", "dapr-operator").to_string();
@@ -111,6 +115,7 @@ fn default_mode_is_passed_to_operator_and_injector() {
 /// namespaces. A tenant could misuse a broader policy, because setting a label applies the policy
 /// to any pod.
 #[test]
+#[ignore = "needs Helm"]
 fn default_policies_allow_no_peer_outside_the_namespace() {
     let peers = variable(&objects(&[]), NAME, "NETWORK_POLICY_PEERS").unwrap();
     let peers: Value = serde_json::from_str(&peers).unwrap();
@@ -122,6 +127,7 @@ fn default_policies_allow_no_peer_outside_the_namespace() {
 #[rstest]
 #[case::of_the_operator(&[], "1Gi")]
 #[case::own(&["dapr_shared.resources.limits.memory=2Gi"], "2Gi")]
+#[ignore = "needs Helm"]
 fn controller_has_the_resources_that_a_quota_requires(
     #[case] values: &[&str],
     #[case] limit: &str,

@@ -19,6 +19,7 @@ const VALUES: [&str; 3] = [
 
 /// `kubectl replace` erases the data of each object that is in the manifests.
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn chart_renders_the_owner_of_the_images_but_not_the_images() {
     let objects = objects(&VALUES);
     let has_config_map = |name: &str| {
@@ -30,6 +31,7 @@ fn chart_renders_the_owner_of_the_images_but_not_the_images() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn controller_can_write_only_the_images_of_the_release() {
     let folder = tempfile::tempdir().unwrap();
     let flags = ["--authorization-mode=RBAC"];

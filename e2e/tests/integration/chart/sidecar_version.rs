@@ -29,6 +29,7 @@ fn qualification_runs_the_default_version() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn upgrade_that_drops_the_image_is_refused_if_it_could_downgrade() {
     let folder = tempfile::tempdir().unwrap();
     let api = &ApiServer::start(&workspace(), folder.path()).unwrap();
@@ -49,6 +50,7 @@ fn upgrade_that_drops_the_image_is_refused_if_it_could_downgrade() {
 #[rstest]
 #[case::variable("dapr_sidecar_injector.extraEnvVars.SIDECAR_IMAGE")]
 #[case::annotation(r"dapr_sidecar_injector.sidecarDefaults.dapr\.io/sidecar-image")]
+#[ignore = "needs Helm and kube-apiserver"]
 fn other_values_that_select_the_image_count_too(#[case] value: &str) {
     let folder = tempfile::tempdir().unwrap();
     let api = &ApiServer::start(&workspace(), folder.path()).unwrap();
@@ -65,6 +67,7 @@ fn other_values_that_select_the_image_count_too(#[case] value: &str) {
 #[rstest]
 #[case::too_old("1.16.0", true)]
 #[case::oldest(DaprRelease::Previous.version(), false)]
+#[ignore = "needs Helm and kube-apiserver"]
 fn notes_warn_about_a_skipped_minor_version(#[case] version: &str, #[case] warns: bool) {
     let folder = tempfile::tempdir().unwrap();
     let api = &ApiServer::start(&workspace(), folder.path()).unwrap();

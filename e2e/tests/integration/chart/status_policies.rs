@@ -81,6 +81,7 @@ fn metadata_attacks() -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn sentry_can_change_only_its_pod_condition() {
     with_policies(POD, |api| {
         let pod = Target {
@@ -114,6 +115,7 @@ fn sentry_can_change_only_its_pod_condition() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn the_injector_can_change_only_its_annotation_of_a_workload() {
     let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": "gone", "uid": "1"});
     let retry = |time: &str| json!({"metadata": {"annotations": {"trilby.dev/pod-creation-retried-at": time}}});
@@ -148,6 +150,7 @@ fn the_injector_can_change_only_its_annotation_of_a_workload() {
 #[case::default(&[], true)]
 #[case::namespaced(&["--set", "global.rbac.namespaced=true"], true)]
 #[case::disabled(&["--set", "dapr_rbac.admissionPolicies.enabled=false,global.sharedInstances.enabled=false"], false)]
+#[ignore = "needs Helm and kube-apiserver"]
 fn the_permissions_exist_only_with_their_policies(#[case] args: &[&str], #[case] expected: bool) {
     let rendered = render(args).unwrap();
     for text in ["pods/status", "jobs/status", "services/proxy"] {

@@ -8,6 +8,7 @@ use crate::chart::{named, objects, of_kind, parsed, render, variable, workloads}
 /// Checks that `global.registry` and `global.tag` do not change the daprd image. The `dapr` CLI
 /// sets these two values on every install and upgrade, and resets all other values.
 #[test]
+#[ignore = "needs Helm"]
 fn registry_and_tag_do_not_change_the_daprd_image() {
     let objects = objects(&["global.registry=registry.example", "global.tag=9.9.9"]);
     let images: Vec<&str> = workloads(&objects)
@@ -28,6 +29,7 @@ fn registry_and_tag_do_not_change_the_daprd_image() {
 /// the version from the operator's image tag and downloads the chart of that version. If a Dapr
 /// release had the same version, the command would download Dapr's chart instead of Trilby's.
 #[test]
+#[ignore = "needs Helm"]
 fn version_differs_from_every_dapr_release() {
     let objects = objects(&[]);
     let image =
@@ -51,6 +53,7 @@ fn version_differs_from_every_dapr_release() {
 /// and Helm would overwrite them with any bundle in a manifest. Helm preserves a field only if the
 /// manifests have never set it.
 #[test]
+#[ignore = "needs Helm"]
 fn no_manifest_has_a_certificate() {
     let rendered = render(&[]).unwrap();
     assert!(!rendered.contains("BEGIN"));
@@ -74,6 +77,7 @@ fn no_manifest_has_a_certificate() {
 /// Checks that extra containers come after the service's container. The `dapr` CLI assumes that the
 /// first container is the service.
 #[rstest]
+#[ignore = "needs Helm"]
 fn extra_containers_come_after_the_service(
     #[values(
         "operator",
@@ -98,6 +102,7 @@ fn extra_containers_come_after_the_service(
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn disruption_budgets_select_by_app_label_and_set_one_limit() {
     let objects = objects(&[
         "global.ha.enabled=true",
@@ -118,6 +123,7 @@ fn disruption_budgets_select_by_app_label_and_set_one_limit() {
 /// Checks that placement's StatefulSet has no volume claim templates. Kubernetes does not allow
 /// changes to these templates, so users could not turn HA on or off later.
 #[rstest]
+#[ignore = "needs Helm"]
 fn placement_has_no_volume_claims(#[values("false", "true")] ha: &str) {
     let objects = objects(&[&format!("global.ha.enabled={ha}")]);
     let placement = named(&objects, "StatefulSet", "dapr-placement-server");
@@ -127,6 +133,7 @@ fn placement_has_no_volume_claims(#[values("false", "true")] ha: &str) {
 /// Checks that sidecars get a placement address that stays valid when placement's implementation or
 /// port changes. A sidecar keeps the address that it started with.
 #[test]
+#[ignore = "needs Helm"]
 fn sidecars_get_a_stable_placement_address() {
     let objects = objects(&["dapr_placement.ports.apiPort=50006"]);
     let address = variable(&objects, "dapr-sidecar-injector", "ACTORS_SERVICE_ADDRESS");
@@ -144,6 +151,7 @@ fn sidecars_get_a_stable_placement_address() {
 /// ready only after they have elected a leader. For the election, they must find each other through
 /// DNS.
 #[rstest]
+#[ignore = "needs Helm"]
 fn unready_placement_pods_are_in_dns_only_with_ha(#[values(false, true)] ha: bool) {
     let objects = objects(&[&format!("global.ha.enabled={ha}")]);
     let service = named(&objects, "Service", "dapr-placement-server");
@@ -151,6 +159,7 @@ fn unready_placement_pods_are_in_dns_only_with_ha(#[values(false, true)] ha: boo
 }
 
 #[rstest]
+#[ignore = "needs Helm"]
 fn the_scheduler_lists_as_many_etcd_peers_as_it_has_replicas(#[values(1, 3, 5)] count: usize) {
     let objects = objects(&[&format!("dapr_scheduler.replicaCount={count}")]);
     let spec = &named(&objects, "StatefulSet", "dapr-scheduler-server")["spec"];
@@ -163,6 +172,7 @@ fn the_scheduler_lists_as_many_etcd_peers_as_it_has_replicas(#[values(1, 3, 5)] 
 /// Checks that the scheduler's volume claim follows the chart values if Helm has no access to a
 /// cluster.
 #[test]
+#[ignore = "needs Helm"]
 fn scheduler_volume_claim_follows_the_values() {
     let objects = objects(&[
         "dapr_scheduler.cluster.storageSize=1Gi",
@@ -176,6 +186,7 @@ fn scheduler_volume_claim_follows_the_values() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn namespaced_rbac_is_complete_with_argo_rollouts() {
     let objects = objects(&[
         "global.rbac.namespaced=true",
@@ -204,6 +215,7 @@ fn namespaced_rbac_is_complete_with_argo_rollouts() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn dns_suffix_sets_the_cluster_domain_everywhere() {
     let rendered = render(&[
         "--set",
@@ -225,6 +237,7 @@ fn dns_suffix_sets_the_cluster_domain_everywhere() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn secret_reader_is_disabled_by_default() {
     let bound = |values: &[&str]| {
         let objects = objects(values);
@@ -240,6 +253,7 @@ fn secret_reader_is_disabled_by_default() {
 
 /// Checks that each port in the chart values is set on both the process and the Kubernetes Service.
 #[test]
+#[ignore = "needs Helm"]
 fn port_values_are_passed_to_the_process() {
     let objects = objects(&[
         "dapr_operator.ports.targetPort=6501",
@@ -262,6 +276,7 @@ fn port_values_are_passed_to_the_process() {
 #[rstest]
 #[case("false", 8, 7)]
 #[case("true", 18, 15)]
+#[ignore = "needs Helm"]
 fn namespace_contains_only_the_service_pods(
     #[case] ha: &str,
     #[case] pods: u64,
@@ -286,6 +301,7 @@ fn namespace_contains_only_the_service_pods(
 /// Checks that the default Configuration always sets `spec.mtls.enabled`. The `dapr` CLI assumes
 /// that this field is set.
 #[rstest]
+#[ignore = "needs Helm"]
 fn default_configuration_always_sets_mtls_enabled(#[values("true", "false")] on: &str) {
     let objects = objects(&[&format!("global.mtls.enabled={on}")]);
     let configuration = named(&objects, "Configuration", "daprsystem");

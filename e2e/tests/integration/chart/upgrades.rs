@@ -39,6 +39,7 @@ const OTHER_FIELDS: [&str; 4] = [
 #[rstest]
 #[case(Dapr(Previous), ClientSide)]
 #[case(Dapr(Baseline), ServerSide)]
+#[ignore = "needs Helm and kube-apiserver"]
 fn values_for_mutable_fields_can_change(#[case] chart: Chart, #[case] apply: Apply) {
     let release = Release::install(chart, apply, &CHANGED_FIELDS);
     release.upgrade(Trilby, &[]).unwrap();
@@ -51,6 +52,7 @@ fn values_for_mutable_fields_can_change(#[case] chart: Chart, #[case] apply: App
 #[rstest]
 #[case(Dapr(Previous), ClientSide)]
 #[case(Dapr(Baseline), ServerSide)]
+#[ignore = "needs Helm and kube-apiserver"]
 fn placement_keeps_the_volumes_of_dapr_until_they_are_removed(
     #[case] chart: Chart,
     #[case] apply: Apply,
@@ -69,6 +71,7 @@ fn placement_keeps_the_volumes_of_dapr_until_they_are_removed(
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn second_ip_family_is_removed_only_with_a_single_stack() {
     let dual = "global.ipFamilyPolicy=PreferDualStack";
     let release = Release::install(Trilby, ServerSide, &[dual]);
@@ -79,6 +82,7 @@ fn second_ip_family_is_removed_only_with_a_single_stack() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn primary_ip_family_changes_only_on_new_services() {
     let release = Release::install(Dapr(Baseline), ServerSide, &[]);
     let ipv6 = "global.ipFamilies={IPv6}";
@@ -91,6 +95,7 @@ fn primary_ip_family_changes_only_on_new_services() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn object_of_another_owner_stops_the_upgrade_before_any_change() {
     let release = Release::install(Dapr(Baseline), ServerSide, &[]);
     release.kubectl(&[
@@ -105,6 +110,7 @@ fn object_of_another_owner_stops_the_upgrade_before_any_change() {
 
 /// The type of a Secret is immutable, and Dapr's chart accepts any type.
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn trust_bundle_keeps_its_type() {
     let release = Release::install(Dapr(Baseline), ClientSide, &[]);
     let mut secret = release.get("secret/dapr-trust-bundle");
@@ -116,6 +122,7 @@ fn trust_bundle_keeps_its_type() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn both_charts_require_kubernetes_1_30() {
     render(&["--kube-version", "1.30.4-eks-1"]).unwrap();
     let old = ["--kube-version", "1.29.9"];

@@ -68,6 +68,7 @@ fn is_denied(response: &Result<String>) -> bool {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn a_stolen_token_cannot_redirect_a_webhook() {
     let folder = tempfile::tempdir().unwrap();
     let api = ApiServer::start(&workspace(), folder.path()).unwrap();
@@ -90,6 +91,7 @@ fn a_stolen_token_cannot_redirect_a_webhook() {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn the_policy_is_omitted_if_disabled() {
     let disabled = objects(&[
         "dapr_rbac.admissionPolicies.enabled=false",

@@ -11,6 +11,7 @@ use crate::cluster::stage::{local_cluster, with_apps};
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn reports_component_that_sidecars_failed_to_load() {
     with_apps(|install, apps| {
         install_console(install);

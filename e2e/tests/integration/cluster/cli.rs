@@ -115,6 +115,7 @@ fn secret(install: &Install<'_>, key: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn dapr_cli_inspects_a_release() {
     with_exclusive_cluster(|install, apps| {
         let dapr = Dapr::new(install);

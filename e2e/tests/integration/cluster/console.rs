@@ -26,6 +26,7 @@ const RATE: u32 = 45;
 const LOAD_SECONDS: u64 = 100;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn overview_shows_the_rate_and_two_outages() {
     with_apps(|_, apps| {
         broker_with_timeout(apps, "60s");
@@ -90,6 +91,7 @@ fn assert_outages_appear(apps: &Apps<'_>, console: &Console) {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn workflows_and_jobs_are_reached_by_port_forwarding() {
     with_apps(|_, apps| {
         broker_with_timeout(apps, "60s");

@@ -20,6 +20,7 @@ const STORED_JOB: &str = "/v1.0-alpha1/jobs/stored";
 const DEADLINE: Duration = Duration::from_mins(4);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn running_sidecars_work_again_after_a_restore_with_and_without_volumes() {
     with_own_control_plane(&[], |install, apps| {
         let kube = &install.kube.control_plane();

@@ -32,6 +32,7 @@ struct Guide<'a> {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn jobs_survive_the_loss_of_most_and_of_all_volumes() {
     with_own_control_plane(&[], |install, apps| {
         let guide = Guide::new(install);

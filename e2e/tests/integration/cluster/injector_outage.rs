@@ -22,6 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(30);
 
 /// The controllers would try again after 655 s.
 #[test]
+#[ignore = "needs the local cluster"]
 fn pods_are_created_soon_after_ten_minutes_without_an_injector() {
     with_own_control_plane_only(&[], |install, apps| {
         let control_plane = install.kube.control_plane();
@@ -37,6 +38,7 @@ fn pods_are_created_soon_after_ten_minutes_without_an_injector() {
 /// The injector keeps running, but its Service has no endpoints. The controllers would try again
 /// after 328 s.
 #[test]
+#[ignore = "needs the local cluster"]
 fn pods_are_created_soon_after_a_running_injector_is_reachable_again() {
     with_own_control_plane_only(&[], |install, apps| {
         let control_plane = install.kube.control_plane();

@@ -13,6 +13,7 @@ const MANIFEST: &str = include_str!("../../../manifests/jobs.yaml");
 const SINGLE_PODS: &str = include_str!("../../../manifests/single-pods.yaml");
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn jobs_with_dapr_calls_complete_or_fail_by_their_own_exit_code() {
     with_apps(|_, apps| {
         apps.kube
@@ -32,6 +33,7 @@ fn jobs_with_dapr_calls_complete_or_fail_by_their_own_exit_code() {
 
 /// The manifest explains each pod. A pod fails if one of its calls to daprd fails.
 #[test]
+#[ignore = "needs the local cluster"]
 fn pods_without_a_job_use_their_sidecar_and_complete() {
     with_apps(|_, apps| {
         let kube = apps.kube;

@@ -40,6 +40,7 @@ pub(crate) fn manifest(name: &str, spec: &Value) -> String {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn invalid_keys_are_refused_with_a_remedy() {
     without_apps(|_, apps| {
         let example = "such as 720h";

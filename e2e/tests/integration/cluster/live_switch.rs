@@ -16,6 +16,7 @@ use releases::{Implementation, Releases};
 use traffic::during;
 
 #[rstest]
+#[ignore = "needs the local cluster"]
 fn switches_to_trilby_and_back_without_failed_calls(#[values(false, true)] ha: bool) {
     with_exclusive_cluster(|install, apps| {
         let releases = Releases::prepare(install, ha);

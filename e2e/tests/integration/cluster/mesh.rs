@@ -15,6 +15,7 @@ use webhook::{NATIVE, PROXY_PORT};
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn apps_and_jobs_work_next_to_classic_and_native_proxies() {
     with_shutdown_delay(|_, apps| {
         webhook::install(apps);

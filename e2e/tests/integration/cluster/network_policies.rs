@@ -43,6 +43,7 @@ struct Client<'a> {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn control_plane_admits_each_client_only_to_its_ports() {
     with_own_control_plane_only(&VALUES, |install, apps| {
         let control_plane = &install.kube.control_plane();
@@ -72,6 +73,7 @@ fn control_plane_admits_each_client_only_to_its_ports() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn instance_admits_each_client_only_to_its_ports() {
     with_apps(|_, apps| {
         TestApp::new("bound", SHARED).up(apps).unwrap();
@@ -88,6 +90,7 @@ fn instance_admits_each_client_only_to_its_ports() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn status_explains_how_to_allow_calls_from_another_namespace() {
     with_apps(|_, apps| {
         TestApp::new("bound", SHARED).up(apps).unwrap();

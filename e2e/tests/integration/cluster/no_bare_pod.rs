@@ -18,6 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const RESTARTS: usize = 2;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn pods_created_right_after_install_get_a_sidecar() {
     with_exclusive_empty_cluster(|install, apps| {
         install.down().unwrap();
@@ -48,6 +49,7 @@ fn waiting_pod(number: usize) -> Value {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn cluster_restarts_leave_no_pod_without_a_sidecar() {
     let rounds = std::env::var("TRILBY_RESTARTS").map_or(RESTARTS, |text| text.parse().unwrap());
     with_exclusive_cluster(|install, apps| {

@@ -59,6 +59,7 @@ const SCENARIOS: [Scenario; 9] = [
 ];
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn pods_do_no_worse_than_with_dapr() {
     with_exclusive_empty_cluster(|install, apps| {
         let releases = Releases::with_default_values(install);

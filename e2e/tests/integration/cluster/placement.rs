@@ -34,6 +34,7 @@ const VALUES: [&str; 3] = [
 ];
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn actors_stay_available_when_placement_is_killed_or_paused() {
     let kills = std::env::var("TRILBY_KILLS").ok();
     let kills = kills.map_or(6, |kills| kills.parse().unwrap());

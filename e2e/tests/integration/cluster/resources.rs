@@ -66,6 +66,7 @@ const CASES: [Case; 5] = [
 /// sidecar must pass its default readiness probe throughout. Load from other tests could make the
 /// probe fail, so `.config/nextest.toml` runs no other cluster test at the same time.
 #[test]
+#[ignore = "needs the local cluster"]
 fn sidecar_reloads_created_updated_and_deleted_resources() {
     with_apps(|_, apps| {
         let sidecar = Sidecar { apps };

@@ -7,6 +7,7 @@ use crate::cluster::stage::without_apps;
 const POD: &str = include_str!("../../../manifests/plain.yaml");
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn a_pod_from_another_namespace_and_ca_becomes_ready() {
     without_apps(|_, apps| {
         let kube = apps.kube;

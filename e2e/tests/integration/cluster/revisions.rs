@@ -10,6 +10,7 @@ use crate::cluster::{
 };
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn labeled_namespace_is_served_by_its_revision() {
     with_apps(|_, first| {
         let values = shared_ca_values(&first.kube.control_plane());

@@ -19,6 +19,7 @@ const BEFORE: Duration = Duration::from_secs(3);
 const RESTART: Duration = Duration::from_secs(45);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn a_rolling_restart_fails_no_call() {
     with_shutdown_delay(|_, apps| {
         scale(apps, 2);

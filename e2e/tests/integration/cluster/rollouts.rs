@@ -16,6 +16,7 @@ use trilby_test_tools::{Group, Progress, Tools};
 use crate::cluster::stage::{local_cluster, with_own_control_plane, workspace};
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn demo_step_passes_and_the_account_can_change_only_its_annotation() {
     with_own_control_plane(&[], |install, apps| {
         let proof = rollout::demonstrate(install, apps, &next_image());

@@ -22,6 +22,7 @@ const RATE: u32 = 20;
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn old_and_new_sidecars_communicate_across_rotations() {
     with_apps(|install, apps| {
         TestApp::new("steady", SHARED).up(apps).unwrap();

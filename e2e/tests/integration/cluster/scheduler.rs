@@ -13,6 +13,7 @@ const LOST: &str = "dapr-scheduler-server-1";
 /// Checks that a scheduler replica recovers its data from its peers after losing its volume. Losing
 /// the volume simulates the permanent loss of a node.
 #[test]
+#[ignore = "needs the local cluster"]
 fn replica_with_lost_volume_recovers_data_from_peers() {
     with_own_control_plane(&[], |install, apps| {
         let name = format!("late-{}", std::process::id());
@@ -35,6 +36,7 @@ fn replica_with_lost_volume_recovers_data_from_peers() {
 /// Checks that the scheduler deletes the jobs of a deleted namespace. The test needs a real API
 /// server to verify that the scheduler has the necessary permissions.
 #[test]
+#[ignore = "needs the local cluster"]
 fn the_jobs_of_a_deleted_namespace_are_deleted() {
     with_apps(|install, apps| {
         let job = json!({"dueTime": "24h", "data": {"a": "b"}});

@@ -35,6 +35,7 @@ struct Guide<'a> {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn jobs_and_workflows_survive_a_move_to_postgresql_and_back() {
     with_own_control_plane(&[], |install, apps| {
         let guide = Guide::new(install, apps);

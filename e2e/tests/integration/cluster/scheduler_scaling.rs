@@ -16,6 +16,7 @@ const DEADLINE: Duration = Duration::from_mins(2);
 /// Checks that jobs survive scaling the scheduler from one to five replicas and back. The app is
 /// not restarted, so its running sidecar must detect each added or removed replica.
 #[test]
+#[ignore = "needs the local cluster"]
 fn the_chart_scales_the_scheduler_from_one_to_five_replicas_and_back() {
     with_own_control_plane(&[&replica_count(1)], |install, apps| {
         let recurring: Vec<_> = (0..RECURRING_JOBS).map(|n| format!("tick-{n}")).collect();
@@ -48,6 +49,7 @@ fn the_chart_scales_the_scheduler_from_one_to_five_replicas_and_back() {
 
 /// Checks what an autoscaler would do. Pods beyond the chart's replica count must not serve.
 #[test]
+#[ignore = "needs the local cluster"]
 fn scaling_without_helm_loses_no_job_and_adds_no_placement_leader() {
     with_own_control_plane(&[], |install, apps| {
         let kube = install.kube.control_plane();

@@ -16,6 +16,7 @@ const TIMEOUT: Duration = Duration::from_mins(3);
 const APP: &str = "http://localhost:3000";
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn rotated_secret_arrives_while_other_secrets_are_missing() {
     without_apps(|_, apps| {
         let kube = apps.kube;

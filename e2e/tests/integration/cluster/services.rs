@@ -13,6 +13,7 @@ use crate::cluster::{
 };
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn service_reaches_every_workload_of_an_app() {
     with_shutdown_delay(|_, apps| {
         let kube = apps.kube;
@@ -46,6 +47,7 @@ fn service_reaches_every_workload_of_an_app() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn rejected_service_is_reported_on_the_workload() {
     with_apps(|_, apps| {
         let kube = apps.kube;

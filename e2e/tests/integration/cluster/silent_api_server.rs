@@ -38,6 +38,7 @@ spec:
 ";
 
 #[rstest]
+#[ignore = "needs the local cluster"]
 fn leaders_never_overlap_and_replicas_catch_up(#[values(true, false)] leader: bool) {
     with_exclusive_cluster(|install, apps| {
         install.up_with(&["global.ha.enabled=true"]).unwrap();

@@ -20,6 +20,7 @@ const LINK: Link = Link {
 };
 
 #[rstest]
+#[ignore = "needs the local cluster"]
 fn sidecar_with_a_configuration_starts(
     #[values(Implementation::Dapr, Implementation::Trilby)] implementation: Implementation,
 ) {

@@ -36,6 +36,7 @@ enum Fault {
 #[case::shared_deployment(Implementation::Trilby, "shared-deployment")]
 #[case::sidecars(Implementation::Trilby, "sidecar")]
 #[case::dapr(Implementation::Dapr, "sidecar")]
+#[ignore = "needs the local cluster"]
 fn no_order_is_lost_with_any_node(#[case] implementation: Implementation, #[case] mode: &str) {
     let nodes = local_cluster().node_names().unwrap();
     assert_eq!(

@@ -11,6 +11,7 @@ use crate::cluster::{
 };
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn first_app() {
     with_exclusive_empty_cluster(|install, apps| {
         install.down().unwrap();
@@ -19,6 +20,7 @@ fn first_app() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn change_model() {
     with_exclusive_empty_cluster(|install, apps| {
         install.down().unwrap();
@@ -27,6 +29,7 @@ fn change_model() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn migrate_from_dapr() {
     with_exclusive_empty_cluster(|install, apps| {
         let releases = Releases::prepare(install, false);
@@ -43,6 +46,7 @@ fn migrate_from_dapr() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn local_process() {
     with_exclusive_empty_cluster(|install, apps| {
         install.down().unwrap();

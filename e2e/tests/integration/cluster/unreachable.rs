@@ -21,6 +21,7 @@ const RATE: u32 = 20;
 const SECONDS: u64 = 75;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn unloadable_component_crashes_only_one_sidecar() {
     with_own_control_plane(&["dapr_operator.canary.enabled=true"], |_, apps| {
         scale(apps, 3);

@@ -39,6 +39,7 @@ fn wait_until_readable(host: &str) {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn a_backup_restores_the_jobs_of_a_single_host() {
     let Some(host) = run_isolated(&SLIM) else {
         return;
@@ -62,6 +63,7 @@ fn a_backup_restores_the_jobs_of_a_single_host() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn a_single_host_moves_its_jobs_to_postgresql() {
     const PAUSED: &str = "scheduler-paused: true\n";
     let Some(host) = run_isolated(&SLIM) else {
@@ -108,6 +110,7 @@ fn a_single_host_moves_its_jobs_to_postgresql() {
 }
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn one_of_three_hosts_is_enough_to_recover() {
     let Some(host) = run_isolated(&SLIM) else {
         return;

@@ -62,7 +62,7 @@ pub(crate) fn run_isolated_without_init() -> Option<Host> {
     let mut unshare = Command::new("unshare");
     unshare.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     unshare.arg(env::current_exe().unwrap());
-    unshare.args(["--exact", test, "--nocapture"]);
+    unshare.args(["--exact", test, "--include-ignored", "--nocapture"]);
     // Packing the bundle takes three times as long at the default compression level.
     unshare.env("GZIP", "--fast");
     let status = unshare.env(INSIDE, "").status().unwrap();

@@ -53,6 +53,7 @@ test ! -e /etc/trilby -a ! -e /var/lib/trilby
 "#;
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn packages_keep_user_changes_until_purged() {
     let folder = tempfile::tempdir().unwrap();
     let trilby = program("trilby");

@@ -93,6 +93,7 @@ fn assert_same(daprd: &BTreeSet<String>, table: &BTreeSet<String>) {
 }
 
 #[test]
+#[ignore = "needs Dapr's source code"]
 fn table_has_every_grpc_method() {
     let code = generated().concat();
     let constants = code.lines().filter(|line| {
@@ -116,6 +117,7 @@ fn table_has_every_grpc_method() {
 }
 
 #[test]
+#[ignore = "needs Dapr's source code"]
 fn table_has_every_http_route() {
     let code = source(DAPR, "pkg/api/http");
     let mut daprd = BTreeSet::new();
@@ -146,6 +148,7 @@ fn table_has_every_http_route() {
 }
 
 #[test]
+#[ignore = "needs Dapr's source code"]
 fn table_knows_the_last_field_of_each_workflow_request() {
     let code = generated().concat();
     let mut table = BTreeMap::new();

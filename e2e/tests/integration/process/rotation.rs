@@ -22,6 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const ALLOW_ROOT: (&str, &str) = ("DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK", "true");
 
 #[test]
+#[ignore = "needs kube-apiserver and daprd"]
 fn daprd_sends_the_rotated_header_of_an_http_endpoint() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let temporary = tempfile::tempdir().unwrap();

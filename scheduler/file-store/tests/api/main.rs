@@ -21,6 +21,7 @@ use server::with_store_and_etcd;
 const ROUNDS: usize = 1500;
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn responses_match_etcd() {
     let is_new = || compare("a", 0);
     let is_not_new = || Compare {
@@ -83,6 +84,7 @@ async fn responses_match_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn responses_to_random_requests_match_etcd() {
     with_store_and_etcd(async |mut store, mut etcd| {
         let mut random = TestRunner::default();

@@ -59,6 +59,7 @@ async fn next(stream: &JobStream) -> String {
 
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn stored_and_new_jobs_fire(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {
@@ -79,6 +80,7 @@ async fn stored_and_new_jobs_fire(
 /// would therefore fire first if it were not held.
 #[rstest]
 #[tokio::test]
+#[ignore = "needs etcd and PostgreSQL"]
 async fn restored_jobs_fire_only_after_the_restore_and_continue_from_their_progress(
     #[values(Backend::Etcd, Backend::InProcess, Backend::Postgres)] backend: Backend,
 ) {

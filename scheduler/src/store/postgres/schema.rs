@@ -129,6 +129,7 @@ mod tests {
         SELECT 0, n, 0, 0, 0, int4send(n), 'queue', NULL, '' FROM generate_series(1, 2000) n";
 
     #[test]
+    #[ignore = "needs PostgreSQL"]
     fn a_deferred_page_looks_up_only_a_moved_job_by_name() {
         let postgres = Postgres::start(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
         postgres
@@ -144,6 +145,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs PostgreSQL"]
     fn writes_find_their_job_by_name_after_an_empty_table_was_analyzed() {
         let postgres = Postgres::start(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap();
         let schema = format!("CREATE SCHEMA trilby; {}", MIGRATIONS.concat());

@@ -26,6 +26,7 @@ async fn search(scheduler: &Scheduler, namespace: &str, text: &str) -> JobList {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_backlog_beyond_the_horizon_is_reported_and_delivered_once() {
     let database = Installation::new();
     let leader = database.start().await;
@@ -59,6 +60,7 @@ async fn a_backlog_beyond_the_horizon_is_reported_and_delivered_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_job_list_includes_jobs_that_are_not_in_memory() {
     let database = Installation::new();
     let leader = database.start().await;
@@ -96,6 +98,7 @@ async fn stall_the_count(database: &Installation) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_burst_of_jobs_cannot_exceed_the_space_quota_between_two_counts() {
     let database = Installation::new();
     let scheduler = database.launch_with(&["--tenant-limits", "--namespace-space-quota=100Ki"]);

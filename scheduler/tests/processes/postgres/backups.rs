@@ -88,6 +88,7 @@ async fn start_with_etcd() -> (Replica, u16) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn jobs_move_from_etcd_through_a_standby_and_back_with_their_progress() {
     let (origin, origin_port) = start_with_etcd().await;
     let mut client = origin.client().await;
@@ -110,6 +111,7 @@ async fn jobs_move_from_etcd_through_a_standby_and_back_with_their_progress() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_paused_scheduler_serves_backups_and_restores_but_no_sidecar() {
     let database = Installation::new();
     let running = database.start().await;
@@ -136,6 +138,7 @@ async fn a_paused_scheduler_serves_backups_and_restores_but_no_sidecar() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_paused_replica_refuses_a_backup_while_another_one_serves_sidecars() {
     let database = Installation::new();
     let leader = database.start().await;

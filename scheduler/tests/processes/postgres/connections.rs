@@ -31,6 +31,7 @@ async fn assert_kept_jobs_and_fires(scheduler: &Scheduler) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_new_password_needs_no_restart() {
     let database = Installation::new();
     let scheduler = database.start().await;
@@ -43,6 +44,7 @@ async fn a_new_password_needs_no_restart() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn two_replicas_work_through_pgbouncer_in_transaction_mode() {
     let database = Installation::new();
     let pooler = PgBouncer::start(&database.postgres).unwrap();
@@ -75,6 +77,7 @@ async fn two_replicas_work_through_pgbouncer_in_transaction_mode() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn jobs_survive_a_crash_of_a_server_that_commits_asynchronously() {
     // The server keeps such commits in its own memory for this long.
     let settings = ["synchronous_commit = off", "wal_writer_delay = 10s"];
@@ -88,6 +91,7 @@ async fn jobs_survive_a_crash_of_a_server_that_commits_asynchronously() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn follows_the_promotion_of_a_standby() {
     let mut database = Installation::new();
     let standby = database.postgres.start_standby(Options::default()).unwrap();

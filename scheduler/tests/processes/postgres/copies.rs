@@ -78,6 +78,7 @@ async fn assert_refuses(scheduler: &Scheduler, cause: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_copy_that_lacks_jobs_is_refused_until_the_url_is_corrected() {
     let database = Installation::new();
     let leader = database.start().await;
@@ -97,6 +98,7 @@ async fn a_copy_that_lacks_jobs_is_refused_until_the_url_is_corrected() {
 
 /// Otherwise, a copy of any age would count as complete until the next regular renewal.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_first_write_after_an_idle_time_is_recorded_before_the_next_write() {
     let database = Installation::new();
     let scheduler = database.start().await;
@@ -110,6 +112,7 @@ async fn the_first_write_after_an_idle_time_is_recorded_before_the_next_write() 
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_leader_moves_to_a_complete_copy_without_a_restart() {
     let database = Installation::new();
     let scheduler = database.start().await;
@@ -131,6 +134,7 @@ async fn the_leader_moves_to_a_complete_copy_without_a_restart() {
 
 /// The kubelets update the Secret at different times.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_replica_does_not_lead_in_a_copy_while_another_leads_in_the_original() {
     let database = Installation::new();
     let leader = database.start().await;
@@ -152,6 +156,7 @@ async fn a_replica_does_not_lead_in_a_copy_while_another_leads_in_the_original()
 #[case::empty(|database: &Installation| create(database, "copy"), "it is empty")]
 #[case::outdated(copy, "it lacks")]
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn after_a_restart_a_loss_is_refused_until_the_flag_names_it(
     #[case] other: fn(&Installation) -> String,
     #[case] problem: &str,
@@ -189,6 +194,7 @@ async fn after_a_restart_a_loss_is_refused_until_the_flag_names_it(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn in_kubernetes_a_config_map_remembers_the_database() {
     const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
     let database = Installation::new();
@@ -221,6 +227,7 @@ async fn in_kubernetes_a_config_map_remembers_the_database() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_promotion_of_an_asynchronous_standby_is_reported_but_needs_no_operator() {
     let mut database = Installation::new();
     let mut standby = database.postgres.start_standby(Options::default()).unwrap();
@@ -246,6 +253,7 @@ async fn the_promotion_of_an_asynchronous_standby_is_reported_but_needs_no_opera
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn deletes_by_prefix_work_in_a_logical_replica() {
     let database = Installation::new();
     let mut scheduler = database.start().await;
@@ -270,6 +278,7 @@ async fn deletes_by_prefix_work_in_a_logical_replica() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_late_renewal_from_logical_replication_does_not_undo_a_term() {
     let database = Installation::new();
     let _scheduler = database.start().await;
@@ -278,6 +287,7 @@ async fn a_late_renewal_from_logical_replication_does_not_undo_a_term() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_that_logical_replication_is_still_copying_is_refused() {
     let database = Installation::new();
     let scheduler = database.start().await;
@@ -290,6 +300,7 @@ async fn a_database_that_logical_replication_is_still_copying_is_refused() {
 
 /// The copy is in the same place, and lacks as little as a promoted standby might.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_that_was_restored_while_the_scheduler_was_down_is_refused() {
     let database = Installation::new();
     let watermark = NamedTempFile::new().unwrap();

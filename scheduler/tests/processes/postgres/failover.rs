@@ -70,6 +70,7 @@ async fn watch_hosts(scheduler: &Scheduler) -> Streaming<WatchHostsResponse> {
 #[case::terminated(|leader: &mut Scheduler| leader.terminate())]
 #[case::killed(|leader: &mut Scheduler| leader.replica.kill())]
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_standby_delivers_only_what_the_leader_left(#[case] stop: fn(&mut Scheduler)) {
     let database = Installation::new();
     let (mut leader, standby) = leader_and_standby(&database).await;
@@ -103,6 +104,7 @@ async fn the_standby_delivers_only_what_the_leader_left(#[case] stop: fn(&mut Sc
 /// daprd does not switch replicas while a call waits for a dead one, so it must learn early where to
 /// send new calls.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_standby_stands_in_for_a_dead_leader_without_its_lease() {
     let database = Installation::new();
     let (mut leader, standby) = leader_and_standby(&database).await;
@@ -118,6 +120,7 @@ async fn the_standby_stands_in_for_a_dead_leader_without_its_lease() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_terminated_leader_releases_its_lease() {
     let database = Installation::new();
     let mut leader = database.start().await;
@@ -132,6 +135,7 @@ async fn a_terminated_leader_releases_its_lease() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_leader_that_was_frozen_neither_writes_nor_fires() {
     let database = Installation::new();
     let (old, new) = leader_and_standby(&database).await;
@@ -160,6 +164,7 @@ async fn a_leader_that_was_frozen_neither_writes_nor_fires() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_leader_that_alone_has_lost_the_database_sends_its_sidecars_to_the_next_one() {
     let database = Installation::new();
     let (old, new) = leader_that_has_lost_the_database(&database).await;
@@ -172,6 +177,7 @@ async fn a_leader_that_alone_has_lost_the_database_sends_its_sidecars_to_the_nex
 
 /// daprd asks another replica for the leader only after its `WatchHosts` stream has been closed.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_leader_that_reaches_neither_the_database_nor_a_replica_lets_its_sidecars_go() {
     let database = Installation::new();
     let (old, other) = leader_that_has_lost_the_database(&database).await;
@@ -183,6 +189,7 @@ async fn a_leader_that_reaches_neither_the_database_nor_a_replica_lets_its_sidec
 
 /// daprd cancels its running jobs whenever its `WatchHosts` stream changes or is closed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn neither_a_reset_between_replicas_nor_an_outage_makes_sidecars_reconnect() {
     let mut database = Installation::new();
     let (leader, relay) = leader_behind_a_relay(&database).await;
@@ -207,6 +214,7 @@ async fn neither_a_reset_between_replicas_nor_an_outage_makes_sidecars_reconnect
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn an_unreachable_leader_resigns_once_it_has_no_sidecars() {
     let database = Installation::new();
     let (leader, relay) = leader_behind_a_relay(&database).await;

@@ -28,6 +28,7 @@ enum Obstacle {
 #[case::full_disk(Obstacle::Trigger("RAISE disk_full"), 5)]
 #[case::slow_statement(Obstacle::Trigger("PERFORM pg_sleep(60)"), 1)]
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_job_that_cannot_be_written_holds_up_no_other(
     #[case] obstacle: Obstacle,
     #[case] stuck_jobs: usize,
@@ -73,6 +74,7 @@ async fn a_job_that_cannot_be_written_holds_up_no_other(
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn only_the_call_for_a_locked_job_fails_and_names_the_lock() {
     let database = Installation::new();
     let scheduler = database.start().await;
@@ -98,6 +100,7 @@ async fn only_the_call_for_a_locked_job_fails_and_names_the_lock() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_locked_table_delays_calls_and_jobs_but_keeps_the_term() {
     let database = Installation::new();
     let scheduler = database.start().await;
@@ -118,6 +121,7 @@ async fn a_locked_table_delays_calls_and_jobs_but_keeps_the_term() {
 /// A policy stands in for the millions of dead rows that a long transaction keeps. `cargo xtask chaos
 /// --postgres` uses real ones.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn slow_reads_of_one_app_hold_up_no_other() {
     let database = Installation::new();
     let scheduler = database.start().await;
@@ -148,6 +152,7 @@ async fn slow_reads_of_one_app_hold_up_no_other() {
 
 /// The transaction is that of a leader whose node was lost in the middle of a write.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_lock_of_a_dead_leader_does_not_prevent_a_takeover() {
     let database = Installation::new();
     let mut leader = database.start().await;
@@ -160,6 +165,7 @@ async fn the_lock_of_a_dead_leader_does_not_prevent_a_takeover() {
 
 /// A frozen server process looks like a connection that a NAT gateway has dropped.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_read_survives_a_dead_idle_connection() {
     let database = Installation::new();
     let scheduler = database.start().await;

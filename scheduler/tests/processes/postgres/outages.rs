@@ -131,6 +131,7 @@ async fn assert_reports(scheduler: &Scheduler, (cause, remedy): (&str, &str)) {
 #[case::down(Outage::Down)]
 #[case::frozen(Outage::Frozen)]
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn reports_the_outage_and_recovers_without_a_restart(#[case] outage: Outage) {
     let mut database = Installation::new();
     let running = database.start().await;
@@ -159,6 +160,7 @@ async fn reports_the_outage_and_recovers_without_a_restart(#[case] outage: Outag
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_role_that_cannot_create_a_schema_needs_to_own_one() {
     let database = Installation::new();
     database.sql(&format!("ALTER DATABASE {DATABASE} OWNER TO postgres"));
@@ -172,6 +174,7 @@ async fn a_role_that_cannot_create_a_schema_needs_to_own_one() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_full_disk_refuses_new_jobs_but_not_deletes() {
     let database = Installation::new();
     let volume = SmallVolume::attach(&database.postgres).unwrap();
@@ -212,6 +215,7 @@ async fn a_full_disk_refuses_new_jobs_but_not_deletes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn events_name_the_cause_the_remedy_and_the_recovery() {
     let mut database = Installation::new();
     database.postgres.set("fsync", "off").unwrap();

@@ -28,6 +28,7 @@ async fn begin_restore(hosts: &Deployment, mut job: Job) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_corrupt_volume_does_not_count_toward_a_quorum() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..3, 3).await;
@@ -60,6 +61,7 @@ async fn a_corrupt_volume_does_not_count_toward_a_quorum() {
 
 /// Without the log, the replica would look empty and found a new cluster on the old database.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn the_jobs_of_a_replica_that_has_lost_its_log_can_be_backed_up() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..1, 1).await;
@@ -77,6 +79,7 @@ async fn the_jobs_of_a_replica_that_has_lost_its_log_can_be_backed_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_learner_is_not_chosen_as_the_survivor() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..1, 1).await;

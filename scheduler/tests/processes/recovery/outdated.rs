@@ -74,6 +74,7 @@ async fn store_recurring_jobs(hosts: &Deployment) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_survivor_that_was_briefly_down_is_refused_and_can_be_backed_up() {
     let mut hosts = Deployment::new().await;
     hosts.add(0..3, 3).await;

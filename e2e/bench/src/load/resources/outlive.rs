@@ -28,6 +28,7 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(200);
 const TEST_TIMEOUT: Duration = Duration::from_mins(4);
 
 #[tokio::test]
+#[ignore = "needs kube-apiserver"]
 async fn sidecars_receive_all_updates_when_operator_is_killed() {
     trilby_identity::install_crypto_provider();
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

@@ -13,6 +13,7 @@ const CLAIM: &str = "PersistentVolumeClaim";
 const ENABLED: &str = "dapr_scheduler.backups.enabled=true";
 
 #[test]
+#[ignore = "needs Helm"]
 fn adds_a_pod_that_may_read_all_jobs() {
     let chart = Rendering::of("backups");
     let kinds = ["Deployment", CLAIM, "Role", "RoleBinding", "ServiceAccount"];
@@ -28,6 +29,7 @@ fn adds_a_pod_that_may_read_all_jobs() {
 
 /// With three nodes, the anti-affinity of the scheduler's replicas would exclude every node.
 #[test]
+#[ignore = "needs Helm"]
 fn the_pod_has_its_own_resources_and_is_not_spread_like_a_replica() {
     let chart = Rendering::of("backups");
     let pod = chart.pod(BACKUPS);
@@ -41,6 +43,7 @@ fn the_pod_has_its_own_resources_and_is_not_spread_like_a_replica() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_volume_outlives_the_release() {
     let chart = Rendering::of("backups");
     let claim = chart.object(CLAIM, BACKUPS);
@@ -58,6 +61,7 @@ fn the_volume_outlives_the_release() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn an_existing_claim_replaces_the_claim_of_the_chart() {
     let objects = objects(&[ENABLED, "dapr_scheduler.backups.existingClaim=nfs"]);
     assert!(of_kind(&objects, CLAIM).is_empty());
@@ -67,6 +71,7 @@ fn an_existing_claim_replaces_the_claim_of_the_chart() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn a_release_without_a_scheduler_takes_no_backups() {
     let no_scheduler = "global.scheduler.enabled=false";
     assert_eq!(objects(&[no_scheduler, ENABLED]), objects(&[no_scheduler]));
@@ -74,6 +79,7 @@ fn a_release_without_a_scheduler_takes_no_backups() {
 
 /// Otherwise, the permission to forward ports would give access to jobs that it does not give on Dapr.
 #[test]
+#[ignore = "needs Helm"]
 fn with_an_external_store_the_admin_port_is_open_only_on_request() {
     let has_admin_port = |values: &[&str]| {
         let objects = objects(values);
@@ -94,6 +100,7 @@ fn with_an_external_store_the_admin_port_is_open_only_on_request() {
 
 /// `trilby scheduler` identifies a pause by this object, so it must not exist between two pauses.
 #[test]
+#[ignore = "needs Helm"]
 fn a_config_map_exists_only_while_the_scheduler_is_paused() {
     let has_config_map = |values: &[&str]| {
         let objects = objects(values);

@@ -6,6 +6,7 @@ use super::rendering::{Rendering, assert_contains, entry};
 use super::{INJECTOR, OPERATOR, PLACEMENT, SCHEDULER, SENTRY, SERVICES};
 
 #[test]
+#[ignore = "needs Helm"]
 fn global_values_reach_every_service() {
     let chart = Rendering::of("full");
     for service in SERVICES {
@@ -27,6 +28,7 @@ fn global_values_reach_every_service() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn pod_settings_of_a_service_extend_or_override_the_global_ones() {
     let chart = Rendering::of("full");
     let sentry = chart.pod(SENTRY);
@@ -53,6 +55,7 @@ fn pod_settings_of_a_service_extend_or_override_the_global_ones() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn extra_volumes_and_init_containers_reach_only_their_service() {
     let chart = Rendering::of("full");
     for service in SERVICES {
@@ -67,6 +70,7 @@ fn extra_volumes_and_init_containers_reach_only_their_service() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn operator_values_set_its_flags_and_services() {
     let chart = Rendering::of("full");
     let flags = [
@@ -86,6 +90,7 @@ fn operator_values_set_its_flags_and_services() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn sentry_values_set_its_rotation_service_and_alerts() {
     let chart = Rendering::of("full");
     let flags = [
@@ -107,6 +112,7 @@ fn sentry_values_set_its_rotation_service_and_alerts() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn restarts_for_expiring_roots_run_a_confined_rollout_controller() {
     let chart = Rendering::of("full");
     let controller = "dapr-sidecar-rollouts";
@@ -126,6 +132,7 @@ fn restarts_for_expiring_roots_run_a_confined_rollout_controller() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn placement_values_set_its_stateful_set() {
     let chart = Rendering::of("full");
     chart.assert_flags(PLACEMENT, &["--metadata-enabled"]);
@@ -139,6 +146,7 @@ fn placement_values_set_its_stateful_set() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn sidecar_values_become_variables_of_the_injector() {
     let chart = Rendering::of("full");
     let image = concat!("registry.example/trilby/daprd:", env!("CARGO_PKG_VERSION"));
@@ -161,6 +169,7 @@ fn sidecar_values_become_variables_of_the_injector() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn injector_values_set_its_network_and_selectors() {
     let chart = Rendering::of("full");
     let pod = chart.pod(INJECTOR);

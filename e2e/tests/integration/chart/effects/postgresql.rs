@@ -10,6 +10,7 @@ use super::{
 const FOLDER: &str = "/var/run/secrets/dapr.io/postgres";
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_scheduler_has_no_volumes_and_nothing_of_etcd() {
     let chart = Rendering::of("postgresql");
     assert_eq!(chart.workload(SCHEDULER)["spec"]["replicas"], 2);
@@ -31,6 +32,7 @@ fn the_scheduler_has_no_volumes_and_nothing_of_etcd() {
 
 /// The Secret of a CA can also hold its private key.
 #[test]
+#[ignore = "needs Helm"]
 fn only_the_url_and_the_ca_certificate_are_mounted() {
     let chart = Rendering::of("postgresql");
     let sources = json!([
@@ -47,6 +49,7 @@ fn only_the_url_and_the_ca_certificate_are_mounted() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_scheduler_may_write_only_its_watermark() {
     let chart = Rendering::of("postgresql");
     let name = "dapr-scheduler-watermark";
@@ -64,6 +67,7 @@ fn the_scheduler_may_write_only_its_watermark() {
 
 /// A replica is unready while the database is down.
 #[test]
+#[ignore = "needs Helm"]
 fn a_database_outage_neither_restarts_nor_hides_a_replica() {
     let chart = Rendering::of("postgresql");
     let probe = &chart.container(SCHEDULER)["livenessProbe"];

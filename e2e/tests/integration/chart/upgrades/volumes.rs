@@ -27,6 +27,7 @@ const SIZE_WARNING: &str = "keeps requesting 1Gi for each volume";
 #[case::default_values(Dapr(Baseline), ServerSide, &[])]
 #[case::raised_size(Trilby, ClientSide, &[LARGE])]
 #[case::raised_size(Trilby, ServerSide, &[LARGE])]
+#[ignore = "needs Helm and kube-apiserver"]
 fn upgrade_keeps_the_requested_size(
     #[case] chart: Chart,
     #[case] apply: Apply,
@@ -42,6 +43,7 @@ fn upgrade_keeps_the_requested_size(
 #[rstest]
 #[case(Dapr(Previous), ClientSide)]
 #[case(Dapr(Baseline), ServerSide)]
+#[ignore = "needs Helm and kube-apiserver"]
 fn upgrade_succeeds_with_the_size_of_expanded_claims(#[case] chart: Chart, #[case] apply: Apply) {
     let release = Release::install(chart, apply, &[SMALL]);
     create_claims(&release, "8Gi");
@@ -52,6 +54,7 @@ fn upgrade_succeeds_with_the_size_of_expanded_claims(#[case] chart: Chart, #[cas
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn store_alert_uses_the_kept_size() {
     let release = Release::install(Trilby, ServerSide, &[SMALL]);
     let crds = include_str!("../kinds-of-others.yaml");
@@ -64,6 +67,7 @@ fn store_alert_uses_the_kept_size() {
 }
 
 #[rstest]
+#[ignore = "needs Helm and kube-apiserver"]
 fn guide_enlarges_the_volumes(#[values(ClientSide, ServerSide)] apply: Apply) {
     let release = Release::install(Trilby, apply, &[SMALL, FAST]);
     create_class(&release, "fast", true);
@@ -92,6 +96,7 @@ fn guide_enlarges_the_volumes(#[values(ClientSide, ServerSide)] apply: Apply) {
 }
 
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn class_is_kept_unless_the_values_name_another() {
     let release = Release::install(Dapr(Baseline), ServerSide, &[FAST]);
     let slow = "dapr_scheduler.cluster.storageClassName=slow";
@@ -109,6 +114,7 @@ fn class_is_kept_unless_the_values_name_another() {
 #[case::to_memory(&[], &[IN_MEMORY], "set the value to false")]
 #[case::to_volumes(&[IN_MEMORY], &[], "set the value to true")]
 #[case::to_a_class(&[], &[FAST], "set the value to \"\"")]
+#[ignore = "needs Helm and kube-apiserver"]
 fn storage_cannot_change(#[case] before: &[&str], #[case] after: &[&str], #[case] remedy: &str) {
     let release = Release::install(Dapr(Previous), ClientSide, before);
     release.assert_refused(after, &["StatefulSet dapr-scheduler-server", remedy]);
@@ -116,6 +122,7 @@ fn storage_cannot_change(#[case] before: &[&str], #[case] after: &[&str], #[case
 }
 
 #[rstest]
+#[ignore = "needs Helm and kube-apiserver"]
 fn backup_claim_changes_only_as_kubernetes_allows(#[values(ClientSide, ServerSide)] apply: Apply) {
     let fast = "dapr_scheduler.backups.storageClassName=fast";
     let slow = "dapr_scheduler.backups.storageClassName=slow";
@@ -144,6 +151,7 @@ fn backup_claim_changes_only_as_kubernetes_allows(#[values(ClientSide, ServerSid
 
 /// If a manifest took over the default class, a rollback would try to remove it from the PVC.
 #[test]
+#[ignore = "needs Helm and kube-apiserver"]
 fn default_class_of_the_backup_claim_survives_a_rollback() {
     let release = Release::install(Trilby, ServerSide, &[]);
     create_class(&release, "standard", true);

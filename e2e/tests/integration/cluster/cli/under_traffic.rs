@@ -20,6 +20,7 @@ use crate::cluster::{
 /// upgrades the release. Next, the CLI renews the CA in three different ways. Finally, a Helm
 /// upgrade omits the certificates that the CLI set.
 #[test]
+#[ignore = "needs the local cluster"]
 fn dapr_cli_upgrades_and_renews_certificates_under_traffic() {
     with_exclusive_cluster(|install, apps| {
         let dapr = Dapr::new(install);
@@ -97,6 +98,7 @@ fn ec_key(file: &std::path::Path) {
 /// Checks that the `dapr` CLI can switch from Dapr to Trilby and back, although the CLI resets all
 /// chart values. While Trilby runs, the test also reapplies Dapr's CRDs.
 #[test]
+#[ignore = "needs the local cluster"]
 fn dapr_cli_switches_from_dapr_to_trilby_and_back() {
     with_exclusive_cluster(|install, apps| {
         let dapr = Dapr::new(install);
@@ -176,6 +178,7 @@ fn apply_dapr_crds(install: &Install<'_>, releases: &Releases<'_>) {
 /// Checks that the apps keep running while the `dapr` CLI uninstalls and reinstalls their control
 /// plane.
 #[test]
+#[ignore = "needs the local cluster"]
 fn dapr_cli_uninstalls_and_reinstalls() {
     with_exclusive_cluster(|install, apps| {
         let dapr = Dapr::new(install);

@@ -19,6 +19,7 @@ use crate::cluster::{
 const CA: &str = include_str!("../../../../manifests/cert-manager-ca.yaml");
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn ca_is_issued_and_renewed_twice_without_a_restart_or_a_failed_call() {
     with_own_control_plane(&[], |_, apps| {
         let control_plane = &apps.kube.control_plane();

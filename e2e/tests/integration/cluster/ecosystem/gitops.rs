@@ -39,6 +39,7 @@ const OBJECTS: [(&str, &str); 7] = [
 ];
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn dapr_resources_block_no_sync_by_default() {
     without_apps(|_, apps| {
         let kube = apps.kube;
@@ -52,6 +53,7 @@ fn dapr_resources_block_no_sync_by_default() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn strict_readiness_waits_for_dependencies_and_edits() {
     without_apps(|install, apps| {
         let kube = apps.kube;
@@ -82,6 +84,7 @@ fn strict_readiness_waits_for_dependencies_and_edits() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn shared_instance_and_key_are_healthy_only_while_they_work() {
     without_apps(|_, apps| {
         let kube = apps.kube;
@@ -121,6 +124,7 @@ fn shared_instance_and_key_are_healthy_only_while_they_work() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn sidecar_rollout_fails_if_it_halts() {
     const ROLLOUT: &str = "sidecarrollout/dapr";
     with_own_control_plane(&[rollout::SHUTDOWN_DELAY], |install, apps| {

@@ -10,6 +10,7 @@ use super::{tools, while_calling};
 use crate::cluster::{late, load::DAPR, stage::with_exclusive_empty_cluster};
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn subchart_is_installed_upgraded_and_rolled_back_under_calls() {
     with_exclusive_empty_cluster(|install, apps| {
         let helm_4 = install.kube.control_plane();

@@ -22,6 +22,7 @@ const COUNT_REPEATED_WRITES: &str = "local repeats = 0
 #[rstest]
 #[case::sidecars(["sidecar"; 4])]
 #[case::instances(["shared-deployment", "shared-deployment", "shared-daemonset", "sidecar"])]
+#[ignore = "needs the local cluster"]
 fn rolling_updates_lose_no_message(#[case] modes: [&str; 4]) {
     let daprd = tools(&[Group::KafkaDaprd]).path("kafka/daprd");
     with_exclusive_empty_cluster(|install, apps| {

@@ -25,6 +25,7 @@ const SCALED_OBJECT: &str = include_str!("../../../../manifests/scaled-object.ya
 const RATE: usize = 50;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn app_scales_from_zero_to_three_and_back_without_losing_a_message() {
     with_apps(|_, apps| {
         install(apps.kube);

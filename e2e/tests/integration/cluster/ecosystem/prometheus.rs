@@ -45,6 +45,7 @@ const EXPECTED_ALERTS: [&str; 4] = [
 ];
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn dashboards_have_data_and_faults_fire_alerts() {
     with_apps(|install, apps| {
         start_apps(apps);

@@ -30,6 +30,7 @@ use crate::cluster::{
 const UNUSED_METRICS: [&str; 2] = ["trilby_proxy_", "trilby_injector_pods_bound_"];
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn reports_are_true_and_a_rollout_loses_no_order() {
     with_own_control_plane_only(&[rollout::SHUTDOWN_DELAY], |install, apps| {
         let shop = Shop::install(install.workspace, apps.kube).unwrap();

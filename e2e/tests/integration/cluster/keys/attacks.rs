@@ -32,6 +32,7 @@ fn wait_for_response(client: &Client, request: &Request, text: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn key_calls_but_cannot_host_the_actors_of_another_app() {
     with_apps(|_, apps| {
         let key = Client::with_key(apps, "key", "outside", "");
@@ -57,6 +58,7 @@ fn key_calls_but_cannot_host_the_actors_of_another_app() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn tunnel_cannot_host_the_actors_of_another_app() {
     with_apps(|_, apps| {
         let key = Client::with_key(apps, "key", "outside", "--receive http");
@@ -82,6 +84,7 @@ fn connect_as_victim(apps: &Apps<'_>, key: &Client) -> Background {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn no_host_can_overflow_the_placement_table() {
     with_apps(|_, apps| {
         let key = Client::with_key(apps, "key", "outside", "");
@@ -102,6 +105,7 @@ fn no_host_can_overflow_the_placement_table() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn key_cannot_touch_the_workflows_of_another_app() {
     with_apps(|_, apps| {
         let key = Client::with_key(apps, "key", "outside", "");
@@ -131,6 +135,7 @@ fn key_cannot_touch_the_workflows_of_another_app() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn key_reaches_only_its_targets_and_cannot_pose_as_daprd_or_another_caller() {
     with_apps(|_, apps| {
         let invoke = |path| Request::get(&format!("/v1.0/invoke/back/method/{path}"));
@@ -179,6 +184,7 @@ fn key_reaches_only_its_targets_and_cannot_pose_as_daprd_or_another_caller() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn key_cannot_store_metadata_and_can_be_limited_to_building_blocks() {
     with_apps(|_, apps| {
         let key = Client::with_key(apps, "key", "outside", "");
@@ -193,6 +199,7 @@ fn key_cannot_store_metadata_and_can_be_limited_to_building_blocks() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn invoked_url_gets_no_token_and_cannot_be_daprd() {
     with_apps(|_, apps| {
         let key = Client::with_key(apps, "key", "outside", "--allow Urls");
@@ -208,6 +215,7 @@ fn invoked_url_gets_no_token_and_cannot_be_daprd() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn key_needs_a_permission_to_invoke_the_pods_of_its_app() {
     with_apps(|_, apps| {
         TestApp::new("cart", SHARED).up(apps).unwrap();
@@ -222,6 +230,7 @@ fn key_needs_a_permission_to_invoke_the_pods_of_its_app() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn local_port_of_trilby_connect_requires_its_token() {
     without_apps(|_, apps| {
         Client::with_key(apps, "key", "outside", "");

@@ -16,6 +16,7 @@ use crate::cluster::{
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn local_process_serves_alongside_pods_and_instead_of_them() {
     with_apps(|_, apps| {
         broker_with_timeout(apps, "5s");

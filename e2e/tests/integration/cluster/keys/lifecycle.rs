@@ -12,6 +12,7 @@ use crate::cluster::{shared::patch_spec, stage::without_apps};
 const TIMEOUT: Duration = Duration::from_mins(3);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn configuration_outlasts_the_expiry_of_the_key_and_the_deletion_of_the_instance() {
     without_apps(|_, apps| {
         let denied = json!([{"name": "metadata", "version": "v1", "protocol": "http"}]);

@@ -15,6 +15,7 @@ const KINDS: &str = "secrets,configmaps,serviceaccounts,pods,replicasets,service
     roles,sharedinstances";
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn restored_namespace_works_with_its_old_token() {
     without_apps(|_, apps| {
         empty_configuration(apps);

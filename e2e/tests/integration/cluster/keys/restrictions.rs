@@ -23,6 +23,7 @@ const SECRET: &str = "is forbidden";
 type Spelling = (Request, &'static str);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn restricted_targets_are_denied_in_every_spelling_until_the_key_is_revoked() {
     with_apps(|_, apps| {
         let plain = &Client::with_key(apps, "plain", "outside", "--invoke back");

@@ -49,6 +49,7 @@ const FAST_PATH: &str =
     r#"{"spec": {"features": [{"name": "WorkflowsFastPath", "enabled": true}]}}"#;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn switch_and_way_back_keep_the_version_of_the_sidecars() {
     with_exclusive_empty_cluster(|install, apps| {
         let releases = Releases::prepare(install, false);

@@ -37,6 +37,7 @@ struct Cost {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn edits_keep_pods_ready_and_fail_no_more_calls_than_dapr() {
     with_exclusive_cluster(|install, apps| {
         let releases = Releases::prepare(install, false);

@@ -26,6 +26,7 @@ const TIMER_SECONDS: u32 = 90;
 const BURST: usize = 1000;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn jobs_and_workflows_survive_switch_to_trilby_and_back() {
     with_exclusive_cluster(|install, apps| {
         let releases = Releases::prepare(install, false);

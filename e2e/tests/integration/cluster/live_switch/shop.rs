@@ -36,6 +36,7 @@ struct Migration<'a> {
 }
 
 #[rstest]
+#[ignore = "needs the local cluster"]
 fn migration_and_return_lose_no_work(#[values(Previous, Control)] from: DaprRelease) {
     with_exclusive_empty_cluster(|install, apps| {
         let releases = Releases::with_default_values(install);
@@ -49,6 +50,7 @@ fn migration_and_return_lose_no_work(#[values(Previous, Control)] from: DaprRele
 
 /// The control for the number of failed requests.
 #[test]
+#[ignore = "needs the local cluster"]
 fn upgrade_of_dapr_loses_no_work() {
     with_exclusive_empty_cluster(|install, apps| {
         let releases = Releases::with_sidecar_of(install, Control);

@@ -19,6 +19,7 @@ const CRASHING: &str = "docker.io/local/daprd:1.18.2-crashing";
 const INCOMPLETE: &str = "docker.io/local/daprd:1.18.2-incomplete";
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn each_broken_image_stops_at_the_canary() {
     load_broken_images();
     with_own_control_plane(&[rollout::SHUTDOWN_DELAY], |install, apps| {

@@ -10,6 +10,7 @@ use super::{cli, next_image, wait_for_phase};
 use crate::cluster::stage::with_own_control_plane;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn rollout_survives_a_closed_window_a_killed_controller_and_an_abort() {
     let next = next_image();
     with_own_control_plane(&[], |install, apps| {

@@ -13,6 +13,7 @@ const WORKLOADS_PER_NAMESPACE: usize = 100;
 const IMAGE: &str = "daprd:1";
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn controller_sends_no_requests_at_rest() {
     let folder = tempfile::tempdir().unwrap();
     let api = ApiServer::start(&workspace(), folder.path()).unwrap();

@@ -21,6 +21,7 @@ const ON_INSTANCE: &str = "function";
 const MESSAGES: u64 = 10;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn no_call_message_or_workflow_is_lost() {
     let next = next_image();
     with_exclusive_cluster(|install, apps| {

@@ -18,6 +18,7 @@ const ACTORS: usize = 20;
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn actors_stay_in_one_pod_when_an_app_pod_is_deleted() {
     with_apps(|_, apps| {
         instance(apps, "ring", &json!({"replicas": 2}));

@@ -17,6 +17,7 @@ use crate::cluster::stage::with_apps;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[rstest]
+#[ignore = "needs the local cluster"]
 fn a_bound_app_publishes_receives_invokes_and_is_invoked(
     #[values("shared-deployment", "shared-daemonset")] mode: &str,
 ) {
@@ -64,6 +65,7 @@ fn containers(apps: &Apps<'_>, pod: &str) -> Vec<String> {
 /// Checks that a shared instance is rejected if a sidecar already uses its app ID. Otherwise, the
 /// instance and the sidecar would share the app's events and identity.
 #[test]
+#[ignore = "needs the local cluster"]
 fn rejects_shared_instance_with_app_id_of_a_sidecar() {
     with_apps(|_, apps| {
         apps.kube.apply(&shared_copy(apps)).unwrap();

@@ -29,6 +29,7 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 /// Checks that no event is lost during rolling restarts of the app and its shared instance.
 /// Duplicates are allowed, because the broker redelivers unacknowledged events.
 #[test]
+#[ignore = "needs the local cluster"]
 fn no_event_is_lost_during_rolling_restarts_of_app_and_instance() {
     with_apps(|_, apps| {
         broker(apps);
@@ -82,6 +83,7 @@ fn publish(apps: &Apps<'_>, batch: u64) -> Value {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn grpc_calls_are_balanced_before_and_after_scale_up() {
     with_apps(|_, apps| {
         for replicas in [10, 13] {
@@ -133,6 +135,7 @@ fn count_calls_per_pod(apps: &Apps<'_>, app: &str) -> BTreeMap<String, usize> {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn event_for_app_scaled_to_zero_is_held_and_delivered_once() {
     with_apps(|_, apps| {
         // Use the default redelivery timeout. An event whose timeout expires just as the app starts

@@ -17,6 +17,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(30);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn cron_binding_ticks_once_with_two_instances_and_after_failover() {
     with_apps(|_, apps| {
         broker(apps);

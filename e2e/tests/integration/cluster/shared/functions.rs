@@ -15,6 +15,7 @@ const MANIFEST: &str = include_str!("../../../../manifests/function.yaml");
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn function_with_a_shared_mode_uses_a_shared_instance() {
     with_apps(|_, apps| {
         let (function, workload) = MANIFEST.split_once("---\n").unwrap();

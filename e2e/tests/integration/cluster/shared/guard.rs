@@ -37,6 +37,7 @@ spec: {podSelector: {}, ingress: [{}]}
 ";
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn other_pods_are_denied_and_no_private_key_is_exposed() {
     with_apps(|_, apps| {
         apps.plain().unwrap();
@@ -65,6 +66,7 @@ fn other_pods_are_denied_and_no_private_key_is_exposed() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn creating_an_instance_requires_permission_for_pods_and_services() {
     without_apps(|_, apps| {
         let exposed = tempfile::NamedTempFile::new().unwrap();
@@ -95,6 +97,7 @@ fn creating_an_instance_requires_permission_for_pods_and_services() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn api_ports_serve_tls_from_the_named_secret() {
     without_apps(|_, apps| {
         let folder = tempfile::tempdir().unwrap();

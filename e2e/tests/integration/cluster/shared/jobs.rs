@@ -13,6 +13,7 @@ use crate::cluster::stage::with_apps;
 const MANIFEST: &str = include_str!("../../../../manifests/bound-cron.yaml");
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn shutdown_request_from_a_job_does_not_stop_the_instance() {
     with_apps(|_, apps| {
         apps.kube

@@ -35,6 +35,7 @@ const OUTAGE: Duration = Duration::from_secs(100);
 #[rstest]
 #[case::deployment_first(1, ["shared-deployment", "shared-daemonset", "sidecar"])]
 #[case::daemon_set_first(3, ["shared-daemonset", "shared-deployment", "sidecar"])]
+#[ignore = "needs the local cluster"]
 fn no_call_fails_and_no_work_is_lost(#[case] replicas: u8, #[case] modes: [&str; 3]) {
     with_apps(|_, apps| {
         let app = start(apps, Some("sidecar"), replicas);
@@ -47,6 +48,7 @@ fn no_call_fails_and_no_work_is_lost(#[case] replicas: u8, #[case] modes: [&str;
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn instance_is_updated_scaled_and_evicted_without_harm() {
     with_apps(|_, apps| {
         start(apps, SHARED, 2);
@@ -72,6 +74,7 @@ fn instance_is_updated_scaled_and_evicted_without_harm() {
 #[rstest]
 #[case::sidecars(Some("sidecar"), "deployment/flow")]
 #[case::instance(SHARED, "deployment/flow-shared")]
+#[ignore = "needs the local cluster"]
 fn no_actor_call_fails_with_three_daprd_processes(
     #[case] mode: Option<&str>,
     #[case] workload: &str,
@@ -95,6 +98,7 @@ fn no_actor_call_fails_with_three_daprd_processes(
 #[rstest]
 #[case::sidecars(Some("sidecar"))]
 #[case::instance(SHARED)]
+#[ignore = "needs the local cluster"]
 fn work_waits_for_an_app_without_pods(#[case] mode: Option<&str>) {
     with_apps(|_, apps| {
         // This is the default timeout.

@@ -20,6 +20,7 @@ const MAX_OUTAGE: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn node_loss_causes_only_a_short_outage_on_the_other_node() {
     let nodes = local_cluster().node_names().unwrap();
     assert_eq!(

@@ -15,6 +15,7 @@ use crate::cluster::{load, stage::with_apps};
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn app_on_loopback_is_reported_and_then_works_through_a_relay() {
     with_apps(|_, apps| {
         let app = TestApp {
@@ -45,6 +46,7 @@ fn app_on_loopback_is_reported_and_then_works_through_a_relay() {
 #[rstest]
 #[case::health_of_daprd("/api/healthz")]
 #[case::own_actor("/api/actors/eager/1/method/save")]
+#[ignore = "needs the local cluster"]
 fn app_whose_readiness_depends_on_dapr_starts(#[case] probe: &str) {
     with_apps(|_, apps| {
         instance(apps, "eager", &json!({"replicas": 2}));

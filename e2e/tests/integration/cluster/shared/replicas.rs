@@ -44,6 +44,7 @@ fn received(apps: &Apps<'_>) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn actors_save_their_state_also_while_the_instance_restarts() {
     with_apps(|_, apps| {
         start(apps, 3);
@@ -59,6 +60,7 @@ fn actors_save_their_state_also_while_the_instance_restarts() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn timers_fire_with_their_callback_until_they_are_deleted() {
     with_apps(|_, apps| {
         start(apps, 2);
@@ -96,6 +98,7 @@ fn timers_fire_with_their_callback_until_they_are_deleted() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn configuration_updates_reach_their_subscriber_also_after_the_instance_restarts() {
     with_apps(|_, apps| {
         let store = json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component",
@@ -134,6 +137,7 @@ fn configuration_updates_reach_their_subscriber_also_after_the_instance_restarts
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn locks_conversations_and_files_from_a_secret_work() {
     with_apps(|_, apps| {
         let app = TestApp {

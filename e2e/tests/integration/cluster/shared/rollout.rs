@@ -18,6 +18,7 @@ const RATE: u32 = 50;
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[rstest]
+#[ignore = "needs the local cluster"]
 fn no_call_fails_during_rolling_restart_of_instance(
     #[values("deployment", "daemonset")] kind: &str,
 ) {

@@ -9,6 +9,7 @@ use crate::cluster::{keys::cli, stage::without_apps};
 const READY: &str = r#".status.conditions[?(@.type=="Ready")]"#;
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn kubectl_and_autoscalers_scale_a_generated_instance() {
     without_apps(|_, apps| {
         empty_configuration(apps);
@@ -44,6 +45,7 @@ fn kubectl_and_autoscalers_scale_a_generated_instance() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn instance_reports_a_quota_and_runs_once_daprd_has_resources() {
     without_apps(|_, apps| {
         let hard = "--hard=requests.cpu=2,requests.memory=2Gi,limits.cpu=9,limits.memory=9Gi";

@@ -23,6 +23,7 @@ const SECRET: &str = "keys-shared-token";
 const PAST: &str = "2020-01-01T00:00:00Z";
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn no_call_fails_during_token_rotation() {
     with_apps(|_, apps| {
         TestApp::new("keys", SHARED).up(apps).unwrap();

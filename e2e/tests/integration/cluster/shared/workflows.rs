@@ -22,6 +22,7 @@ const BATCH: u32 = 20;
 
 /// With three replicas and two app pods, at least one replica has no workflow worker.
 #[test]
+#[ignore = "needs the local cluster"]
 fn workflows_complete_with_one_and_with_three_replicas() {
     with_apps(|_, apps| {
         broker(apps);

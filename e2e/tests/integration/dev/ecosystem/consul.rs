@@ -65,6 +65,7 @@ spec:
 ";
 
 #[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
 fn apps_call_each_other_while_a_host_fails_and_returns() {
     let consul = tools(&[]).conda_program("consul=1.7.3", "consul").unwrap();
     let Some(host) = run_isolated(&SLIM) else {

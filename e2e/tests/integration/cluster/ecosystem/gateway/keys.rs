@@ -23,6 +23,7 @@ type Key = BTreeMap<String, String>;
 const STATE: &str = "/v1.0/state/statestore/nothing";
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn deleted_key_is_refused_by_every_replica_while_the_controller_is_down() {
     with_gateway(&["orders"], |apps, laptop| {
         instance(apps, "orders", &json!({"replicas": 2}));
@@ -109,6 +110,7 @@ fn pod_states(apps: &Apps<'_>) -> Vec<[Value; 3]> {
 
 /// Prints the latency of one key while another key is at its limit, and at ten times its limit.
 #[test]
+#[ignore = "needs the local cluster"]
 fn key_over_its_limit_gets_only_its_limit() {
     with_gateway(&["orders"], |apps, laptop| {
         let [noisy, quiet] =
@@ -141,6 +143,7 @@ fn key_over_its_limit_gets_only_its_limit() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn conditions_explain_routes_and_the_gateway_can_use_tls_to_the_instance() {
     with_gateway(&["sealed"], |apps, laptop| {
         let host = format!("sealed-shared.{}.svc.cluster.local", apps.kube.namespace());

@@ -44,6 +44,7 @@ struct Client<'a> {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn no_event_is_lost_when_client_instance_gateway_and_network_fail() {
     with_gateway(&["orders"], |apps, laptop| {
         apps.kube.apply(RESOURCES).unwrap();

@@ -55,6 +55,7 @@ const SDKS: [(&str, &[&str]); 4] = [
 ];
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn official_sdks_need_only_the_variables_of_a_key() {
     let folder = install();
     with_gateway(&SDKS.map(|(name, _)| name), |apps, laptop| {

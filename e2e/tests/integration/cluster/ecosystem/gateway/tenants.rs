@@ -7,6 +7,7 @@ use super::{wait_for_reason, with_gateway};
 use crate::cluster::{ecosystem::wait_until, keys::manifest};
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn tenant_uses_dapr_but_cannot_reach_its_pods() {
     with_gateway(&[], |apps, _| {
         let binding = [

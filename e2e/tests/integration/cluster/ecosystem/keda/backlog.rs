@@ -28,6 +28,7 @@ const DUE_SECONDS: u32 = 80;
 
 /// The scenarios share one control plane and run concurrently, because they mostly wait.
 #[test]
+#[ignore = "needs the local cluster"]
 fn workers_follow_their_backlog() {
     with_own_control_plane(&["dapr_scheduler.backlog.enabled=true"], |_, apps| {
         install(apps.kube);

@@ -10,6 +10,7 @@ use crate::cluster::{
 };
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn shared_instance_scales_from_zero() {
     without_apps(|_, apps| {
         install(apps.kube);

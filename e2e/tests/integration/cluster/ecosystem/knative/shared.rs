@@ -15,6 +15,7 @@ use crate::cluster::{
 };
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn invocation_message_and_job_each_wake_the_app() {
     with_knative(|apps| {
         let function = start(apps);
@@ -39,6 +40,7 @@ fn invocation_message_and_job_each_wake_the_app() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn knative_scales_on_invocations_and_a_new_revision_subscribes() {
     with_knative(|apps| {
         let function = start(apps);

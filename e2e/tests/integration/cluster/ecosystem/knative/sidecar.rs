@@ -12,6 +12,7 @@ use crate::cluster::{
 };
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn no_call_fails_across_three_revisions_and_a_traffic_split() {
     with_knative(|apps| {
         let shop = Service {
@@ -44,6 +45,7 @@ fn no_call_fails_across_three_revisions_and_a_traffic_split() {
 }
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn first_request_after_zero_can_use_the_sidecar() {
     with_knative(|apps| {
         let shop = Service {

@@ -16,6 +16,7 @@ const MODES: [&str; 6] = [
 ];
 
 #[test]
+#[ignore = "needs the local cluster"]
 fn changes_of_model_fail_no_request_and_lose_no_order() {
     without_apps(|install, apps| {
         delay_shutdowns(apps);
