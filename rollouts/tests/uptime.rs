@@ -3,7 +3,7 @@
 use serde_json::json;
 use trilby_fake_kube::{
     ApiServer,
-    uptime::{command_line, sixty_days},
+    uptime::{command_line, has_run_in_own_process, sixty_days},
 };
 use trilby_rollouts::{Flags, start_with};
 use trilby_runtime::{BoxError, Process, Service};
@@ -13,6 +13,9 @@ const ROLLOUT: &str = "/apis/trilby.dev/v1alpha1/namespaces/dapr-system/sidecarr
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
+    if has_run_in_own_process() {
+        return;
+    }
     trilby_identity::install_crypto_provider();
     let server = ApiServer::new();
     let owner = json!({"metadata": {"name": "dapr-sidecar-rollouts"}});

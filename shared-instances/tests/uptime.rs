@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use trilby_fake_kube::{
     ApiServer, Authority,
-    uptime::{command_line, sixty_days},
+    uptime::{command_line, has_run_in_own_process, sixty_days},
 };
 use trilby_runtime::{BoxError, Process, Service};
 use trilby_shared_instances::{Environment, Flags, start_with};
@@ -29,6 +29,9 @@ fn token(server: &ApiServer) -> Value {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
+    if has_run_in_own_process() {
+        return;
+    }
     trilby_identity::install_crypto_provider();
     let server = ApiServer::new();
     server.put("/api/v1/namespaces", json!({"metadata": {"name": "shop"}}));

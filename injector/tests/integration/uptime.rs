@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use trilby_fake_kube::{
     ApiServer, Sentry,
-    uptime::{assert_certified, command_line, free_port, sixty_days},
+    uptime::{assert_certified, command_line, free_port, has_run_in_own_process, sixty_days},
 };
 use trilby_injector::{Flags, Settings, start_with};
 use trilby_runtime::{Service, supervise};
@@ -70,6 +70,9 @@ pub(crate) async fn with_injector(
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
+    if has_run_in_own_process() {
+        return;
+    }
     let (sentry, server) = cluster().await;
     let port = free_port();
     let anchors = sentry.anchors();

@@ -5,7 +5,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use trilby_fake_kube::{
     ApiServer, RawClient, Sentry,
-    uptime::{assert_certified, command_line, free_port, sixty_days, when_ready},
+    uptime::{
+        assert_certified, command_line, free_port, has_run_in_own_process, sixty_days, when_ready,
+    },
 };
 use trilby_identity::{dial, tls};
 use trilby_operator::{Flags, start_with};
@@ -82,6 +84,9 @@ async fn full_windows_of_small_messages_do_not_close_the_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
+    if has_run_in_own_process() {
+        return;
+    }
     trilby_identity::install_crypto_provider();
     let (sentry, server) = Sentry::in_cluster(SENTRY, DAY).await;
     server.put(

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use trilby_fake_kube::{
     ApiServer, Authority, Sentry,
-    uptime::{command_line, free_port, hold_clock, sixty_days},
+    uptime::{command_line, free_port, has_run_in_own_process, hold_clock, sixty_days},
 };
 use trilby_identity::{Identity, channel, tls};
 use trilby_placement::{Flags, Placement};
@@ -39,6 +39,9 @@ async fn visit(port: u16, authority: &Authority, name: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
+    if has_run_in_own_process() {
+        return;
+    }
     trilby_identity::install_crypto_provider();
     let authority = Arc::new(Authority::new());
     let sentry = Sentry::start(Arc::clone(&authority), SENTRY, DAY, 0).await;

@@ -9,7 +9,7 @@ use rustls_pki_types::PrivateKeyDer;
 use serde_json::json;
 use trilby_fake_kube::{
     ApiServer, RawClient, Reaction,
-    uptime::{command_line, free_port, hold_clock, sixty_days, when_ready},
+    uptime::{command_line, free_port, has_run_in_own_process, hold_clock, sixty_days, when_ready},
 };
 use trilby_identity::{Svid, TrustAnchors, channel, dial, tls};
 use trilby_identity_core::{TrustBundle, TrustDomain};
@@ -130,6 +130,9 @@ async fn full_windows_of_small_messages_do_not_close_the_connection() {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
+    if has_run_in_own_process() {
+        return;
+    }
     let server = cluster();
     let port = free_port();
     let (service, start) = sentry(&server, port);

@@ -75,6 +75,7 @@ fn only_the_backup_of_another_installation_needs_a_flag_after_the_store_is_lost(
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_move_needs_no_choice_but_a_backup_of_the_current_pause() {
     let mut scheduler = Scheduler::start(&[IN_PROCESS]);
     let overdue = [hourly("shop", "a", now() + HALF_HOUR - HOUR * 3, 1, 0)];

@@ -82,9 +82,10 @@ pub async fn sixty_days<F, Fut, E>(
     Fut: Future<Output = Result<(), E>> + Send + 'static,
     E: Into<BoxError>,
 {
-    if !is_only_test_in_process() {
-        return run_in_own_process();
-    }
+    assert!(
+        is_only_test_in_process(),
+        "the test must start with `has_run_in_own_process`"
+    );
     let days = async |health| each_day(server, &health, check).await;
     let usage = while_running(service, start, days).await;
     let bytes: Vec<_> = usage.iter().map(|usage| usage.bytes).collect();
@@ -145,8 +146,17 @@ fn is_only_test_in_process() -> bool {
     env::var_os(EXECUTION_MODE).is_some_and(|mode| mode == PROCESS_PER_TEST)
 }
 
-/// Runs the calling test in a new process. The test harness names each thread after its test.
-fn run_in_own_process() {
+/// Runs the calling test in a new process, unless it is already the only test in this process.
+/// Returns true if it has done so. The caller must then return.
+///
+/// # Panics
+/// Panics if the test fails in the new process.
+#[must_use]
+pub fn has_run_in_own_process() -> bool {
+    if is_only_test_in_process() {
+        return false;
+    }
+    // The test harness names each thread after its test.
     let thread = thread::current();
     let test = thread.name().expect("the test's thread has no name");
     let mut binary = Command::new(env::current_exe().expect("the test binary has no path"));
@@ -155,6 +165,7 @@ fn run_in_own_process() {
     let output = output.expect("failed to start the test binary");
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(report.contains("ok. 1 passed"), "{report}");
+    true
 }
 
 async fn each_day(server: &ApiServer, health: &Health, mut check: impl AsyncFnMut()) -> Vec<Usage> {

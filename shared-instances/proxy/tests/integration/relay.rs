@@ -64,6 +64,7 @@ fn cut_off(connection: &TcpStream) {
 
 /// All gRPC calls of an app share one connection, so they would all wait for the lost node.
 #[tokio::test]
+#[ignore = "needs root"]
 async fn gives_up_a_replica_on_a_lost_node_but_not_after_a_brief_outage() {
     let replica = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let caller = to_instance(replica.local_addr().unwrap(), Http::Two);

@@ -6,7 +6,7 @@ use rcgen::KeyPair;
 use serde_json::json;
 use trilby_fake_kube::{
     ApiServer, Authority,
-    uptime::{assert_certified, command_line, free_port, sixty_days},
+    uptime::{assert_certified, command_line, free_port, has_run_in_own_process, sixty_days},
 };
 use trilby_proxy::{Flags, Proxy};
 
@@ -40,6 +40,9 @@ fn deploy(server: &ApiServer, release: u8) {
 
 #[tokio::test(start_paused = true)]
 async fn resource_usage_is_stable_for_sixty_days() {
+    if has_run_in_own_process() {
+        return;
+    }
     trilby_identity::install_crypto_provider();
     let server = ApiServer::new();
     let authority = Authority::new();
