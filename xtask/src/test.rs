@@ -47,23 +47,25 @@ const CHANGED_CRATES: Check<Scope> = Check {
     name: "tests of changed crates",
     run: |workspace, scope| scope.changed_crates(workspace),
 };
-const WITHOUT_CLUSTER: [Check<Scope>; 3] = [
-    Check {
-        name: "build programs and tests",
-        run: |workspace, scope| scope.build(workspace),
-    },
-    Check {
-        name: "unit, property and process tests",
-        run: |workspace, scope| scope.unit_tests(workspace),
-    },
-    Check {
-        name: "chart and API server tests",
-        run: |workspace, scope| scope.api_server_tests(workspace),
-    },
-];
+const BUILD: Check<Scope> = Check {
+    name: "build programs and tests",
+    run: |workspace, scope| scope.build(workspace),
+};
+const UNIT: Check<Scope> = Check {
+    name: "unit, property and process tests",
+    run: |workspace, scope| scope.unit_tests(workspace),
+};
+const CHART: Check<Scope> = Check {
+    name: "chart and API server tests",
+    run: |workspace, scope| scope.api_server_tests(workspace),
+};
 const CLUSTER: Check<Scope> = Check {
     name: "cluster tests",
     run: |workspace, scope| scope.cluster_tests(workspace, "cluster", Spec::default()),
+};
+const CHART_AND_CLUSTER: Check<Scope> = Check {
+    name: "chart and cluster tests",
+    run: |workspace, scope| scope.api_server_and_cluster_tests(workspace),
 };
 const LONG: [Check<Scope>; 3] = [
     Check {
@@ -87,14 +89,22 @@ impl Test {
         if self.quick {
             return self.selection.apply(vec![CHANGED_CRATES]);
         }
-        let mut checks = Vec::from(WITHOUT_CLUSTER);
+        let mut checks = vec![BUILD, UNIT, CHART];
         if !self.no_cluster {
             checks.push(CLUSTER);
         }
         if self.long {
             checks.extend(LONG);
         }
-        self.selection.apply(checks)
+        let mut checks = self.selection.apply(checks)?;
+        let is_combined = |check: &Check<Scope>| [CHART.name, CLUSTER.name].contains(&check.name);
+        let has_both = checks.iter().filter(|check| is_combined(check)).count() == 2;
+        // In an extended run, the `dev` tests use the time during which the cluster tests wait.
+        if has_both && !self.scope().is_extended {
+            checks.retain(|check| !is_combined(check));
+            checks.push(CHART_AND_CLUSTER);
+        }
+        Ok(checks)
     }
 
     fn scope(&self) -> Scope {

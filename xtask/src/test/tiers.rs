@@ -25,10 +25,13 @@ pub(crate) struct Scope {
 /// A nextest filterset for the slow tests of alpha features, and for the tests that need Dapr's CLI,
 /// control plane or chart.
 const EXTENDED: &str = "binary(browser) \
-    | (package(trilby-scheduler) & test(/^(cli|postgres|recovery|scaling)::/)) \
+    | (package(trilby) & test(/^scheduler::/)) \
     | (package(trilby-placement) & test(/^replicas::.*dapr_and_/)) \
-    | (package(trilby-e2e) & test(/^chart::(original|upgrades)::/)) \
-    | (package(trilby-e2e) & test(/^(dev|cluster::(cli|keys|mesh|revisions|rollouts))::/))";
+    | (package(trilby-rollouts-core) & test(/::large_cluster::/)) \
+    | (package(trilby-scheduler) & test(/^(cli|postgres|recovery|scaling)::/)) \
+    | (package(trilby-e2e) & test(/^(dev|chart::(key_policies|original|upgrades))::/)) \
+    | (package(trilby-e2e) & test(/^cluster::(cli|keys|mesh|revisions|rollouts)::/)) \
+    | (package(trilby-e2e) & test(/^cluster::(shared::functions|unreachable)::/))";
 
 const KILL: Requirement = ("/bin/kill", "procps");
 
@@ -82,10 +85,10 @@ impl Scope {
     pub(super) fn api_server_tests(self, workspace: &Path) -> Result<()> {
         self.install_api_server_tools(workspace)?;
         build::services(workspace, self.profile, Progress)?;
-        self.run(
-            workspace,
-            nextest::command(workspace, "api-server", self.profile)?,
-        )
+        let mut tests = nextest::command(workspace, "api-server", self.profile)?;
+        // A progress bar would overwrite that of the cluster tests.
+        tests.arg("--show-progress=counter");
+        self.run(workspace, tests)
     }
 
     /// Runs the tests of `tier` on a cluster with this `spec`.
@@ -97,6 +100,17 @@ impl Scope {
         self.run(
             workspace,
             local::nextest(workspace, tier, self.profile, spec)?,
+        )
+    }
+
+    /// Runs the API server tests while the first cluster tests, which run one at a time, mostly wait.
+    pub(super) fn api_server_and_cluster_tests(self, workspace: &Path) -> Result<()> {
+        // Two processes must not install packages at the same time.
+        self.install_process_tools(workspace)?;
+        self.install_api_server_tools(workspace)?;
+        concurrently(
+            || self.cluster_tests(workspace, "cluster", Spec::default()),
+            || self.api_server_tests(workspace),
         )
     }
 
