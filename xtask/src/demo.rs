@@ -140,16 +140,16 @@ impl Environment<'_> {
         Progress.step("start the sample apps", || self.apps().up())?;
         println!("\nResults\n");
         let failed = self.run_steps();
-        let models = Progress.step("compare the deployment models", || {
-            compare_models(&self.apps())
-        })?;
         println!(
             "\nPods after {} s\n\n{}\n{}",
             start.elapsed().as_secs(),
             self.kube.control_plane().pod_table(),
             self.kube.pod_table()
         );
-        println!("Deployment models, with one pod of the same app\n\n{models}");
+        let models = Progress.step("compare the deployment models", || {
+            compare_models(&self.apps())
+        })?;
+        println!("\nDeployment models, with one pod of the same app\n\n{models}");
         println!("Next steps\n\n{next}");
         ensure!(
             failed == 0,
@@ -223,4 +223,6 @@ const NEXT: &str = "
   kubectl -n trilby-demo logs deploy/back -c daprd     show a sidecar's logs
   cargo xtask demo                                     run the demo again, reusing the build
   cargo xtask demo --down                              remove everything
+
+  To move an app between the deployment models yourself, follow docs/tutorials/change-model.md.
 ";

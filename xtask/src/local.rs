@@ -15,7 +15,7 @@ use crate::{
     build::{self, Profile},
     cluster::while_running,
     helpers::{concurrently, run_command},
-    images::base,
+    images::{REGISTRY, base},
     nextest,
 };
 
@@ -76,6 +76,10 @@ pub(crate) fn load(cluster: &Cluster, tools: &Tools, binaries: &Binaries<'_>) ->
     };
     needed.extend([daprd, images::redis()?]);
     cluster.load(&needed, Progress)?;
+    // The tutorials use the sample app under its published name.
+    let version = env!("CARGO_PKG_VERSION");
+    let sample = base.program_images(&["testapp"], folder, etcd, REGISTRY, version)?;
+    cluster.load(&sample, Progress)?;
     Ok(names)
 }
 

@@ -2,7 +2,7 @@
 
 use std::{env, path::Path, process::Command, time::Instant};
 
-use trilby_e2e::{Apps, Install, Tutorial, disks};
+use trilby_e2e::{Install, Tutorial, disks};
 use trilby_test_process::programs_folder;
 
 use crate::cluster::{
@@ -13,18 +13,18 @@ use crate::cluster::{
 #[test]
 #[ignore = "needs the local cluster"]
 fn first_app() {
-    with_exclusive_empty_cluster(|install, apps| {
+    with_exclusive_empty_cluster(|install, _| {
         install.down().unwrap();
-        run(&read("first-app", install, apps), install);
+        run(&read("first-app", install), install);
     });
 }
 
 #[test]
 #[ignore = "needs the local cluster"]
 fn change_model() {
-    with_exclusive_empty_cluster(|install, apps| {
+    with_exclusive_empty_cluster(|install, _| {
         install.down().unwrap();
-        run(&read("change-model", install, apps), install);
+        run(&read("change-model", install), install);
     });
 }
 
@@ -40,7 +40,7 @@ fn migrate_from_dapr() {
             releases.dapr_chart.display(),
             releases.dapr_image_values().join(","),
         );
-        let tutorial = read("migrate-from-dapr", install, apps);
+        let tutorial = read("migrate-from-dapr", install);
         run(&tutorial.replace("dapr/dapr", &chart).unwrap(), install);
     });
 }
@@ -48,25 +48,23 @@ fn migrate_from_dapr() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn local_process() {
-    with_exclusive_empty_cluster(|install, apps| {
+    with_exclusive_empty_cluster(|install, _| {
         install.down().unwrap();
-        let tutorial = read("local-process", install, apps);
+        let tutorial = read("local-process", install);
         let redis = tutorial.replace("docker.io/library/redis", "docker.io/local/redis");
         run(&redis.unwrap(), install);
     });
 }
 
-/// Reads a tutorial, and replaces its container images with the images in the local cluster.
-fn read(name: &str, install: &Install<'_>, apps: &Apps<'_>) -> Tutorial {
+/// Reads a tutorial, and makes it install the control plane's images that the local cluster has.
+fn read(name: &str, install: &Install<'_>) -> Tutorial {
     let images = install.images;
     let chart = format!(
         "charts/dapr --set global.registry={},global.tag={},dapr_sidecar_injector.image.name={}",
         images.registry, images.tag, images.daprd
     );
-    let app = concat!("ghcr.io/trilby-dev/testapp:", env!("CARGO_PKG_VERSION"));
     let tutorial = Tutorial::read(install.workspace, name).unwrap();
-    let tutorial = tutorial.replace("charts/dapr", &chart).unwrap();
-    tutorial.replace(app, &apps.image).unwrap()
+    tutorial.replace("charts/dapr", &chart).unwrap()
 }
 
 fn run(tutorial: &Tutorial, install: &Install<'_>) {
