@@ -1,9 +1,13 @@
 //! Checks the health of each endpoint with the same rules as daprd's app health checks. An endpoint
 //! is healthy after one success, and unhealthy after a configured number of consecutive failures.
 
-use std::{collections::HashMap, net::SocketAddr, time::Duration};
+use std::{
+    collections::{HashMap, HashSet},
+    net::SocketAddr,
+    time::Duration,
+};
 
-use futures::future::join_all;
+use futures::{StreamExt, stream::FuturesUnordered};
 use http::{
     HeaderValue, Method, Request, Response, Version,
     header::{CONTENT_TYPE, TE},
@@ -11,9 +15,9 @@ use http::{
 };
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use trilby_proxy_core::route::GRPC_HEALTH;
+use trilby_proxy_core::{pool::REFUSED_BACKOFF, route::GRPC_HEALTH};
 use trilby_runtime::{BoxError, chain};
 
 use super::balancer::Balancer;
@@ -48,6 +52,14 @@ pub enum Protocol {
     Grpc,
 }
 
+/// The result of one check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    Healthy,
+    Unhealthy,
+    NoResponse,
+}
+
 // === impl Protocol ===
 
 impl Protocol {
@@ -64,8 +76,7 @@ impl Protocol {
 // === impl Checks ===
 
 impl Checks {
-    /// Checks all endpoints periodically, and new endpoints immediately, until `stopping` is
-    /// canceled.
+    /// Checks each endpoint on its own schedule, until `stopping` is canceled.
     pub(super) async fn run(
         &self,
         balancer: &Balancer,
@@ -73,71 +84,68 @@ impl Checks {
         stopping: CancellationToken,
     ) {
         let mut changes = balancer.changes();
-        let mut failures = HashMap::new();
-        let mut known = Vec::new();
-        let mut next = Instant::now();
+        let mut monitors = FuturesUnordered::new();
+        // Dropping the guard of an endpoint ends its monitor.
+        let mut guards = HashMap::new();
         loop {
-            let endpoints = balancer.lock().pool.to_check();
-            // Check new endpoints immediately, because they receive no calls until their first
-            // check.
-            if endpoints.iter().any(|endpoint| !known.contains(endpoint)) || Instant::now() >= next
-            {
-                self.check_all(balancer, upstream, &endpoints, &mut failures)
-                    .await;
-                next = Instant::now() + self.interval;
+            let endpoints = HashSet::<_>::from_iter(balancer.lock().pool.to_check());
+            guards.retain(|endpoint, _| endpoints.contains(endpoint));
+            for endpoint in endpoints {
+                guards.entry(endpoint).or_insert_with(|| {
+                    let removed = CancellationToken::new();
+                    let monitor = self.monitor(balancer, upstream, endpoint);
+                    monitors.push(removed.clone().run_until_cancelled_owned(monitor));
+                    removed.drop_guard()
+                });
             }
-            known = endpoints;
             tokio::select! {
                 () = stopping.cancelled() => return,
-                () = sleep_until(next) => {}
+                Some(_) = monitors.next() => {}
                 // This cannot fail, because the balancer owns the sender.
                 _ = changes.changed() => {}
             }
         }
     }
 
-    async fn check_all(
-        &self,
-        balancer: &Balancer,
-        upstream: &Upstream,
-        endpoints: &[SocketAddr],
-        failures: &mut HashMap<SocketAddr, u32>,
-    ) {
-        failures.retain(|endpoint, _| endpoints.contains(endpoint));
-        let results = endpoints
-            .iter()
-            .map(|endpoint| self.is_healthy(upstream, *endpoint));
-        let mut changed = false;
-        for (endpoint, healthy) in endpoints.iter().zip(join_all(results).await) {
-            let failed = failures.entry(*endpoint).or_default();
-            *failed = if healthy { 0 } else { failed.saturating_add(1) };
-            if healthy || *failed >= self.threshold {
-                changed |= balancer.lock().pool.set_health(*endpoint, healthy);
+    /// Checks one endpoint immediately, and then periodically. Never returns.
+    async fn monitor(&self, balancer: &Balancer, upstream: &Upstream, endpoint: SocketAddr) {
+        let mut failures = 0_u32;
+        // A sidecar makes its first check as soon as the app listens (Dapr: `blockUntilAppIsReady`
+        // in pkg/runtime/runtime.go), so the interval applies only after the first response.
+        let mut delay = self.interval.min(REFUSED_BACKOFF);
+        loop {
+            let outcome = self.check(upstream, endpoint).await;
+            let is_healthy = outcome == Outcome::Healthy;
+            failures = if is_healthy {
+                0
+            } else {
+                failures.saturating_add(1)
+            };
+            if is_healthy || failures >= self.threshold {
+                set_health(balancer, endpoint, is_healthy);
             }
-        }
-        if changed {
-            let counts = balancer.lock().pool.counts();
-            balancer.metrics.endpoints(counts);
-            balancer.notify();
+            if outcome != Outcome::NoResponse {
+                delay = self.interval;
+            }
+            sleep(delay).await;
         }
     }
 
-    async fn is_healthy(&self, upstream: &Upstream, endpoint: SocketAddr) -> bool {
-        let checked = self.check(upstream, endpoint).await;
-        if let Err(error) = &checked {
-            tracing::debug!(%endpoint, error = chain(&**error), "an endpoint failed its health check");
-        }
-        checked.is_ok()
-    }
-
-    async fn check(&self, upstream: &Upstream, endpoint: SocketAddr) -> Result<(), BoxError> {
+    async fn check(&self, upstream: &Upstream, endpoint: SocketAddr) -> Outcome {
         let request = self.request();
         let body = ReplayBody::without_content(&request.headers);
+        let mut failure = Outcome::NoResponse;
         let check = async {
             let response = upstream.send(endpoint, &request, body).await?;
+            failure = Outcome::Unhealthy;
             require_success(response, self.protocol).await
         };
-        timeout(self.timeout, check).await?
+        let result = timeout(self.timeout, check).await;
+        let Err(error) = result.unwrap_or_else(|elapsed| Err(elapsed.into())) else {
+            return Outcome::Healthy;
+        };
+        tracing::debug!(%endpoint, error = chain(&*error), "an endpoint failed its health check");
+        failure
     }
 
     fn request(&self) -> Parts {
@@ -158,6 +166,15 @@ impl Checks {
             request.headers.insert(TE, trailers);
         }
         request
+    }
+}
+
+fn set_health(balancer: &Balancer, endpoint: SocketAddr, is_healthy: bool) {
+    let has_changed = balancer.lock().pool.set_health(endpoint, is_healthy);
+    if has_changed {
+        let counts = balancer.lock().pool.counts();
+        balancer.metrics.endpoints(counts);
+        balancer.notify();
     }
 }
 

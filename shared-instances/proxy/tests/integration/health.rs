@@ -12,7 +12,7 @@ use rstest::rstest;
 use trilby_proxy::forwarder::{Checks, Protocol};
 
 use crate::{
-    backend::{Backend, Reply, echo, reply},
+    backend::{Backend, Reply, echo, reply, unused_address},
     client::{Caller, Http},
     setup::{ForwarderOptions, Forwarding, bare, forwarding, until},
 };
@@ -106,4 +106,51 @@ async fn reports_combined_health_to_daprd() {
     healthy.store(false, Ordering::SeqCst);
     ready(&proxy, 0).await;
     assert_eq!(caller.get("/healthz").await.status, 503);
+}
+
+/// A sidecar waits for the app's port, and then checks the app immediately.
+#[tokio::test]
+async fn starting_pod_does_not_wait_for_the_next_interval() {
+    let checks = Checks {
+        interval: Duration::from_hours(1),
+        ..checks(Protocol::Http)
+    };
+    let starting = unused_address().await;
+    let unhealthy = pod(&Arc::new(AtomicBool::new(false))).await;
+    let options = ForwarderOptions {
+        checks: Some(checks),
+        endpoints: bare(&[starting, unhealthy.address]),
+        ..ForwarderOptions::default()
+    };
+    let proxy = forwarding(options).await;
+    until("the first checks have run", async || {
+        !unhealthy.requests().is_empty()
+    })
+    .await;
+    let _started = Backend::at(starting, echo).await;
+    ready(&proxy, 1).await;
+    assert_eq!(unhealthy.paths(), ["GET /healthz"]);
+}
+
+/// A sidecar checks its app at the same interval, whatever the other pods do.
+#[tokio::test]
+async fn new_pod_causes_no_check_of_the_other_pods() {
+    let checks = Checks {
+        interval: Duration::from_hours(1),
+        ..checks(Protocol::Http)
+    };
+    let old = Backend::echo().await;
+    let new = Backend::echo().await;
+    let options = ForwarderOptions {
+        checks: Some(checks),
+        endpoints: bare(&[old.address]),
+        ..ForwarderOptions::default()
+    };
+    let proxy = forwarding(options).await;
+    ready(&proxy, 1).await;
+    proxy
+        .forwarder
+        .set_endpoints(bare(&[old.address, new.address]));
+    ready(&proxy, 2).await;
+    assert_eq!(old.paths(), ["GET /healthz"]);
 }
