@@ -33,10 +33,10 @@ pub struct TestApp<'a> {
     pub workflows: bool,
     /// If true, a bound pod gets a relay.
     pub relay: bool,
-    /// If true, the app listens only on 127.0.0.1, and has no readiness probe.
+    /// If true, the app listens only on 127.0.0.1, where no probe can reach it.
     pub loopback: bool,
-    /// Path of the readiness probe.
-    pub probe: &'a str,
+    /// Path of the readiness probe. With `None`, the app has no probe.
+    pub probe: Option<&'a str>,
     /// Time that the app takes to handle an event, in milliseconds.
     pub event_delay_ms: u64,
     /// Termination grace period, in seconds. A pod gets a shutdown delay only if the delay is
@@ -61,7 +61,7 @@ impl<'a> TestApp<'a> {
             workflows: false,
             relay: false,
             loopback: false,
-            probe: "/healthz",
+            probe: Some("/healthz"),
             event_delay_ms: 0,
             grace_period: 20,
             delays_sidecar: false,
@@ -87,12 +87,11 @@ impl<'a> TestApp<'a> {
         } else {
             ("http", "3000")
         };
-        let (listen_address, probe) = if self.loopback {
-            ("127.0.0.1", Value::Null)
-        } else {
-            let request = json!({"path": self.probe, "port": 3000});
-            ("::", json!({"httpGet": request, "periodSeconds": 1}))
-        };
+        let listen_address = if self.loopback { "127.0.0.1" } else { "::" };
+        let probe = self.probe.map_or(
+            Value::Null,
+            |path| json!({"httpGet": {"path": path, "port": 3000}, "periodSeconds": 1}),
+        );
         let delay = if self.delays_sidecar && self.mode == Some("sidecar") {
             r#"trilby.dev/shutdown-delay-seconds: "25""#
         } else {

@@ -923,7 +923,8 @@ reasons! { findings {
     NoReadyPod Warning
         "no pod of a shared instance's app is ready. Calls to the app wait for a limited time and \
          then fail",
-        "start the app, or check that it listens on its app port and is ready";
+        "start the app, or check that it listens on its app port and is ready. If it listens only on \
+         127.0.0.1, set `trilby.dev/relay` to \"true\" on its pod template";
     AppPortClosed Warning
         "the pods of a shared instance's app are ready, but refuse connections to the app port. \
          Calls to the app fail",

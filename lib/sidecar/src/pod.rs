@@ -111,6 +111,8 @@ pub(crate) struct Container {
     pub(crate) volume_mounts: Vec<Mount>,
     pub(crate) lifecycle: Option<Lifecycle>,
     pub(crate) startup_probe: Option<IgnoredAny>,
+    pub(crate) readiness_probe: Option<IgnoredAny>,
+    pub(crate) liveness_probe: Option<IgnoredAny>,
     #[serde(default, deserialize_with = "lenient")]
     pub(crate) ports: Vec<Port>,
     #[serde(default, deserialize_with = "lenient")]

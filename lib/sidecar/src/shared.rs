@@ -1,6 +1,7 @@
 //! Pod patches and pod templates for shared instances.
 
 mod binding;
+mod port_probe;
 mod proxy_container;
 mod relay;
 mod takeover;

@@ -200,7 +200,8 @@ impl Plan {
                 let message = format!(
                     "none of the app's pods is ready, so requests to the app wait for a limited \
                      time and then fail; start the app, or check that it listens on port {port} \
-                     and is ready"
+                     and is ready; if it listens only on 127.0.0.1, set trilby.dev/relay to \"true\" \
+                     on its pod template"
                 );
                 condition("False", Reason::NoReadyPod, message)
             }

@@ -10,6 +10,7 @@ mod guard;
 mod jobs;
 mod models;
 mod nodes;
+mod readiness;
 mod relay;
 mod replicas;
 mod rollout;

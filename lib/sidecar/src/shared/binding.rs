@@ -8,7 +8,7 @@ use trilby_model::{
     shared::{APP_TOKEN, BOUND_TO, GRPC_PORT, HTTP_PORT, Mode, Names, RELAY, TOKEN},
 };
 
-use super::relay::Relay;
+use super::{port_probe, relay::Relay};
 use crate::{
     Defaults, Injection, SidecarConfig, Warning,
     app::{self, add_variables},
@@ -80,8 +80,8 @@ impl Binding {
     }
 
     /// Builds the patch that binds the pod to its shared instance. The patch adds environment
-    /// variables, labels, the shutdown delay and an optional relay. The patch is empty if the pod is
-    /// already bound, unless another webhook has added a container since then.
+    /// variables, labels, the shutdown delay, a probe of the app's port and an optional relay. The patch
+    /// is empty if the pod is already bound, unless another webhook has added a container since then.
     ///
     /// # Errors
     /// Fails if the patch would be too large or cannot be serialized as JSON.
@@ -101,6 +101,7 @@ impl Binding {
             }
         }
         self.add_shutdown_delay(&mut operations);
+        port_probe::add(&self.pod, &self.options, &mut operations)?;
         if self.options.container.relay {
             let relay = Relay {
                 names: &self.names,

@@ -20,6 +20,7 @@ fn app_on_loopback_is_reported_and_then_works_through_a_relay() {
     with_apps(|_, apps| {
         let app = TestApp {
             loopback: true,
+            probe: None,
             actors: true,
             ..TestApp::new("inward", SHARED)
         };
@@ -52,7 +53,7 @@ fn app_whose_readiness_depends_on_dapr_starts(#[case] probe: &str) {
         instance(apps, "eager", &json!({"replicas": 2}));
         let app = TestApp {
             actors: true,
-            probe,
+            probe: Some(probe),
             ..TestApp::new("eager", SHARED)
         };
         app.up(apps).unwrap();

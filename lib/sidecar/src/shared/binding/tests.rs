@@ -1,6 +1,6 @@
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_model::shared::RELAY;
+use trilby_model::{knative, shared::RELAY};
 
 use crate::{
     Defaults, InjectionPlan, SidecarConfig,
@@ -172,6 +172,62 @@ fn adds_shutdown_delay_to_bound_pod(
         bound,
         "a second admission must not change the pod"
     );
+}
+
+const APP_PORT: (&str, &str) = ("dapr.io/app-port", "3000");
+
+/// Binds `pod` with these containers. Returns the added probes as `container/field:port`.
+fn added_probes(mut pod: Value, containers: Value) -> Vec<String> {
+    pod["spec"]["containers"] = containers;
+    let (patched, _) = bound(&pod);
+    assert_eq!(bound(&patched).0, patched, "the second admission");
+    let mut probes = Vec::new();
+    for container in patched["spec"]["containers"].as_array().unwrap() {
+        for field in ["startupProbe", "readinessProbe", "livenessProbe"] {
+            if let Some(port) = container[field]["tcpSocket"]["port"].as_u64() {
+                let name = container["name"].as_str().unwrap();
+                probes.push(format!("{name}/{field}:{port}"));
+            }
+        }
+    }
+    probes
+}
+
+#[rstest]
+#[case::no_probe(json!([{"name": "a"}, {"name": "b"}]), &["a/startupProbe:3000"])]
+#[case::readiness(json!([{"name": "a", "readinessProbe": {}}]), &[])]
+#[case::startup(json!([{"name": "a", "startupProbe": {}}]), &[])]
+#[case::liveness(json!([{"name": "a", "livenessProbe": {}}]), &["a/readinessProbe:3000"])]
+#[case::declared_port(
+    json!([{"name": "a", "readinessProbe": {}}, {"name": "b", "ports": [{"containerPort": 3000}]}]),
+    &["b/startupProbe:3000"]
+)]
+#[case::mesh(
+    json!([{"name": "linkerd-proxy", "readinessProbe": {}}, {"name": "a"}]),
+    &["a/startupProbe:3000"]
+)]
+#[case::no_container(json!([]), &[])]
+fn probes_the_port_of_an_app_without_a_probe(#[case] containers: Value, #[case] expected: &[&str]) {
+    assert_eq!(added_probes(shared(&[APP_PORT]), containers), expected);
+}
+
+#[test]
+fn probes_an_app_on_loopback_through_its_relay() {
+    let pod = shared(&[APP_PORT, ("trilby.dev/relay", "true")]);
+    let probes = added_probes(pod, json!([{"name": "a"}]));
+    assert_eq!(probes, ["a/startupProbe:3524"]);
+}
+
+#[test]
+fn adds_no_probe_without_an_app_port() {
+    assert_eq!(added_probes(shared(&[]), json!([{"name": "a"}])), [""; 0]);
+}
+
+#[test]
+fn leaves_the_probes_of_a_knative_pod_to_knative() {
+    let mut pod = shared(&[APP_PORT]);
+    pod["metadata"]["labels"][knative::REVISION] = json!("a-00001");
+    assert_eq!(added_probes(pod, json!([{"name": "a"}])), [""; 0]);
 }
 
 #[test]
