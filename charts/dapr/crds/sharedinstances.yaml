@@ -427,7 +427,9 @@ spec:
                     - message: 'app.host must be a host name or an IP address: remove the scheme and the path, and set app.protocol instead'
                       rule: '!self.contains(''/'')'
                   port:
-                    description: Port that the app listens on. Defaults to the `dapr.io/app-port` annotation.
+                    description: |-
+                      Port that the app listens on. Defaults to the `dapr.io/app-port` annotation. Do not set them to
+                      different ports, because a pod without a probe is not ready until the annotated port is open.
                     format: int32
                     type: integer
                     x-kubernetes-validations:

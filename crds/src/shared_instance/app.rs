@@ -33,7 +33,8 @@ pub struct App {
              set app.protocol instead",
     }]))]
     pub host: Option<String>,
-    /// Port that the app listens on. Defaults to the `dapr.io/app-port` annotation.
+    /// Port that the app listens on. Defaults to the `dapr.io/app-port` annotation. Do not set them to
+    /// different ports, because a pod without a probe is not ready until the annotated port is open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "port")]
     pub port: Option<i32>,

@@ -101,7 +101,9 @@ impl Binding {
             }
         }
         self.add_shutdown_delay(&mut operations);
-        port_probe::add(&self.pod, &self.options, &mut operations)?;
+        if !self.is_bound() {
+            port_probe::add(&self.pod, &self.options, &mut operations)?;
+        }
         if self.options.container.relay {
             let relay = Relay {
                 names: &self.names,
@@ -117,6 +119,12 @@ impl Binding {
         })
     }
 
+    /// Returns true if an earlier admission has bound the pod to this instance.
+    fn is_bound(&self) -> bool {
+        let label = self.pod.metadata.labels.get(BOUND_TO);
+        label.is_some_and(|label| label == self.names.app_id())
+    }
+
     /// Adds the shutdown delay to the pod's containers.
     ///
     /// A pod that is already bound has the delay. In that case, only a mesh proxy that another
@@ -124,8 +132,7 @@ impl Binding {
     fn add_shutdown_delay(&mut self, operations: &mut Operations) {
         let pod = &self.pod;
         let options = &self.options;
-        let bound = pod.metadata.labels.get(BOUND_TO);
-        if bound.is_some_and(|label| label == self.names.app_id()) {
+        if self.is_bound() {
             operations.extend(shutdown::missing_proxy_hook(pod, options));
         } else if let Some(delay) = shutdown::delay(pod, options, Daprd::Shared, &mut self.warnings)
         {
@@ -141,7 +148,7 @@ impl Binding {
         if labels.is_empty() {
             operations.add(&["metadata", "labels"], serde_json::Map::new())?;
         }
-        if labels.get(BOUND_TO).is_none_or(|label| label != app_id) {
+        if !self.is_bound() {
             operations.add(&["metadata", "labels", BOUND_TO], app_id)?;
         }
         if !labels.contains_key(APP_ID) {

@@ -202,8 +202,16 @@ fn added_probes(mut pod: Value, containers: Value) -> Vec<String> {
     json!([{"name": "a", "readinessProbe": {}}, {"name": "b", "ports": [{"containerPort": 3000}]}]),
     &["b/startupProbe:3000"]
 )]
+#[case::probe_of_a_helper(
+    json!([{"name": "a", "readinessProbe": {}}, {"name": "b"}]),
+    &["b/startupProbe:3000"]
+)]
+#[case::probe_of_the_declared_app(
+    json!([{"name": "a"}, {"name": "b", "ports": [{"containerPort": 3000}], "readinessProbe": {}}]),
+    &[]
+)]
 #[case::mesh(
-    json!([{"name": "linkerd-proxy", "readinessProbe": {}}, {"name": "a"}]),
+    json!([{"name": "linkerd-proxy"}, {"name": "a"}]),
     &["a/startupProbe:3000"]
 )]
 #[case::no_container(json!([]), &[])]
@@ -218,9 +226,14 @@ fn probes_an_app_on_loopback_through_its_relay() {
     assert_eq!(probes, ["a/startupProbe:3524"]);
 }
 
-#[test]
-fn adds_no_probe_without_an_app_port() {
-    assert_eq!(added_probes(shared(&[]), json!([{"name": "a"}])), [""; 0]);
+#[rstest]
+#[case::no_port(&[], 0)]
+#[case::invalid_port(&[("dapr.io/app-port", "65536")], 0)]
+#[case::other_host(&[APP_PORT, ("dapr.io/app-channel-address", "legacy.example")], 0)]
+#[case::loopback(&[APP_PORT, ("dapr.io/app-channel-address", "127.0.0.1")], 1)]
+fn probes_only_a_port_of_the_pod(#[case] annotations: &[(&str, &str)], #[case] expected: usize) {
+    let probes = added_probes(shared(annotations), json!([{"name": "a"}]));
+    assert_eq!(probes.len(), expected);
 }
 
 #[test]
