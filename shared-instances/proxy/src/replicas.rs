@@ -147,7 +147,7 @@ impl Replicas {
                 }
             }
             (Affinity::Subscriber, Some(ip)) => {
-                return Box::pin(self.subscribe(parts, ip, None)).await;
+                return Box::pin(self.subscribe_in_any_replica(parts, ip)).await;
             }
             (Affinity::AllReplicas, _) => return Box::pin(self.broadcast(parts, body)).await,
         }

@@ -1,12 +1,17 @@
 //! Sends requests to the other replicas, over HTTP/2 with mutual TLS.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    iter::once,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use http::{HeaderValue, Method, StatusCode, header::HOST, request::Parts, uri::Scheme};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector};
 use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use rustls::ClientConfig;
-use trilby_proxy_core::{actors::Presence, streams::MAX_STREAMS, subscriptions::Subscription};
+use trilby_proxy_core::{actors::Presence, streams::MAX_STREAMS};
 
 use super::{Sent, tls};
 use crate::{
@@ -55,11 +60,19 @@ impl PeerClient {
         Some(found.unwrap_or(Presence::Absent))
     }
 
-    /// Passes a subscription to a replica.
-    pub(super) async fn subscribe(&self, peer: SocketAddr, subscription: &Subscription) -> Sent {
-        let mut request = own_request(Method::GET, &subscription.request);
-        let subscriber = subscription.subscriber.to_string();
-        for (name, value) in [(SUBSCRIBER, &subscriber), (SUBSCRIPTION, &subscription.id)] {
+    /// Passes a subscription to a replica. `path` includes the query. `id` is the ID that the
+    /// subscriber knows, if the subscription already exists.
+    pub(super) async fn subscribe(
+        &self,
+        peer: SocketAddr,
+        path: &str,
+        subscriber: IpAddr,
+        id: Option<&str>,
+    ) -> Sent {
+        let mut request = own_request(Method::GET, path);
+        let subscriber = subscriber.to_string();
+        let id = id.map(|id| (SUBSCRIPTION, id));
+        for (name, value) in once((SUBSCRIBER, subscriber.as_str())).chain(id) {
             let value = HeaderValue::from_str(value).map_err(|_| SendError::NotSent)?;
             request.headers.insert(name, value);
         }

@@ -15,10 +15,51 @@ use crate::{
     upstream::{SendError, own_request},
 };
 
-/// Interval between the attempts of a terminating replica to pass on its subscriptions.
+/// Interval between the attempts of a replica to pass on a subscription.
 const HANDOVER_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a new subscription waits for a replica that is starting.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The error code of a daprd that has no app (Dapr: `onSubscribeConfiguration` in pkg/api/http/http.go).
+const NO_APP: &str = "ERR_APP_CHANNEL_NIL";
 
 impl Replicas {
+    /// Subscribes in this replica's daprd, or in another replica if this one has no app. An instance
+    /// that has existed before its app replaces its replicas while the app's first pods start.
+    pub(super) async fn subscribe_in_any_replica(&self, parts: Parts, subscriber: IpAddr) -> Sent {
+        let path = parts.uri.path_and_query().map(ToString::to_string);
+        let (head, body) = self.subscribe(parts, subscriber, None).await?.into_parts();
+        let body = read_whole(body).await.map_err(SendError::Broken)?;
+        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if let Some(path) = path.filter(|_| response["errorCode"] == NO_APP) {
+            let accepted = timeout(STARTUP_TIMEOUT, self.subscribe_in_peer(&path, subscriber));
+            if let Ok(Some(response)) = accepted.await {
+                return Ok(response);
+            }
+        }
+        Ok(Response::from_parts(head, Body::from(body)))
+    }
+
+    /// Returns the response of the first replica that accepts the subscription. Keeps trying while a
+    /// replica is starting, so the caller must limit the time.
+    async fn subscribe_in_peer(&self, path: &str, subscriber: IpAddr) -> Option<Response<Body>> {
+        loop {
+            let mut peers = self.peers();
+            peers.retain(|peer| peer.state != State::Terminating);
+            for peer in &peers {
+                let sent = self
+                    .peer_client
+                    .subscribe(peer.address, path, subscriber, None);
+                if let Some(response) = sent.await.ok().filter(has_succeeded) {
+                    return Some(response);
+                }
+            }
+            if peers.iter().all(|peer| peer.state == State::Ready) {
+                return None;
+            }
+            sleep(HANDOVER_INTERVAL).await;
+        }
+    }
+
     /// Subscribes in this replica's daprd. `id` is the ID that the pod knows, if another replica has
     /// passed the subscription on.
     pub(super) async fn subscribe(
@@ -86,7 +127,12 @@ impl Replicas {
         let mut peers = self.peers();
         peers.retain(|peer| peer.state == State::Ready);
         for peer in peers {
-            let sent = self.peer_client.subscribe(peer.address, subscription);
+            let sent = self.peer_client.subscribe(
+                peer.address,
+                &subscription.request,
+                subscription.subscriber,
+                Some(&subscription.id),
+            );
             if let Ok(Ok(response)) = timeout(PEER_TIMEOUT, sent).await
                 && has_succeeded(&response)
             {

@@ -1,14 +1,16 @@
 //! Tests of the calls that one replica of an instance sends to another.
 
-use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
+use std::{collections::BTreeSet, future::ready, net::SocketAddr, sync::Arc};
 
 use http::Request;
 use hyper::body::Incoming;
+use parking_lot::Mutex;
 use rstest::rstest;
 use tokio::sync::{Notify, watch};
 use trilby_model::shared::Problem;
 use trilby_net::Listener;
 use trilby_proxy::replicas::Replicas;
+use trilby_proxy_core::endpoint::{Endpoint, State};
 
 use crate::{
     backend::{Backend, reply},
@@ -36,7 +38,7 @@ struct Replica {
 
 /// Starts a replica on 127.0.0.`number`, whose daprd responds to every call with `status`.
 async fn replica(number: u8, token: &str, app: &Backend, status: u16) -> Replica {
-    let daprd = Backend::start(move |_| std::future::ready(reply(status, ""))).await;
+    let daprd = Backend::start(move |_| ready(reply(status, ""))).await;
     replica_of(daprd, number, token, app).await
 }
 
@@ -170,6 +172,43 @@ async fn cancellation_of_a_subscription_succeeds_on_any_replica() {
     assert_eq!(response.status, 200);
 }
 
+const SUBSCRIBE: &str = "/v1.0/configuration/settings/subscribe?key=color";
+
+/// Starts a replica whose daprd has no app.
+async fn replica_without_app(number: u8, app: &Backend) -> Replica {
+    let error = r#"{"errorCode":"ERR_APP_CHANNEL_NIL"}"#;
+    let daprd = Backend::start(move |_| ready(reply(500, error))).await;
+    replica_of(daprd, number, "token", app).await
+}
+
+/// An instance that has existed before its app replaces its replicas while the first pods start.
+#[tokio::test]
+async fn replica_without_an_app_passes_a_subscription_to_its_successor() {
+    let app = Backend::echo().await;
+    let old = replica_without_app(1, &app).await;
+    let statuses = Mutex::new(vec![200, 503]);
+    let respond = move |_| ready(reply(statuses.lock().pop().unwrap(), r#"{"id":"7"}"#));
+    let new = replica_of(Backend::start(respond).await, 2, "token", &app).await;
+    old.router.set_pods(vec![Endpoint {
+        state: State::Unready,
+        ..Endpoint::bare(new.peer_address)
+    }]);
+    let response = Caller::new(old.guard, Http::One).get(SUBSCRIBE).await;
+    assert_eq!(response.body, r#"{"id":"7"}"#);
+    assert_eq!(new.daprd.requests().len(), 2);
+}
+
+#[tokio::test]
+async fn subscription_fails_if_no_replica_has_an_app() {
+    let app = Backend::echo().await;
+    let first = replica_without_app(1, &app).await;
+    let other = replica_without_app(2, &app).await;
+    connect(&[&first, &other]);
+    let response = Caller::new(first.guard, Http::One).get(SUBSCRIBE).await;
+    assert_eq!(response.status, 500);
+    assert_eq!(other.daprd.requests().len(), 1);
+}
+
 #[tokio::test]
 async fn cancellation_over_grpc_succeeds_on_any_replica() {
     const UNKNOWN: &[u8] = b"\0\0\0\0\x09\x12\x07unknown";
@@ -179,7 +218,7 @@ async fn cancellation_over_grpc_succeeds_on_any_replica() {
             let mut response = reply(200, message);
             let grpc = "application/grpc".parse().unwrap();
             response.headers_mut().insert("content-type", grpc);
-            std::future::ready(response)
+            ready(response)
         })
     };
     let app = Backend::echo().await;
