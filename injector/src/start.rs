@@ -251,6 +251,7 @@ async fn serve(
     let addresses = trilby_config::listen::addresses(&flags.listen_address, flags.port)?;
     let listener = Listener::bind_tls(&addresses, identity, Clients::Any, &[]).await;
     let listener = listener.map_err(|source| StartError::Listen { addresses, source })?;
+    let router = process.without_keep_alive_when_terminating(router);
     let stopping = process.stopping();
     process.spawn("webhook", async move {
         trilby_net::http::serve(

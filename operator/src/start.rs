@@ -202,8 +202,7 @@ impl Operator {
             components: Arc::clone(stores.of(Kind::Component)),
             schedulers: SchedulerReplicas::new(self.client.clone(), &self.namespace),
         });
-        let stopping = self.process.stopping();
-        let serving = webhook::serve(addresses, identity.clone(), cluster, stopping);
+        let serving = webhook::serve(addresses, identity.clone(), cluster, self.process.clone());
         self.process.spawn("webhook", serving);
         let client = &self.client;
         if validate {

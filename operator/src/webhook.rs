@@ -13,11 +13,11 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use axum::{Json, Router};
 use serde_json::Value;
-use tokio_util::sync::CancellationToken;
 use trilby_crds::conversion;
 use trilby_identity::{Identity, Listener, tls::Clients};
 use trilby_k8s::Sanitizer;
 use trilby_operator_core::validation;
+use trilby_runtime::Process;
 
 use crate::scheduler_replicas::SchedulerReplicas;
 use crate::store::Store;
@@ -41,21 +41,22 @@ pub(crate) struct Cluster {
     pub(crate) schedulers: SchedulerReplicas,
 }
 
-/// Waits for the operator's certificate, then serves the webhooks until `stopping` is canceled.
+/// Waits for the operator's certificate, then serves the webhooks until the process stops.
 /// If `cluster` is `None`, validation is disabled.
 pub(crate) async fn serve(
     addresses: Vec<SocketAddr>,
     identity: Identity,
     cluster: Option<Cluster>,
-    stopping: CancellationToken,
+    process: Process,
 ) -> Result<()> {
+    let stopping = process.stopping();
     let listening = Listener::bind_tls(&addresses, &identity, Clients::Any, &[]);
     let Some(listener) = stopping.run_until_cancelled(listening).await else {
         return Ok(());
     };
     let listener =
         listener.with_context(|| format!("failed to listen for webhooks on {addresses:?}"))?;
-    let router = router(cluster);
+    let router = process.without_keep_alive_when_terminating(router(cluster));
     let stopped = stopping.cancelled();
     trilby_net::http::serve(listener, router, MAX_CONVERSION_BYTES, stopped).await;
     Ok(())

@@ -1,8 +1,19 @@
 //! The lifecycle of a service: startup, task supervision, graceful shutdown and exit code.
 
-use std::{convert::Infallible, future::pending, process::ExitCode, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    future::{pending, ready},
+    process::ExitCode,
+    sync::Arc,
+    time::Duration,
+};
 
-use axum::Router;
+use axum::{
+    Router,
+    http::{HeaderValue, header::CONNECTION},
+    middleware::map_response,
+    response::Response,
+};
 use prometheus_client::registry::Registry;
 use tokio::{
     runtime::{Builder, Runtime},
@@ -54,6 +65,8 @@ pub struct Process {
     health: Health,
     metrics: Metrics,
     tasks: Tasks,
+    /// Canceled by the shutdown signal. `stopping` follows after the shutdown delay.
+    terminating: CancellationToken,
     stopping: CancellationToken,
 }
 
@@ -200,6 +213,7 @@ impl Process {
             health,
             metrics,
             tasks,
+            terminating: CancellationToken::new(),
             stopping: CancellationToken::new(),
         }
     }
@@ -262,6 +276,21 @@ impl Process {
         self.stopping.clone()
     }
 
+    /// Makes each response of `router` close its HTTP/1.1 connection during the shutdown delay.
+    ///
+    /// A client would otherwise keep using its connections until the server closes them, and a request
+    /// that it sends at that moment would fail. The API server does not repeat the call of a webhook.
+    pub fn without_keep_alive_when_terminating(&self, router: Router) -> Router {
+        let terminating = self.terminating.clone();
+        router.layer(map_response(move |mut response: Response| {
+            if terminating.is_cancelled() {
+                let close = HeaderValue::from_static("close");
+                response.headers_mut().insert(CONNECTION, close);
+            }
+            ready(response)
+        }))
+    }
+
     async fn start_servers(
         &self,
         flags: &Flags,
@@ -294,6 +323,7 @@ impl Process {
     async fn wait_for_shutdown(&self, signals: &mut Signals, delay: Duration) {
         signals.next().await;
         self.health.target(NOT_STOPPING).unready();
+        self.terminating.cancel();
         tokio::select! {
             () = tokio::time::sleep(delay) => {}
             () = signals.next() => {}
@@ -337,14 +367,29 @@ async fn open(
 
 #[cfg(test)]
 mod tests {
+    use axum::{body::Body, http::Request};
     use futures::FutureExt;
     use tokio::{
         sync::oneshot,
         time::{advance, sleep},
     };
+    use tower::Service as _;
 
     use super::*;
     use crate::LoopMonitor;
+
+    #[tokio::test]
+    async fn responses_close_their_connections_only_after_the_shutdown_signal() {
+        let process = Process::new(Tasks::new().0);
+        let mut router = process.without_keep_alive_when_terminating(Router::new());
+        let mut connection_header = async || {
+            let response = router.call(Request::new(Body::empty())).await.unwrap();
+            response.headers().get(CONNECTION).cloned()
+        };
+        assert_eq!(connection_header().await, None);
+        process.terminating.cancel();
+        assert_eq!(connection_header().await.unwrap(), "close");
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_task_that_does_not_yield_is_stalled_until_it_yields() {
