@@ -68,6 +68,9 @@ where
         for await event in watcher(api, config) {
             let is_listing = matches!(event, Ok(watcher::Event::Init | watcher::Event::InitApply(_)));
             let is_error = event.is_err();
+            if has_expired(&event) {
+                backoff.reset();
+            }
             yield event;
             if is_error {
                 backoff.wait().await;
@@ -76,6 +79,12 @@ where
             }
         }
     }
+}
+
+/// Returns true if the API server has discarded the history that a watch needs, as it does when it
+/// restarts. The server works again, so the list must not wait for the backoff of the outage.
+fn has_expired<T>(event: &Result<T, watcher::Error>) -> bool {
+    matches!(event, Err(watcher::Error::WatchError(status)) if status.code == 410)
 }
 
 /// Watches the objects in `api` that match `params`. The stream never ends. Errors are logged and
@@ -211,7 +220,7 @@ mod tests {
     use std::{
         pin::pin,
         sync::{
-            Arc,
+            Arc, OnceLock,
             atomic::{AtomicBool, Ordering},
         },
     };
@@ -222,6 +231,35 @@ mod tests {
 
     use super::*;
     use crate::{is_missing, testing::scripted_api};
+
+    #[tokio::test(start_paused = true)]
+    async fn lists_soon_after_a_restarted_api_server_has_responded() {
+        let outage_end = Instant::now() + Duration::from_mins(5);
+        let responded = Arc::new(OnceLock::new());
+        let first_response = Arc::clone(&responded);
+        let has_listed = AtomicBool::new(false);
+        let script = scripted_api(move |_, _| {
+            // The first request is a list, and so is the one after the expired watch.
+            if !has_listed.swap(true, Ordering::Relaxed) || first_response.get().is_some() {
+                return (
+                    200,
+                    json!({"metadata": {"resourceVersion": "1"}, "items": []}),
+                );
+            }
+            if Instant::now() < outage_end {
+                return (500, json!({"code": 500}));
+            }
+            first_response.get_or_init(Instant::now);
+            (200, json!({"type": "ERROR", "object": {"code": 410}}))
+        });
+        let events = watch(Api::<Pod>::all(script.client()), ListParams::default());
+        assert!(matches!(
+            pin!(events).skip(1).next().await,
+            Some(Event::Reset(_))
+        ));
+        let delay = responded.get().unwrap().elapsed();
+        assert!(delay <= Duration::from_secs(2), "{delay:?}");
+    }
 
     #[tokio::test(start_paused = true)]
     async fn finds_kind_that_is_installed_later() {
