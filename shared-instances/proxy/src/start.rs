@@ -36,6 +36,9 @@ use crate::{
 
 /// Maximum time for which daprd waits until its pod is among the endpoints of the instance.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum time for which daprd then waits until the other replicas know its pod. It exceeds the
+/// longest backoff of their watches.
+const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// An error that prevents the proxy from starting.
 #[derive(Debug, thiserror::Error)]
@@ -76,7 +79,7 @@ pub struct Proxy {
     metrics: Metrics,
     forwarder: Arc<Forwarder>,
     draining: CancellationToken,
-    /// Canceled when the other replicas can find this one.
+    /// Canceled when this pod is among the endpoints of the instance.
     listed: CancellationToken,
 }
 
@@ -172,7 +175,7 @@ impl Proxy {
         let replicas = Replicas::new(self.flags.replica_settings(), self.forwarder.clone())?;
         if self.flags.app.is_configured() {
             let may_start = self.follow_app(client.clone(), replicas.clone(), &process);
-            self.start_forwarder(may_start, &process);
+            self.start_forwarder(replicas.clone(), may_start, &process);
             self.follow_lease(client.clone(), &process);
         }
         let tls = self.tls(&process).await?;
@@ -182,8 +185,13 @@ impl Proxy {
 
     /// daprd takes no jobs, messages or actors until the forwarder's port is open (Dapr:
     /// `pkg/runtime/runtime.go`, `blockUntilAppIsReady`). An actor can save its state only if the other
-    /// replicas know its host, so the port also waits until this pod is listed.
-    fn start_forwarder(&self, may_start: CancellationToken, process: &Process) {
+    /// replicas know its host, so the port also waits until they know this pod.
+    fn start_forwarder(
+        &self,
+        replicas: Arc<Replicas>,
+        may_start: CancellationToken,
+        process: &Process,
+    ) {
         let address = self.flags.app.forwarder_listen_address.clone();
         let port = self.flags.app.forwarder_port;
         let stopping = process.stopping();
@@ -193,6 +201,14 @@ impl Proxy {
         let may_open = async move {
             if timeout(LISTING_TIMEOUT, listed.cancelled()).await.is_err() {
                 tracing::warn!("failed to find this pod among the endpoints of the instance");
+            }
+            if timeout(INTRODUCTION_TIMEOUT, replicas.wait_until_known())
+                .await
+                .is_err()
+            {
+                tracing::warn!(
+                    "another replica does not know this pod; its actors may fail to save their state"
+                );
             }
             may_start.cancelled().await;
         };

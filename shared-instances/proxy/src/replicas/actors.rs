@@ -9,9 +9,9 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use http::{Method, request::Parts};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     actors::Presence,
@@ -34,8 +34,35 @@ const MAX_LAST_HOSTS: usize = 16_384;
 const LAST_HOST_TIMEOUT: Duration = Duration::from_millis(200);
 /// Number of bytes of a gRPC request in which the actor's type and ID are expected.
 const MAX_PREFIX_BYTES: usize = 64 << 10;
+/// Time after which a new replica asks the others again whether they know it. A replica that does
+/// not respond within this time does not count.
+const INTRODUCTION_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Replicas {
+    /// Waits until all reachable replicas know this one, so that they can find its actors. Their
+    /// watches can lag behind, for example after an outage of the API server. The caller must limit
+    /// the time.
+    pub async fn wait_until_known(&self) {
+        let Some(own) = self.settings.own.filter(|_| self.settings.forwards_actors) else {
+            return;
+        };
+        let lags = async |peer: SocketAddr| {
+            let knows = timeout(INTRODUCTION_INTERVAL, self.peer_client.knows(peer, own));
+            knows.await == Ok(Some(false))
+        };
+        let mut lagging: Vec<_> = self.peers().iter().map(|peer| peer.address).collect();
+        loop {
+            let mut results = join_all(lagging.iter().copied().map(lags))
+                .await
+                .into_iter();
+            lagging.retain(|_| results.next() == Some(true));
+            if lagging.is_empty() {
+                return;
+            }
+            sleep(INTRODUCTION_INTERVAL).await;
+        }
+    }
+
     /// Returns the other replica that must handle a call about an actor. Returns `None` if this
     /// replica must, or if no replica has the actor. daprd then responds as a sidecar would.
     ///

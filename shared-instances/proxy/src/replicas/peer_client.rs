@@ -22,6 +22,8 @@ use crate::{
 
 /// Header of a request that asks for the [`Presence`] of the actor with this key.
 pub(super) const ACTOR: &str = "trilby-actor";
+/// Header of a request that asks whether a replica knows the replica with this IP address.
+pub(super) const REPLICA: &str = "trilby-replica";
 /// Header with the address of the pod whose subscription the request passes on.
 pub(super) const SUBSCRIBER: &str = "trilby-subscriber";
 /// Header with the ID by which that pod knows the subscription.
@@ -60,6 +62,15 @@ impl PeerClient {
         Some(found.unwrap_or(Presence::Absent))
     }
 
+    /// Asks a replica whether it knows the replica at `own`. Returns `None` if it cannot be reached.
+    pub(super) async fn knows(&self, peer: SocketAddr, own: IpAddr) -> Option<bool> {
+        let mut request = own_request(Method::HEAD, "/");
+        let own = HeaderValue::from_str(&own.to_string()).ok()?;
+        request.headers.insert(REPLICA, own);
+        let response = self.exchange(peer, &request, ReplayBody::empty()).await;
+        Some(response.ok()?.status().is_success())
+    }
+
     /// Passes a subscription to a replica. `path` includes the query. `id` is the ID that the
     /// subscriber knows, if the subscription already exists.
     pub(super) async fn subscribe(
@@ -82,7 +93,7 @@ impl PeerClient {
     /// Sends a client's call to the daprd of a replica.
     pub(super) async fn send(&self, peer: SocketAddr, parts: &Parts, body: ReplayBody) -> Sent {
         let mut parts = parts.clone();
-        for name in [ACTOR, SUBSCRIBER, SUBSCRIPTION, HOST.as_str()] {
+        for name in [ACTOR, REPLICA, SUBSCRIBER, SUBSCRIPTION, HOST.as_str()] {
             parts.headers.remove(name);
         }
         self.exchange(peer, &parts, body).await

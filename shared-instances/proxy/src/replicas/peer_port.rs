@@ -2,14 +2,14 @@
 
 use std::{net::IpAddr, str::FromStr, sync::Arc};
 
-use http::{Request, Response, request::Parts};
+use http::{Request, Response, StatusCode, request::Parts};
 use hyper::body::Incoming;
 use trilby_net::Listener;
 use trilby_proxy_core::streams::MAX_STREAMS;
 
 use super::{
     Replicas,
-    peer_client::{ACTOR, SUBSCRIBER, SUBSCRIPTION, status_of},
+    peer_client::{ACTOR, REPLICA, SUBSCRIBER, SUBSCRIPTION, status_of},
 };
 use crate::{
     body::{Body, ReplayBody},
@@ -46,6 +46,14 @@ impl App for Arc<Replicas> {
         let (parts, body) = request.into_parts();
         if let Some(actor) = header(&parts, ACTOR) {
             return response::empty(status_of(self.forwarder.presence(actor)));
+        }
+        if let Some(ip) = header::<IpAddr>(&parts, REPLICA) {
+            let is_known = self.peers().iter().any(|peer| peer.address.ip() == ip);
+            return response::empty(if is_known {
+                StatusCode::OK
+            } else {
+                StatusCode::NOT_FOUND
+            });
         }
         let sent = match header(&parts, SUBSCRIBER) {
             Some(subscriber) => {

@@ -1,23 +1,28 @@
 //! Tests of the calls that one replica of an instance sends to another.
 
-use std::{collections::BTreeSet, future::ready, net::SocketAddr, sync::Arc};
+use std::{
+    collections::BTreeSet, future::ready, net::SocketAddr, pin::pin, sync::Arc, time::Duration,
+};
 
 use http::Request;
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use rstest::rstest;
-use tokio::sync::{Notify, watch};
+use tokio::{
+    sync::{Notify, watch},
+    time::timeout,
+};
 use trilby_model::shared::Problem;
 use trilby_net::Listener;
 use trilby_proxy::replicas::Replicas;
 use trilby_proxy_core::endpoint::{Endpoint, State};
 
 use crate::{
-    backend::{Backend, reply},
+    backend::{Backend, reply, unused_address},
     client::{Caller, Http},
     setup::{
-        ForwarderOptions, bare, forwarding, guarding_replicas, no_max_age, open_guard, replicas,
-        until,
+        DEADLINE, ForwarderOptions, bare, forwarding, guarding_replicas, no_max_age, open_guard,
+        replicas, until,
     },
 };
 
@@ -127,6 +132,25 @@ async fn actor_saves_its_state_in_the_replica_of_its_turn(
     assert!(former.daprd.requests().is_empty());
     assert_eq!(host.daprd.paths(), [format!("POST {path}")]);
     assert_eq!(host.daprd.requests()[0].headers["dapr-api-token"], "token");
+}
+
+#[tokio::test]
+async fn new_replica_waits_for_a_replica_whose_watch_lags() {
+    let app = Backend::echo().await;
+    let lagging = replica(1, "token", &app, 200).await;
+    let new = replica(2, "token", &app, 200).await;
+    let all = [
+        lagging.peer_address,
+        new.peer_address,
+        unused_address().await,
+    ];
+    new.router.set_pods(bare(&all));
+    let mut known = pin!(new.router.wait_until_known());
+    // Only time shows that the replica keeps waiting.
+    assert!(timeout(Duration::from_secs(2), &mut known).await.is_err());
+    lagging.router.set_pods(bare(&all));
+    timeout(DEADLINE, known).await.unwrap();
+    assert!(lagging.daprd.requests().is_empty());
 }
 
 /// The hosted API authorizes such a request as a service invocation.
