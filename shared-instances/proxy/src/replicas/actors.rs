@@ -46,21 +46,18 @@ impl Replicas {
         let Some(own) = self.settings.own.filter(|_| self.settings.forwards_actors) else {
             return;
         };
-        let lags = async |peer: SocketAddr| {
-            let knows = timeout(INTRODUCTION_INTERVAL, self.peer_client.knows(peer, own));
-            knows.await == Ok(Some(false))
-        };
-        let mut lagging: Vec<_> = self.peers().iter().map(|peer| peer.address).collect();
-        loop {
-            let mut results = join_all(lagging.iter().copied().map(lags))
-                .await
-                .into_iter();
-            lagging.retain(|_| results.next() == Some(true));
-            if lagging.is_empty() {
-                return;
+        let introduce = async |peer: Endpoint| {
+            let knows = || {
+                timeout(
+                    INTRODUCTION_INTERVAL,
+                    self.peer_client.knows(peer.address, own),
+                )
+            };
+            while knows().await == Ok(Some(false)) {
+                sleep(INTRODUCTION_INTERVAL).await;
             }
-            sleep(INTRODUCTION_INTERVAL).await;
-        }
+        };
+        join_all(self.peers().into_iter().map(introduce)).await;
     }
 
     /// Returns the other replica that must handle a call about an actor. Returns `None` if this

@@ -58,7 +58,8 @@ impl App for Arc<Replicas> {
         let sent = match header(&parts, SUBSCRIBER) {
             Some(subscriber) => {
                 let id = header(&parts, SUBSCRIPTION);
-                self.subscribe(parts, subscriber, id).await
+                let result = self.subscribe(parts, subscriber, id).await;
+                result.map(|(response, _)| response)
             }
             None => self.handle_locally(parts, ReplayBody::new(body)).await,
         };

@@ -27,16 +27,14 @@ impl Replicas {
     /// that has existed before its app replaces its replicas while the app's first pods start.
     pub(super) async fn subscribe_in_any_replica(&self, parts: Parts, subscriber: IpAddr) -> Sent {
         let path = parts.uri.path_and_query().map(ToString::to_string);
-        let (head, body) = self.subscribe(parts, subscriber, None).await?.into_parts();
-        let body = read_whole(body).await.map_err(SendError::Broken)?;
-        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if let Some(path) = path.filter(|_| response["errorCode"] == NO_APP) {
+        let (response, content) = self.subscribe(parts, subscriber, None).await?;
+        if let Some(path) = path.filter(|_| content["errorCode"] == NO_APP) {
             let accepted = timeout(STARTUP_TIMEOUT, self.subscribe_in_peer(&path, subscriber));
             if let Ok(Some(response)) = accepted.await {
                 return Ok(response);
             }
         }
-        Ok(Response::from_parts(head, Body::from(body)))
+        Ok(response)
     }
 
     /// Returns the response of the first replica that accepts the subscription. Keeps trying while a
@@ -61,19 +59,19 @@ impl Replicas {
     }
 
     /// Subscribes in this replica's daprd. `id` is the ID that the pod knows, if another replica has
-    /// passed the subscription on.
+    /// passed the subscription on. Returns daprd's response and its parsed body.
     pub(super) async fn subscribe(
         &self,
         parts: Parts,
         subscriber: IpAddr,
         id: Option<String>,
-    ) -> Sent {
+    ) -> Result<(Response<Body>, Value), SendError> {
         let request = parts.uri.path_and_query().map(ToString::to_string);
         let response = self.handle_locally(parts, ReplayBody::empty()).await?;
         let (head, body) = response.into_parts();
         let body = read_whole(body).await.map_err(SendError::Broken)?;
-        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if let (Some(daprd_id), Some(request)) = (response["id"].as_str(), request) {
+        let content: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if let (Some(daprd_id), Some(request)) = (content["id"].as_str(), request) {
             let subscription = Subscription {
                 is_pod: id.is_some(),
                 id: id.unwrap_or_else(|| daprd_id.to_owned()),
@@ -83,7 +81,7 @@ impl Replicas {
             let subscriptions = self.forwarder.subscriptions();
             subscriptions.insert(daprd_id.to_owned(), subscription);
         }
-        Ok(Response::from_parts(head, Body::from(body)))
+        Ok((Response::from_parts(head, Body::from(body)), content))
     }
 
     /// If the request cancels a subscription of this replica, forgets that subscription and puts
