@@ -47,8 +47,11 @@ impl Replicas {
                 let sent = self
                     .peer_client
                     .subscribe(peer.address, path, subscriber, None);
-                if let Some(response) = sent.await.ok().filter(has_succeeded) {
-                    return Some(response);
+                match sent.await {
+                    Ok(response) if has_succeeded(&response) => return Some(response),
+                    Ok(_) | Err(SendError::NotSent) => {}
+                    // The replica may have subscribed, and a second subscription would repeat updates.
+                    Err(SendError::Broken(_)) => return None,
                 }
             }
             if peers.iter().all(|peer| peer.state == State::Ready) {

@@ -1,7 +1,12 @@
 //! Tests of the calls that one replica of an instance sends to another.
 
 use std::{
-    collections::BTreeSet, future::ready, net::SocketAddr, pin::pin, sync::Arc, time::Duration,
+    collections::BTreeSet,
+    future::{pending, ready},
+    net::SocketAddr,
+    pin::pin,
+    sync::Arc,
+    time::Duration,
 };
 
 use http::Request;
@@ -9,6 +14,8 @@ use hyper::body::Incoming;
 use parking_lot::Mutex;
 use rstest::rstest;
 use tokio::{
+    io::copy_bidirectional,
+    net::{TcpListener, TcpStream},
     sync::{Notify, watch},
     time::timeout,
 };
@@ -220,6 +227,37 @@ async fn replica_without_an_app_passes_a_subscription_to_its_successor() {
     let response = Caller::new(old.guard, Http::One).get(SUBSCRIBE).await;
     assert_eq!(response.body, r#"{"id":"7"}"#);
     assert_eq!(new.daprd.requests().len(), 2);
+}
+
+/// The app would get each update twice.
+#[tokio::test]
+async fn subscription_is_not_repeated_after_a_lost_response() {
+    let app = Backend::echo().await;
+    let old = replica_without_app(1, &app).await;
+    let received = Arc::new(Notify::new());
+    let notify = received.clone();
+    let daprd = Backend::start(move |_| {
+        notify.notify_one();
+        pending()
+    });
+    let first = replica_of(daprd.await, 2, "token", &app).await;
+    let second = replica(3, "token", &app, 200).await;
+    let link = TcpListener::bind("127.0.0.2:0").await.unwrap();
+    let peers = [link.local_addr().unwrap(), second.peer_address];
+    old.router.set_pods(bare(&peers));
+    let break_link = async {
+        let (mut client, _) = link.accept().await.unwrap();
+        let mut server = TcpStream::connect(first.peer_address).await.unwrap();
+        tokio::select! {
+            _ = copy_bidirectional(&mut client, &mut server) => {}
+            () = received.notified() => {}
+        }
+    };
+    let caller = Caller::new(old.guard, Http::One);
+    let (response, ()) = tokio::join!(caller.get(SUBSCRIBE), break_link);
+    assert_eq!(first.daprd.requests().len(), 1);
+    assert!(second.daprd.requests().is_empty());
+    assert_eq!(response.status, 500);
 }
 
 #[tokio::test]
