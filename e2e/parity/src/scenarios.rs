@@ -53,6 +53,8 @@ pub(crate) enum Scenario {
     RollingRestart,
     /// 500 workflows with parallel activities and slow steps, during restarts and cut connections
     SlowSteps,
+    /// 10 workflows whose timers fire while the state store hangs and connections are cut
+    InterruptedTimers,
     /// Jobs and workflows, while a scheduler replica joins and leaves every two seconds
     Churn,
     /// 40 reminders that are due after one host froze and another was replaced
@@ -95,6 +97,7 @@ impl Scenario {
             Self::SchedulerCrash => return faults::scheduler_crash(run).await,
             Self::RollingRestart => return changes::rolling_restart(run).await,
             Self::SlowSteps => return changes::slow_steps(run).await,
+            Self::InterruptedTimers => return changes::interrupted_timers(run).await,
             Self::Churn => return changes::churn(run).await,
             Self::FrozenHost | Self::FrozenHostWithHold => return faults::frozen_host(run).await,
             Self::KilledHost => return faults::killed_host(run).await,

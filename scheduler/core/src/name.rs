@@ -183,6 +183,13 @@ pub(crate) fn workflow_instance(name: &str) -> Option<&str> {
     (is_workflow(name) && actor_type.ends_with(".workflow")).then_some(instance)
 }
 
+/// Returns true if a reminder of a workflow instance is one of its timers. daprd recognizes them by
+/// the same prefix (`pkg/actors/targets/workflow/orchestrator/run.go`).
+pub(crate) fn is_workflow_timer(name: &str) -> bool {
+    name.rsplit_once("||")
+        .is_some_and(|(_, reminder)| reminder.starts_with("timer-"))
+}
+
 /// Returns the name prefix shared by all jobs of an app.
 pub(crate) fn app(namespace: &str, app_id: &str) -> String {
     format!("app||{namespace}||{app_id}||")

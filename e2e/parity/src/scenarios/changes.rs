@@ -50,6 +50,23 @@ pub(super) async fn slow_steps(run: &mut Run) -> Result<Outcome> {
     Ok(outcome)
 }
 
+/// Cancels the steps of timers after they have started an activity, and before daprd has saved that.
+pub(super) async fn interrupted_timers(run: &mut Run) -> Result<Outcome> {
+    let batch = json!({"name": "timed", "count": 10, "steps": 2, "due_seconds": 5});
+    run.submit("workflows", batch).await?;
+    run.wait_until(|outcome| outcome.ran >= 10).await?;
+    // The workflows save their timers meanwhile.
+    sleep(Duration::from_secs(2)).await;
+    redis(&["client", "pause", "60000", "write"])?;
+    run.wait_until(|outcome| outcome.ran >= 20).await?;
+    cut_connections()?;
+    // daprd would repeat the writes unless it has canceled their steps first.
+    sleep(Duration::from_millis(200)).await;
+    redis(&["client", "kill", "type", "normal"])?;
+    redis(&["client", "unpause"])?;
+    run.finish().await
+}
+
 /// Lets a simulated replica join and leave again every two seconds, while work keeps arriving.
 pub(super) async fn churn(run: &mut Run) -> Result<Outcome> {
     let workflows = json!({"name": "steady", "count": 60, "submit_seconds": 30});
@@ -72,15 +89,24 @@ async fn restart_twice(testbed: &Testbed) -> Result<()> {
     Ok(())
 }
 
-/// Resets the connections of the sidecar to all schedulers, as a restarting proxy would.
 async fn keep_cutting_connections() -> Result<Infallible> {
     loop {
         sleep(CUT_INTERVAL).await;
-        let mut ss = Command::new("ss");
-        ss.arg(format!("--net={}", Node::Sidecar(0)));
-        ss.args(["--kill", "--tcp", "dport", &port::SCHEDULER.to_string()]);
-        output(&mut ss)?;
+        cut_connections()?;
     }
+}
+
+/// Resets the connections of the sidecar to all schedulers, as a restarting proxy would.
+fn cut_connections() -> Result<()> {
+    let mut ss = Command::new("ss");
+    ss.arg(format!("--net={}", Node::Sidecar(0)));
+    ss.args(["--kill", "--tcp", "dport", &port::SCHEDULER.to_string()]);
+    output(&mut ss).map(drop)
+}
+
+/// Sends a command to the actor state store.
+fn redis(command: &[&str]) -> Result<()> {
+    output(Command::new("redis-cli").arg("-e").args(command)).map(drop)
 }
 
 /// Keeps adding and deleting a leadership key, which both control planes treat as a replica.

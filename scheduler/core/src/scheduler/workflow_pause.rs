@@ -6,6 +6,12 @@
 //!
 //! One replica owns all steps of a workflow. It pauses the workflow only if a step may be running:
 //! the step's stream has closed, or the step was already stored and due when the replicas changed.
+//!
+//! Timers need a different rule. A canceled timer step may have started an activity without saving
+//! that fact. If the timer fires again while the activity's result is in the workflow's inbox, daprd
+//! stores the result ahead of the activity's start, where the app ignores it forever. A timer is
+//! therefore sent at once, so that it precedes the result. It waits only if the workflow has another
+//! step, which makes daprd discard an early result first.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,6 +21,8 @@ use crate::{engine::Trigger, name};
 
 /// The time that a sidecar gets to reconnect, and a busy app to finish its canceled steps.
 const DURATION: SignedDuration = SignedDuration::from_secs(3);
+/// The time that daprd gets to start a workflow's other steps before it receives the timers.
+const TIMER_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
 /// The ends of the current pauses, and the triggers that wait for them.
 #[derive(Debug, Default)]
@@ -25,7 +33,9 @@ pub(super) struct WorkflowPause {
     changes: Vec<Change>,
     /// The end of the pause of single workflows, by [`name::workflow_instance`].
     instances: HashMap<String, Timestamp>,
-    /// The time at which the ended pauses are removed from `instances` again.
+    /// The end of the pause of the timers, for those workflows that also have another step.
+    timers: HashMap<String, Timestamp>,
+    /// The time at which the ended pauses are removed from `instances` and `timers` again.
     next_sweep: Timestamp,
     /// The waiting triggers, by the end of their pause and then by the order of their arrival.
     held: BTreeMap<(Timestamp, u64), Trigger>,
@@ -42,7 +52,7 @@ struct Change {
 /// Returns true if the pause with this `end` is in effect. A clock that is set back does not prolong
 /// a pause.
 fn is_active(end: Timestamp, now: Timestamp) -> bool {
-    now < end && end <= now + DURATION
+    now < end && end <= now + DURATION + TIMER_DELAY
 }
 
 // === impl WorkflowPause ===
@@ -76,6 +86,7 @@ impl WorkflowPause {
             let end = self.instances.entry(instance.to_owned()).or_default();
             *end = (change.time + DURATION).max(*end);
         }
+        self.delay_timers_after(name);
     }
 
     /// Ends the pause of all steps.
@@ -93,6 +104,7 @@ impl WorkflowPause {
     pub(super) fn pause_instance(&mut self, now: Timestamp, trigger: &Trigger) {
         if let Some(instance) = name::workflow_instance(&trigger.version.name) {
             self.instances.insert(instance.to_owned(), now + DURATION);
+            self.delay_timers_after(&trigger.version.name);
         }
     }
 
@@ -106,6 +118,7 @@ impl WorkflowPause {
         let Some(end) = self.end_for(now, &trigger) else {
             return Some(trigger);
         };
+        self.delay_timers_after(&trigger.version.name);
         self.arrivals += 1;
         self.held.insert((end, self.arrivals), trigger);
         None
@@ -128,14 +141,31 @@ impl WorkflowPause {
     pub(super) fn sweep(&mut self, now: Timestamp) {
         if !is_active(self.next_sweep, now) {
             self.instances.retain(|_, end| is_active(*end, now));
+            self.timers.retain(|_, end| is_active(*end, now));
             self.next_sweep = now + DURATION;
         }
     }
 
+    /// Makes the timers of a paused workflow follow the job `name`, if that job is another step of it.
+    fn delay_timers_after(&mut self, name: &str) {
+        if let Some(instance) = name::workflow_instance(name)
+            && let Some(end) = self.instances.get(instance)
+            && !name::is_workflow_timer(name)
+        {
+            self.timers.insert(instance.to_owned(), *end + TIMER_DELAY);
+        }
+    }
+
     fn end_for(&self, now: Timestamp, trigger: &Trigger) -> Option<Timestamp> {
-        let instance = name::workflow_instance(&trigger.version.name)?;
-        let own = self.instances.get(instance).copied();
-        let ends = self.all.into_iter().chain(own);
+        let name = &trigger.version.name;
+        let instance = name::workflow_instance(name)?;
+        let (all, own) = if name::is_workflow_timer(name) {
+            let all = self.all.map(|end| end + TIMER_DELAY);
+            (all, self.timers.get(instance))
+        } else {
+            (self.all, self.instances.get(instance))
+        };
+        let ends = all.into_iter().chain(own.copied());
         ends.filter(|end| is_active(*end, now)).max()
     }
 }

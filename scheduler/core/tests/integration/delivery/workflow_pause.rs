@@ -175,6 +175,52 @@ fn only_the_workflow_of_an_interrupted_step_waits() {
 }
 
 #[test]
+fn an_interrupted_timer_is_sent_as_early_as_the_activity_that_it_started() {
+    let (mut replica, closed) = after_quorum(1);
+    replica.put("timer-1", reminder(WORKFLOW, None));
+    replica.put("activity", reminder(ACTIVITY, None));
+    assert_eq!(replica.names().len(), 2);
+
+    let stream = open(&mut replica);
+    replica.handle(Event::Closed { stream: closed });
+    let repeated = replica.names();
+    assert!(repeated.contains(&(stream, "timer-1".into())));
+    assert!(repeated.contains(&(stream, "activity".into())));
+    replica.put("new-event", reminder(WORKFLOW, None));
+    assert_eq!(replica.names(), [], "the next step still waits");
+}
+
+#[test]
+fn an_interrupted_timer_follows_a_result_that_arrives_before_the_sidecar_reconnects() {
+    let (mut replica, closed) = after_quorum(1);
+    replica.put("timer-1", reminder(WORKFLOW, None));
+    assert_eq!(replica.names().len(), 1);
+
+    replica.handle(Event::Closed { stream: closed });
+    replica.put("new-event", reminder(WORKFLOW, None));
+    let stream = open(&mut replica);
+    replica.wait(3);
+    assert_eq!(replica.names(), [(stream, "new-event".into())]);
+    replica.wait(1);
+    assert_eq!(replica.names(), [(stream, "timer-1".into())]);
+}
+
+#[test]
+fn after_a_change_a_timer_waits_only_if_its_workflow_has_another_step() {
+    let (mut replica, stream) = after_quorum(3);
+    replica.put("timer-1", reminder_of(WORKFLOW, "with-result"));
+    replica.put("timer-2", reminder_of(WORKFLOW, "without-result"));
+    replica.put("new-event", reminder_of(WORKFLOW, "with-result"));
+    replica.handle(PartitionEvent::Loaded);
+    replica.wait(1);
+    assert_eq!(replica.names(), [(stream, "timer-2".into())]);
+    replica.wait(2);
+    assert_eq!(replica.names(), [(stream, "new-event".into())]);
+    replica.wait(1);
+    assert_eq!(replica.names(), [(stream, "timer-1".into())]);
+}
+
+#[test]
 fn a_step_that_found_no_stream_does_not_wait() {
     let mut replica = Fixture::new();
     replica.put("step", reminder(WORKFLOW, None));
