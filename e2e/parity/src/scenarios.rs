@@ -134,7 +134,10 @@ impl Scenario {
             },
             may_refuse: self == Self::FullQuotaWithLimits,
             may_pause: self == Self::SlowSteps,
-            is_timed: !matches!(self, Self::FrozenHostWithHold | Self::FullQuotaWithLimits),
+            is_timed: !matches!(
+                self,
+                Self::InterruptedTimers | Self::FrozenHostWithHold | Self::FullQuotaWithLimits
+            ),
         }
     }
 }
