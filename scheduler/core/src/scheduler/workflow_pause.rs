@@ -10,10 +10,10 @@
 //! Timers need a different rule. A canceled timer step may have started an activity without saving
 //! that fact. If the timer fires again while the activity's result is in the workflow's inbox, daprd
 //! stores the result ahead of the activity's start, where the app ignores it forever. A timer is
-//! therefore sent at once, so that it precedes the result. It waits only if the workflow has another
-//! step, which makes daprd discard an early result first.
+//! therefore sent at once, so that it precedes the result. It waits only for a step that may stand
+//! for such a result, because daprd 1.18 discards an early result in any other step.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -31,15 +31,24 @@ pub(super) struct WorkflowPause {
     all: Option<Timestamp>,
     /// The recent changes of replicas, oldest first.
     changes: Vec<Change>,
-    /// The end of the pause of single workflows, by [`name::workflow_instance`].
-    instances: HashMap<String, Timestamp>,
-    /// The end of the pause of the timers, for those workflows that also have another step.
-    timers: HashMap<String, Timestamp>,
-    /// The time at which the ended pauses are removed from `instances` and `timers` again.
+    /// The pauses of single workflows, by [`name::workflow_instance`].
+    instances: HashMap<String, Instance>,
+    /// The time at which the ended pauses are removed from `instances` again.
     next_sweep: Timestamp,
     /// The waiting triggers, by the end of their pause and then by the order of their arrival.
     held: BTreeMap<(Timestamp, u64), Trigger>,
     arrivals: u64,
+}
+
+/// The pause of one workflow.
+#[derive(Debug, Default)]
+struct Instance {
+    end: Timestamp,
+    /// The names of the steps whose streams have closed. They are older than any result that a timer
+    /// on those streams has caused, because a step locks its workflow until it is canceled.
+    interrupted: HashSet<String>,
+    /// True if the workflow has a step that its timers must follow.
+    delays_timers: bool,
 }
 
 /// The time of a change of replicas, and the revision of the store at that time.
@@ -83,8 +92,8 @@ impl WorkflowPause {
             && let Some(instance) = name::workflow_instance(name)
             && let Some(change) = self.changes.iter().find(may_have_sent)
         {
-            let end = self.instances.entry(instance.to_owned()).or_default();
-            *end = (change.time + DURATION).max(*end);
+            let pause = self.instances.entry(instance.to_owned()).or_default();
+            pause.end = (change.time + DURATION).max(pause.end);
         }
         self.delay_timers_after(name);
     }
@@ -102,9 +111,14 @@ impl WorkflowPause {
     /// Pauses the workflow of a trigger whose stream has closed. Does nothing unless the trigger is a
     /// workflow step.
     pub(super) fn pause_instance(&mut self, now: Timestamp, trigger: &Trigger) {
-        if let Some(instance) = name::workflow_instance(&trigger.version.name) {
-            self.instances.insert(instance.to_owned(), now + DURATION);
-            self.delay_timers_after(&trigger.version.name);
+        let name = &trigger.version.name;
+        if let Some(instance) = name::workflow_instance(name) {
+            let pause = self.instances.entry(instance.to_owned()).or_default();
+            if !pause.is_active(now) {
+                *pause = Instance::default();
+            }
+            pause.end = now + DURATION;
+            pause.interrupted.insert(name.to_string());
         }
     }
 
@@ -140,32 +154,40 @@ impl WorkflowPause {
     /// Frees the memory of the pauses that have ended. Does that work at most once per pause.
     pub(super) fn sweep(&mut self, now: Timestamp) {
         if !is_active(self.next_sweep, now) {
-            self.instances.retain(|_, end| is_active(*end, now));
-            self.timers.retain(|_, end| is_active(*end, now));
+            self.instances.retain(|_, pause| pause.is_active(now));
             self.next_sweep = now + DURATION;
         }
     }
 
-    /// Makes the timers of a paused workflow follow the job `name`, if that job is another step of it.
+    /// Makes the timers of a paused workflow follow the job `name`, if it may be an early result.
     fn delay_timers_after(&mut self, name: &str) {
         if let Some(instance) = name::workflow_instance(name)
-            && let Some(end) = self.instances.get(instance)
-            && !name::is_workflow_timer(name)
+            && let Some(pause) = self.instances.get_mut(instance)
         {
-            self.timers.insert(instance.to_owned(), *end + TIMER_DELAY);
+            pause.delays_timers |=
+                !name::is_workflow_timer(name) && !pause.interrupted.contains(name);
         }
     }
 
     fn end_for(&self, now: Timestamp, trigger: &Trigger) -> Option<Timestamp> {
         let name = &trigger.version.name;
-        let instance = name::workflow_instance(name)?;
-        let (all, own) = if name::is_workflow_timer(name) {
-            let all = self.all.map(|end| end + TIMER_DELAY);
-            (all, self.timers.get(instance))
+        let pause = self.instances.get(name::workflow_instance(name)?);
+        let (own, delay) = if name::is_workflow_timer(name) {
+            (pause.filter(|pause| pause.delays_timers), TIMER_DELAY)
         } else {
-            (self.all, self.instances.get(instance))
+            (pause, SignedDuration::ZERO)
         };
-        let ends = all.into_iter().chain(own.copied());
+        let ends = self.all.into_iter().chain(own.map(|pause| pause.end));
+        let ends = ends.map(|end| end + delay);
         ends.filter(|end| is_active(*end, now)).max()
+    }
+}
+
+// === impl Instance ===
+
+impl Instance {
+    /// Returns true until the workflow's timers are also released.
+    fn is_active(&self, now: Timestamp) -> bool {
+        is_active(self.end + TIMER_DELAY, now)
     }
 }

@@ -191,6 +191,20 @@ fn an_interrupted_timer_is_sent_as_early_as_the_activity_that_it_started() {
 }
 
 #[test]
+fn an_interrupted_timer_does_not_wait_for_a_step_that_was_interrupted_with_it() {
+    let (mut replica, closed) = after_quorum(1);
+    replica.put("new-event", reminder(WORKFLOW, None));
+    replica.put("timer-1", reminder(WORKFLOW, None));
+    assert_eq!(replica.names().len(), 2);
+
+    replica.handle(Event::Closed { stream: closed });
+    let stream = open(&mut replica);
+    assert_eq!(replica.names(), [(stream, "timer-1".into())]);
+    replica.wait(3);
+    assert_eq!(replica.names(), [(stream, "new-event".into())]);
+}
+
+#[test]
 fn an_interrupted_timer_follows_a_result_that_arrives_before_the_sidecar_reconnects() {
     let (mut replica, closed) = after_quorum(1);
     replica.put("timer-1", reminder(WORKFLOW, None));
