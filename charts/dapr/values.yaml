@@ -142,9 +142,9 @@ global:
       # Maximum number of samples in one scrape of a daprd or a proxy. Prometheus discards a scrape
       # that exceeds the limit. 0 disables the limit.
       sampleLimit: 20000
-    # Create a PrometheusRule (Prometheus Operator) that alerts when sidecars or the shared instances
-    # controller are down, or when calls, Components or message deliveries fail. Set `labels` to
-    # match the rule selector of your Prometheus.
+    # Create a PrometheusRule (Prometheus Operator) that alerts when sidecars, shared instances,
+    # their apps or their controller are down, or when calls, Components or message deliveries fail.
+    # Set `labels` to match the rule selector of your Prometheus.
     appAlerts: {enabled: false, labels: {}}
   grafana:
     # Create one ConfigMap for each of the chart's Grafana dashboards. Set `labels` to the labels
@@ -237,8 +237,8 @@ global:
     # Mode to use if neither a pod nor its namespace has the `trilby.dev/mode` annotation:
     # `sidecar`, `shared-deployment` or `shared-daemonset`.
     defaultMode: sidecar
-    # Image of the proxy that runs next to each shared daprd, and as the relay in pods with
-    # `trilby.dev/relay`. A name without a slash uses `global.registry` and `global.tag`.
+    # Image of the proxy that runs next to each shared daprd, and as the relay in each
+    # bound pod. A name without a slash uses `global.registry` and `global.tag`.
     proxyImage: {name: proxy}
 
   # Keys of the `dapr-trust-bundle` Secret from which sentry reads the root certificates (`ca`), the
@@ -521,17 +521,18 @@ dapr_shared:
     # permissions of any service account outside the system namespaces.
     allowServiceAccountName: false
   networkPolicy:
-    # Create a NetworkPolicy for each shared instance. The policy opens the Dapr API only to the
-    # pods that use the instance, and the other ports only to the `callers` and `monitoring` peers.
-    # If false, you must restrict access yourself.
+    # Create NetworkPolicies for each shared instance. They open the Dapr API only to the pods that
+    # use the instance, and connect both ends in a namespace that denies traffic. If false, you must
+    # do both yourself. See docs/guides/network-policies.md.
     enabled: true
     # NetworkPolicy peers that may invoke an app through the mTLS port (50002) of its shared daprd.
-    # The default allows Dapr pods in the same namespace. Any user who can annotate a workload can
-    # open this port to these peers, even in a default-deny namespace.
-    callers: [{podSelector: {matchExpressions: [{key: dapr.io/app-id, operator: Exists}]}}]
+    # If `null`, the peers that could reach the app's sidecars may. Any user who can annotate a
+    # workload can open this port to the listed peers, even in a default-deny namespace.
+    callers: null
     # NetworkPolicy peers that may read the metrics of shared instances on ports 9090, 9091 and
-    # 3511, such as Prometheus, KEDA and the console. The default allows none.
-    monitoring: []
+    # 3511, such as Prometheus, KEDA and the console. If `null`, the peers that could read the
+    # metrics of the app's sidecars may.
+    monitoring: null
     # NetworkPolicy peers that may connect to the port for API keys (3520) of an app that has keys.
     # Every request on this port needs a key. The default allows the pods of the app's namespace.
     # The namespace in `gateway.namespace` is always allowed.
@@ -542,8 +543,7 @@ dapr_shared:
     name: ""
     # Namespace of the Gateway.
     namespace: ""
-    # Name of the Gateway's HTTPS listener. If empty, routes attach to all listeners that allow
-    # them, including listeners without TLS.
+    # Name of the Gateway's HTTPS listener. Required if `name` is set.
     sectionName: ""
     # Pattern of each app's host name, with the placeholders `{appId}` and `{namespace}`, such as
     # `{appId}--{namespace}.dapr.example.com`. The listener's certificate must cover these names.
@@ -923,10 +923,10 @@ dapr_sidecar_injector:
   # Pass the pod IP to daprd through the Kubernetes downward API, in the `DAPR_HOST_IP` environment
   # variable.
   enableK8sDownwardAPIs: false
-  # Termination message policy of the daprd sidecar. `FallbackToLogsOnError` copies the last log
-  # lines of a failed daprd into the pod status, where every user who can read pods can see them.
-  # `File` keeps logs out of the pod status.
-  sidecarTerminationMessagePolicy: FallbackToLogsOnError
+  # Termination message policy of the daprd sidecar. `File` keeps logs out of the pod status.
+  # `FallbackToLogsOnError` copies the last log lines of a failed daprd there. These lines can contain
+  # passwords, and every user who can read pods can see them.
+  sidecarTerminationMessagePolicy: File
   # Service accounts that may create pods with a sidecar, in addition to the built-in Kubernetes
   # controllers. The value is a comma-separated list of `namespace:name` entries, which may contain
   # glob patterns.

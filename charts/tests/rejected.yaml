@@ -140,3 +140,8 @@
 - values:
     dapr_rbac: {admissionPolicies: {enabled: false}}
   error: "only admission policies confine the shared instances controller"
+
+- values:
+    global: {sharedInstances: {apiKeys: true}}
+    dapr_shared: {gateway: {name: public, namespace: gateways, hostname: "{appId}--{namespace}.example.com"}}
+  error: "set dapr_shared.gateway.sectionName"

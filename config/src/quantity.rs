@@ -43,6 +43,13 @@ impl Quantity {
         let up = i128::from(self.nanos % NANO > 0);
         i64::try_from(self.nanos / NANO + up).ok()
     }
+
+    /// Returns the amount in thousandths of a unit, such as millicores, rounded up. Returns `None` if
+    /// it overflows an `i64`.
+    pub fn thousandths(self) -> Option<i64> {
+        let nanos = self.nanos.checked_mul(1000)?;
+        Self { nanos, ..self }.units()
+    }
 }
 
 impl FromStr for Quantity {

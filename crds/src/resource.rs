@@ -54,8 +54,9 @@ pub(crate) use resource;
 
 /// Annotation that records which Trilby release a CRD belongs to.
 pub const VERSION_ANNOTATION: &str = "trilby.dev/version";
-/// Version of this Trilby release.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// Version of the CRDs: the Trilby release, and a revision. The operator replaces only older CRDs, so
+/// raise the revision if a CRD changes before the release number does.
+pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), ".1");
 
 /// Name and JSON path of a column in `kubectl get` output.
 pub(crate) type Column = (&'static str, &'static str);

@@ -46,7 +46,7 @@ pub struct SharedInstance {
     /// Desired state of the shared instance. Omitted settings are derived from the workloads that
     /// use the instance.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("x-default" = {"strategy": "Deployment", "replicas": 1}))]
+    #[schemars(extend("x-default" = {"strategy": "Deployment"}))]
     pub spec: Option<SharedInstanceSpec>,
     /// Observed state of the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,8 +68,11 @@ resource!(
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [
     {
-        "rule": "self.strategy != 'DaemonSet' || (self.replicas == 1 && !has(self.autoscaling))",
-        "message": "the DaemonSet strategy runs one pod on each node and cannot be scaled: set \
+        "rule": "self.strategy != 'DaemonSet' || (!has(self.autoscaling) && (!has(self.replicas) \
+             || self.replicas == 1 || (oldSelf.hasValue() && has(oldSelf.value().replicas) \
+             && self.replicas == oldSelf.value().replicas)))",
+        "optionalOldSelf": true,
+        "message": "the DaemonSet strategy runs one replica on each node and cannot be scaled: set \
              replicas to 1 and remove autoscaling, or set strategy to Deployment",
     },
     {
@@ -84,14 +87,15 @@ pub struct SharedInstanceSpec {
     #[schemars(schema_with = "app_id")]
     pub app_id: Option<String>,
     /// Workload kind that runs daprd: `Deployment` for replicas on any node, or `DaemonSet` for one
-    /// pod on each node.
+    /// replica on each node. A replica is one pod of the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-default" = "Deployment"))]
     pub strategy: Option<Strategy>,
     /// App that daprd calls. Defaults to the pods that use this shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<App>,
-    /// Number of daprd replicas. Defaults to 1. `kubectl scale` and autoscalers set this field.
+    /// Number of daprd replicas. Trilby adapts this field to the app's pods and load, until you,
+    /// `kubectl scale` or an autoscaler set it. Remove the field to let Trilby set it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::replicas")]
     pub replicas: Option<i32>,
@@ -112,13 +116,22 @@ pub struct SharedInstanceSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::binding_names")]
     pub exclusive_bindings: Option<Vec<String>>,
+    /// How long a call waits for a pod of the app, as a Go duration of at least `1s`. Defaults to
+    /// `45s`. An invocation fails after this time. If a message or a job has waited this long and no
+    /// pod listens, daprd restarts and leaves the work in the broker and the scheduler. Keep the value
+    /// at least 15 seconds below the time after which the broker redelivers a message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "app::hold_timeout")]
+    pub hold_timeout: Option<String>,
     /// Resource requests and limits of the daprd container. Overrides the resources set by
     /// annotations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::resources")]
     pub resources: Option<ResourceRequirements>,
     /// Resource requests and limits of the proxy container that runs next to daprd. By default, the
-    /// proxy gets only the values that a `ResourceQuota` requires, which are copied from daprd.
+    /// proxy requests 10m of CPU and 32Mi of memory if daprd has resources. If a `ResourceQuota` or a
+    /// `LimitRange` calls for limits, it gets 256Mi of memory and the CPU limit of daprd. These
+    /// defaults are adjusted to the bounds of a `LimitRange`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::resources")]
     pub proxy_resources: Option<ResourceRequirements>,
@@ -127,38 +140,38 @@ pub struct SharedInstanceSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::references")]
     pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
-    /// Priority class of the daprd pods. Defaults to the priority class of the oldest workload that
+    /// Priority class of the replicas. Defaults to the priority class of the oldest workload that
     /// uses this shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
-    /// Node selector of the daprd pods. With the `DaemonSet` strategy, defaults to the node
+    /// Node selector of the replicas. With the `DaemonSet` strategy, defaults to the node
     /// selector of the oldest workload that uses this shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_selector: Option<BTreeMap<String, String>>,
-    /// Tolerations of the daprd pods. Defaults to the tolerations of the oldest workload that uses
+    /// Tolerations of the replicas. Defaults to the tolerations of the oldest workload that uses
     /// this shared instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::tolerations")]
     pub tolerations: Option<Vec<Toleration>>,
-    /// Scheduling affinity of the daprd pods, in the same format as in a pod spec.
+    /// Scheduling affinity of the replicas, in the same format as in a pod spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::affinity")]
     pub affinity: Option<Affinity>,
-    /// Topology spread constraints of the daprd pods, in the same format as in a pod spec. By
-    /// default, the pods are spread evenly across nodes where possible.
+    /// Topology spread constraints of the replicas, in the same format as in a pod spec. By
+    /// default, the replicas are spread evenly across nodes where possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::spread")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
-    /// Service account of the daprd pods. By default, a dedicated service account is created.
+    /// Service account of the replicas. By default, a dedicated service account is created.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
-    /// Additional annotations for the daprd pods. Put daprd settings in `annotations` instead.
+    /// Additional annotations for the replicas. Put daprd settings in `annotations` instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "app::pod_annotations")]
     pub pod_annotations: Option<BTreeMap<String, String>>,
-    /// Additional labels for the daprd pods, for example to enable a cloud's workload identity.
+    /// Additional labels for the replicas, for example to enable a cloud's workload identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "pods::labels")]
     pub pod_labels: Option<BTreeMap<String, String>>,
@@ -187,7 +200,7 @@ pub enum Strategy {
     /// Runs replicas on any node.
     #[default]
     Deployment,
-    /// Runs one daprd pod on each node. Each daprd pod serves the app's pods on the same node.
+    /// Runs one replica on each node. The app's pods prefer the replica on their own node.
     DaemonSet,
 }
 

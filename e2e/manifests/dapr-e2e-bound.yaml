@@ -29,3 +29,32 @@ metadata:
   name: dapr-e2e-bound
 spec:
   policyName: dapr-e2e-bound
+---
+# Most of Dapr's apps call localhost. Its gRPC subscribers only receive calls, so they can opt out of the
+# relay.
+apiVersion: admissionregistration.k8s.io/v1beta1
+kind: MutatingAdmissionPolicy
+metadata:
+  name: dapr-e2e-opt-out
+spec:
+  reinvocationPolicy: Never
+  matchConstraints:
+    namespaceSelector:
+      matchLabels: {e2e.trilby.dev/opt-out: "true"}
+    resourceRules:
+    - {apiGroups: [apps], apiVersions: [v1], resources: [deployments], operations: [CREATE]}
+  matchConditions:
+  - name: grpc-subscriber
+    expression: object.metadata.name.matches('^pubsub-subscriber-.*grpc$')
+  mutations:
+  - patchType: JSONPatch
+    jsonPatch:
+      expression: >-
+        [JSONPatch{op: 'add', path: '/spec/template/metadata/annotations/trilby.dev~1relay', value: 'false'}]
+---
+apiVersion: admissionregistration.k8s.io/v1beta1
+kind: MutatingAdmissionPolicyBinding
+metadata:
+  name: dapr-e2e-opt-out
+spec:
+  policyName: dapr-e2e-opt-out

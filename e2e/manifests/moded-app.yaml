@@ -17,7 +17,7 @@ spec:
         dapr.io/app-protocol: ${PROTOCOL}
         dapr.io/config: demo
         trilby.dev/mode: ${MODE}
-        trilby.dev/relay: "${RELAY}"
+        ${OPT_OUT}
         ${SHUTDOWN_DELAY}
     spec:
       terminationGracePeriodSeconds: ${GRACE_PERIOD}

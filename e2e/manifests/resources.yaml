@@ -38,6 +38,11 @@ spec:
   type: pubsub.in-memory
   version: v1
   metadata: []
+# The shared instance of an app that loads an in-memory Component keeps one replica.
+scopes:
+- front
+- back
+- outside
 ---
 # The URL is only in the Secret, so this binding works only if the operator resolves the reference.
 apiVersion: dapr.io/v1alpha1

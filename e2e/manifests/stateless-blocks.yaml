@@ -18,6 +18,24 @@ spec:
   metadata:
   - {name: secretsFile, value: /files/secrets.json}
 ---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: texts
+data:
+  texts.json: '{"size": "large"}'
+---
+apiVersion: dapr.io/v1alpha1
+kind: Component
+metadata:
+  name: text
+scopes: [spread]
+spec:
+  type: secretstores.local.file
+  version: v1
+  metadata:
+  - {name: secretsFile, value: /texts/texts.json}
+---
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:

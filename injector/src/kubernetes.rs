@@ -5,20 +5,24 @@ use std::time::Duration;
 
 use futures::Stream;
 use http::{Request, header::CONTENT_TYPE};
-use k8s_openapi::api::core::v1::Event as CoreEvent;
+use k8s_openapi::api::core::v1::{Event as CoreEvent, LimitRange};
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
 use serde::{Deserialize, de::DeserializeOwned};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 use trilby_injector_core::{Account, RETRIED_AT};
-use trilby_k8s::{Event, is_inaccessible, scoped_api, watch_optional};
+use trilby_k8s::{Event, Object, is_inaccessible, scoped_api, watch_optional};
+use trilby_model::{Kind, NamespacedName};
 use trilby_runtime::{Backoff, chain};
-use trilby_sidecar::Component;
+use trilby_sidecar::{
+    Component,
+    shared::{ComponentProfile, ResourceRules},
+};
 
-use crate::namespaces::Metadata;
+use crate::{namespaces::Metadata, profiles::Watched};
 
 /// Path that the injector calls through the API server, to find out whether it is reachable.
 pub(crate) const PROBE_PATH: &str = "/reachable";
@@ -182,6 +186,46 @@ impl Kubernetes {
             is_inaccessible,
             Some,
         )
+    }
+
+    /// Watches the Components in `namespace`, or in all namespaces if it is empty. The stream never
+    /// ends. It yields `None` if the injector may not list Components.
+    pub fn component_profiles(
+        &self,
+        namespace: &str,
+    ) -> impl Stream<Item = Option<Event<Watched<ComponentProfile>>>> + Send + use<> {
+        let kind = Kind::Component.resource_type().into();
+        self.profiles(namespace, &kind, "Component", ComponentProfile::read)
+    }
+
+    /// Watches the `LimitRange`s like [`Self::component_profiles`].
+    pub fn limit_ranges(
+        &self,
+        namespace: &str,
+    ) -> impl Stream<Item = Option<Event<Watched<ResourceRules>>>> + Send + use<> {
+        let kind = ApiResource::erase::<LimitRange>(&());
+        let read = |range: &Value| Some(ResourceRules::of_limit_range(range));
+        self.profiles(namespace, &kind, "LimitRange", read)
+    }
+
+    fn profiles<T: Send + 'static>(
+        &self,
+        namespace: &str,
+        kind: &ApiResource,
+        kind_name: &'static str,
+        read: fn(&Value) -> Option<T>,
+    ) -> impl Stream<Item = Option<Event<Watched<T>>>> + Send + use<T> {
+        let api = match namespace {
+            "" => Api::all_with(self.0.clone(), kind),
+            _ => Api::namespaced_with(self.0.clone(), namespace, kind),
+        };
+        let reduce = move |object: Object| {
+            let text = |field: &str| object.content["metadata"][field].as_str();
+            let name = NamespacedName::new(text("namespace")?, text("name")?);
+            Some((name, read(&object.content)))
+        };
+        let params = ListParams::default();
+        watch_optional(api, kind_name, params, is_inaccessible, reduce)
     }
 
     /// Returns the UID of the workload at `path`.

@@ -3,6 +3,7 @@
 use std::{convert::Infallible, env, fs, net::SocketAddr, path::Path};
 
 use axum::Router;
+use futures::StreamExt;
 use k8s_openapi::api::admissionregistration::v1::MutatingWebhookConfiguration;
 use kube::Client;
 use tokio::sync::watch;
@@ -12,10 +13,11 @@ use trilby_model::rollout::IMAGES_CONFIG_MAP;
 use trilby_runtime::{Process, RootRefused};
 
 use crate::{
-    Components, Flags, Kubernetes, Metrics, Settings, SettingsError,
+    Components, Flags, Kubernetes, Metrics, Rollouts, Settings, SettingsError,
     kubernetes::{CallError, until_answered},
     mtls,
     namespaces::Namespaces,
+    profiles::Profiles,
     retries::Retries,
     webhook::{self, Webhook},
 };
@@ -104,6 +106,7 @@ pub async fn start_with(
     let webhook = webhook(&process, &kubernetes, settings, anchors.clone(), images).await;
     // A pod that is admitted earlier would silently lack the defaults of its namespace.
     webhook.namespaces.synced().await;
+    follow_profiles(&process, &kubernetes, &flags, &webhook).await;
     listed.ready();
     identity.ready().await;
     provided.ready();
@@ -192,6 +195,9 @@ async fn webhook(
         mtls: follow_mtls(process, kubernetes, &config.namespace).await,
         identity_token: TOKEN_PATHS.iter().any(|path| Path::new(path).exists()),
         components: Components::new(kubernetes.clone()),
+        profiles: Profiles::default(),
+        limit_ranges: Profiles::default(),
+        rollouts: Rollouts::new(kubernetes.clone()),
         metrics,
         config,
     }
@@ -224,6 +230,28 @@ fn follow_namespaces(process: &Process, kubernetes: &Kubernetes) -> Namespaces {
         .follow(kubernetes.namespaces(), process.stopping());
     process.spawn("namespaces", task);
     namespaces
+}
+
+/// Waits for the first lists of Components and `LimitRange`s. A pod that is admitted earlier could be
+/// bound to an instance that the controller does not create.
+async fn follow_profiles(
+    process: &Process,
+    kubernetes: &Kubernetes,
+    flags: &Flags,
+    webhook: &Webhook,
+) {
+    // Only a chart that enables shared instances names the proxy's image, and permits these watches.
+    if webhook.config.proxy_image.is_empty() {
+        return;
+    }
+    let profiles = webhook.profiles.clone();
+    let mut events = Box::pin(kubernetes.component_profiles(&flags.watch_namespace));
+    profiles.clone().follow(events.by_ref().take(1)).await;
+    process.spawn_until_stopping("components", profiles.follow(events));
+    let ranges = webhook.limit_ranges.clone();
+    let mut events = Box::pin(kubernetes.limit_ranges(&flags.watch_namespace));
+    ranges.clone().follow(events.by_ref().take(1)).await;
+    process.spawn_until_stopping("limit-ranges", ranges.follow(events));
 }
 
 async fn follow_mtls(

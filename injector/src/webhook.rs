@@ -24,10 +24,13 @@ use trilby_model::shared::MODE;
 use trilby_sidecar::{
     Candidate, Defaults, Denial, Destination, Injection, InjectionInputs, InjectionPlan,
     SidecarConfig, Skip, Warning,
-    shared::{Binding, take_over},
+    shared::{Binding, ComponentProfile, ResourceRules, take_over},
 };
 
-use crate::{Components, Metrics, kubernetes::PROBE_PATH, metrics::Reason, namespaces::Namespaces};
+use crate::{
+    Components, Metrics, Rollouts, kubernetes::PROBE_PATH, metrics::Reason, namespaces::Namespaces,
+    profiles::Profiles,
+};
 
 /// Kind of the `OpenFunction` resource. The webhook mutates only Pods and objects of this kind.
 const FUNCTION: &str = "Function";
@@ -63,6 +66,12 @@ pub struct Webhook {
     pub namespaces: Namespaces,
     /// Source of the Components that define pluggable component containers.
     pub components: Components,
+    /// The Components that keep apps from using a shared instance.
+    pub profiles: Profiles<ComponentProfile>,
+    /// The bounds for the resources of relays.
+    pub limit_ranges: Profiles<ResourceRules>,
+    /// Source of facts about the Deployment of a pod that requests a shared instance.
+    pub rollouts: Rollouts,
     /// Counters of injection requests and their results.
     pub metrics: Metrics,
 }
@@ -150,12 +159,31 @@ impl Webhook {
             config: &config,
             trust_anchors: anchors.pem(),
         };
-        let admission = admit(&review.request, &self.callers, &config, &defaults)
-            .refresh(review.request.object, destination);
+        let profiles = self.profiles.of(&review.request.namespace);
+        let admission = admit(
+            &review.request,
+            &self.callers,
+            &config,
+            &defaults,
+            &profiles,
+        )
+        .refresh(review.request.object, destination);
         let app_id = admission.app_id;
         Span::current().record("app_id", &app_id);
         log_request(&review.request, &defaults);
-        match admission.plan {
+        let namespace = &review.request.namespace;
+        let plan = match admission.fallback {
+            Some(sidecar)
+                if !self
+                    .rollouts
+                    .can_reject(namespace, sidecar.controller())
+                    .await =>
+            {
+                InjectionPlan::Inject(sidecar)
+            }
+            _ => admission.plan,
+        };
+        match plan {
             InjectionPlan::Skip(skip, warnings) => self.skip(review, app_id, skip, &warnings),
             InjectionPlan::Deny(denial) => self.deny(review, app_id, &denial),
             InjectionPlan::Inject(candidate) => match self.inject(*candidate).await {
@@ -168,7 +196,7 @@ impl Webhook {
             InjectionPlan::Amend(injection) => self.patch(review, app_id, &injection, |_| {
                 tracing::debug!("amended pod that already has a sidecar");
             }),
-            InjectionPlan::Bind(binding) => self.bind(review, *binding),
+            InjectionPlan::Bind(binding) => self.bind(review, *binding).await,
         }
     }
 
@@ -199,7 +227,13 @@ impl Webhook {
         }
     }
 
-    fn bind(&self, review: Review<'_>, binding: Binding) -> Response {
+    async fn bind(&self, review: Review<'_>, mut binding: Binding) -> Response {
+        let namespace = &review.request.namespace;
+        let controller = binding.controller_to_inspect();
+        if self.rollouts.replaces_in_place(namespace, controller).await {
+            binding.set_replaced_in_place();
+        }
+        binding.set_resource_rules(ResourceRules::all(self.limit_ranges.of(namespace).iter()));
         let app_id = binding.names().app_id().to_owned();
         let mode = binding.mode();
         match binding.bind(&self.config) {

@@ -3,6 +3,7 @@
 mod caller;
 mod client_tls;
 mod list;
+mod protection;
 mod render;
 mod rolling_restarts;
 mod rpcs;

@@ -103,6 +103,29 @@ impl AppPods {
         }
     }
 
+    /// Returns true if a known pod of the app references another Configuration, or none.
+    pub(crate) fn refer_to_other(&self, app: &Workload, name: &str) -> bool {
+        let app = key(app);
+        self.watch
+            .any(&app, |pods| pods.refers_to_other(&app, name))
+    }
+
+    /// Returns true if a pod of the app disables daprd's secret store `kubernetes`. Pods are listed
+    /// only if the watch has none of the app.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if listing the pods fails or times out.
+    pub(crate) async fn lack_built_in_store(&self, app: &Workload) -> Result<bool, Arc<PodsError>> {
+        let app = key(app);
+        within_timeout(&app, self.watch.labeled_listed().map(Ok)).await?;
+        let lack = |pods: &PodIndex| pods.lacks_built_in_store(&app);
+        match self.watch.count(&app) {
+            0 => Ok(lack(&*self.recent_list(&app).await?)),
+            _ => Ok(self.watch.any(&app, lack)),
+        }
+    }
+
     /// Returns the number of pods of the app, or `None` if the watch has none.
     pub(crate) fn count(&self, app: &Workload) -> Option<usize> {
         let count = self.watch.count(&key(app));

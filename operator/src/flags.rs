@@ -8,6 +8,7 @@ use trilby_config::GoDuration;
 use trilby_model::shared::Mode;
 use trilby_operator_core::status::Readiness;
 use trilby_operator_core::watchdog::Schedule;
+use trilby_sidecar::Defaults;
 
 /// Run the Dapr operator
 #[derive(Parser, Clone, Debug)]
@@ -54,6 +55,10 @@ pub struct Flags {
     /// this flag only if shared instances are enabled
     #[arg(long)]
     pub default_mode: Option<Mode>,
+    /// Default annotations of the sidecar injector, as a JSON object. They can determine whether a
+    /// workload uses a shared instance
+    #[arg(long, default_value = "{}")]
+    pub sidecar_defaults: Defaults,
     /// Namespace to watch; all namespaces if empty
     #[arg(long, default_value = "")]
     pub watch_namespace: String,

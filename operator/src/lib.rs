@@ -20,6 +20,7 @@ mod canaries;
 mod crd_update;
 mod flags;
 mod metrics;
+mod namespaces;
 mod object;
 mod operator_replicas;
 mod pods;

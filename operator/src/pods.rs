@@ -3,7 +3,7 @@
 //! The pods that the injector has labeled have their own watch, whose first list is short. The other
 //! watch finds pods that lack their sidecar or have a hand-written one.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -114,11 +114,25 @@ impl Pods {
 
     /// Returns true if a pod of the app references the Configuration.
     pub(crate) fn refer_to(&self, app: &NamespacedName, configuration: &str) -> bool {
+        self.any(app, |index| index.refers_to(app, configuration))
+    }
+
+    /// Returns true if `test` holds for one of the indexes that can contain pods of the app.
+    pub(crate) fn any(&self, app: &NamespacedName, test: impl Fn(&PodIndex) -> bool) -> bool {
         let state = self.0.state.read();
         let ahead = state.ahead_of_watch.get(app);
         let ahead = ahead.filter(|(listed_at, _)| listed_at.elapsed() < MAX_WATCH_LAG);
         let mut indexes = state.indexes.values().chain(ahead.map(|(_, pods)| pods));
-        indexes.any(|index| index.refers_to(app, configuration))
+        indexes.any(test)
+    }
+
+    /// Returns the IDs of the apps in `namespace` that use a shared instance.
+    pub(crate) fn bound_apps(&self, namespace: &str) -> BTreeSet<Box<str>> {
+        let state = self.0.state.read();
+        let indexes = state.indexes.values();
+        indexes
+            .flat_map(|index| index.bound_apps(namespace))
+            .collect()
     }
 
     /// Returns the number of pods of an app.

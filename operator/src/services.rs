@@ -3,6 +3,7 @@
 mod apply;
 mod watches;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -10,15 +11,15 @@ use futures::stream::{BoxStream, FuturesUnordered, StreamExt, select_all};
 use kube::Client;
 use tracing::{Instrument, Span};
 use trilby_k8s::{Event, Events, WorkQueue};
-use trilby_model::{
-    NamespacedName,
-    shared::{Mode, Modes},
-};
+use trilby_model::NamespacedName;
+use trilby_operator_core::modes::Modes;
 use trilby_operator_core::service::{ServiceIndex, ServiceWarning, WorkloadKind};
 use trilby_runtime::{chain, reconcile_span};
+use trilby_sidecar::Defaults;
 
 use crate::metrics::Metrics;
 use crate::object::reference;
+use crate::store::Store;
 use crate::workloads::Workloads;
 use apply::{Applied, apply};
 use watches::{Observed, watch};
@@ -48,7 +49,8 @@ pub(crate) struct Settings {
     pub(crate) namespace: Option<String>,
     pub(crate) kinds: Vec<WorkloadKind>,
     pub(crate) mtls: bool,
-    pub(crate) default_mode: Option<Mode>,
+    pub(crate) modes: Modes,
+    pub(crate) components: Arc<Store>,
     pub(crate) metrics: Metrics,
     pub(crate) events: Events,
 }
@@ -59,11 +61,10 @@ pub(crate) fn run(
     settings: Settings,
     workloads: &mut Workloads,
 ) -> impl Future<Output = ()> + use<> {
-    let modes = Modes::new(settings.default_mode.map(|mode| mode.to_string()));
     let observed = watch(&client, &settings, workloads);
     let controller = Controller {
         client,
-        index: ServiceIndex::new(settings.mtls, modes),
+        index: ServiceIndex::new(settings.mtls, settings.modes),
         metrics: settings.metrics,
         queue: WorkQueue::new(MAX_CONCURRENT, RETRY_INTERVALS),
     };
@@ -149,8 +150,16 @@ impl Controller {
                 Event::Delete(service) => index.delete_service(&service).into_iter().collect(),
             },
             Observed::Namespaces(Event::Reset(all)) => index.reset_namespaces(all),
-            Observed::Namespaces(Event::Apply((name, mode))) => index.apply_namespace(&name, mode),
-            Observed::Namespaces(Event::Delete((name, _))) => index.apply_namespace(&name, None),
+            Observed::Namespaces(Event::Apply((name, defaults))) => {
+                index.apply_namespace(&name, defaults)
+            }
+            Observed::Namespaces(Event::Delete((name, _))) => {
+                index.apply_namespace(&name, Defaults::default())
+            }
+            Observed::Components(changed) => changed
+                .into_iter()
+                .flat_map(|(name, profile)| index.apply_component(&name, profile))
+                .collect(),
         };
         for key in changed {
             self.queue.add(key, Duration::ZERO);

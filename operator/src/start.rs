@@ -6,11 +6,12 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use futures::future::{FutureExt, OptionFuture, join3};
 use kube::Client;
+use parking_lot::RwLock;
 use trilby_config::listen::addresses;
 use trilby_identity::{Identity, KeyKind, Provider, Request, TrustAnchors};
 use trilby_k8s::{Events, lease::Leadership};
 use trilby_model::Kind;
-use trilby_operator_core::{service::WorkloadKind, watchdog::Schedule};
+use trilby_operator_core::{modes::Modes, service::WorkloadKind, watchdog::Schedule};
 use trilby_runtime::Process;
 
 use crate::api::Api;
@@ -104,7 +105,7 @@ impl Operator {
         let identity = self.provide_identity(system, &anchors)?;
         let caches = self.fill_caches();
         self.serve_sidecars(caches.clone(), &identity, &anchors)?;
-        self.serve_webhooks(&caches.stores, &identity, &anchors)?;
+        self.serve_webhooks(&caches, &identity, &anchors)?;
         let client = self.client.clone();
         let election = !self.flags.disable_leader_election;
         let leadership = Leadership::new(&self.process, client, LEASE, election);
@@ -186,7 +187,7 @@ impl Operator {
 
     fn serve_webhooks(
         &self,
-        stores: &Stores,
+        caches: &Caches,
         identity: &Identity,
         anchors: &TrustAnchors,
     ) -> Result<()> {
@@ -199,8 +200,10 @@ impl Operator {
         let addresses = addresses(address, self.flags.webhook_server_port)?;
         let validate = !self.flags.disable_resource_validation;
         let cluster = validate.then(|| webhook::Cluster {
-            components: Arc::clone(stores.of(Kind::Component)),
+            components: Arc::clone(caches.stores.of(Kind::Component)),
+            pods: caches.pods.clone(),
             schedulers: SchedulerReplicas::new(self.client.clone(), &self.namespace),
+            modes: self.follow_modes(),
         });
         let serving = webhook::serve(addresses, identity.clone(), cluster, self.process.clone());
         self.process.spawn("webhook", serving);
@@ -214,6 +217,21 @@ impl Operator {
         let updating = webhook::update_conversion(client.clone(), namespace, anchors, ready);
         self.spawn("conversion-bundle", updating);
         Ok(())
+    }
+
+    fn modes(&self) -> Modes {
+        Modes::new(self.flags.default_mode, self.flags.sidecar_defaults.clone())
+    }
+
+    /// Follows the defaults of namespaces for the webhook, which every replica serves.
+    fn follow_modes(&self) -> Arc<RwLock<Modes>> {
+        let modes = Arc::new(RwLock::new(self.modes()));
+        if self.flags.default_mode.is_some() {
+            let following =
+                crate::namespaces::follow(self.client.clone(), self.watched(), Arc::clone(&modes));
+            self.spawn("namespaces", following);
+        }
+        modes
     }
 
     fn update_crds(&self, leadership: &Leadership) {
@@ -255,7 +273,7 @@ impl Operator {
         let client = self.client.clone();
         let watched = self.watched();
         let caches = caches.clone();
-        let services = self.service_settings(mtls);
+        let services = self.service_settings(mtls, &caches.stores);
         let events = (!self.flags.disable_resource_status).then(|| self.events());
         let start = move || {
             let mut workloads = Workloads::new(client.clone(), watched.clone());
@@ -272,7 +290,7 @@ impl Operator {
     }
 
     /// Returns the settings of the Service controller, or `None` if the controller is disabled.
-    fn service_settings(&self, mtls: bool) -> Option<services::Settings> {
+    fn service_settings(&self, mtls: bool, stores: &Stores) -> Option<services::Settings> {
         if self.flags.disable_service_reconciler {
             return None;
         }
@@ -291,7 +309,8 @@ impl Operator {
             namespace: self.watched(),
             kinds,
             mtls,
-            default_mode: self.flags.default_mode,
+            modes: self.modes(),
+            components: Arc::clone(stores.of(Kind::Component)),
             metrics,
             events: self.events(),
         })

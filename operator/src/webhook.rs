@@ -12,13 +12,15 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use axum::{Json, Router};
+use parking_lot::RwLock;
 use serde_json::Value;
 use trilby_crds::conversion;
 use trilby_identity::{Identity, Listener, tls::Clients};
 use trilby_k8s::Sanitizer;
-use trilby_operator_core::validation;
+use trilby_operator_core::{modes::Modes, validation};
 use trilby_runtime::Process;
 
+use crate::pods::Pods;
 use crate::scheduler_replicas::SchedulerReplicas;
 use crate::store::Store;
 
@@ -39,6 +41,8 @@ const MAX_TREE_BYTES: usize = 8 * MAX_CONVERSION_BYTES;
 pub(crate) struct Cluster {
     pub(crate) components: Arc<Store>,
     pub(crate) schedulers: SchedulerReplicas,
+    pub(crate) modes: Arc<RwLock<Modes>>,
+    pub(crate) pods: Pods,
 }
 
 /// Waits for the operator's certificate, then serves the webhooks until the process stops.
@@ -73,7 +77,11 @@ fn router(cluster: Option<Cluster>) -> Router {
         let schedulers = cluster.schedulers.count().await;
         let components = |namespace: &str| cluster.components.list(namespace);
         handle_review(&body, |review| {
-            validation::respond(review, schedulers, components)
+            let sharing = validation::Sharing {
+                modes: &cluster.modes.read(),
+                bound_apps: &|namespace| cluster.pods.bound_apps(namespace),
+            };
+            validation::respond(review, schedulers, &sharing, components)
         })
     });
     let limit = DefaultBodyLimit::max(MAX_VALIDATION_BYTES);
@@ -123,6 +131,8 @@ mod tests {
         let router = router(Some(Cluster {
             components: Store::new(Kind::Component),
             schedulers: SchedulerReplicas::new(server.client(), "dapr-system"),
+            modes: Arc::default(),
+            pods: Pods::new(server.client(), None),
         }));
         let response = router.oneshot(request).await.unwrap();
         let status = response.status();

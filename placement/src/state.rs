@@ -90,11 +90,12 @@ impl TrustedCallers {
         let (Some(given), Some(file)) = (given, &self.token) else {
             return false;
         };
-        let token = tokio::fs::read(file).await.unwrap_or_else(|error| {
-            tracing::debug!(file = %file.display(), %error, "failed to read the token file");
-            Vec::new()
-        });
-        let token = token.trim_ascii();
-        !token.is_empty() && verify_slices_are_equal(given, token).is_ok()
+        let token = trilby_files::read_value(file)
+            .await
+            .unwrap_or_else(|error| {
+                tracing::debug!(file = %file.display(), %error, "failed to read the token file");
+                String::new()
+            });
+        !token.is_empty() && verify_slices_are_equal(given, token.as_bytes()).is_ok()
     }
 }

@@ -3,22 +3,60 @@
 
 use anyhow::{Context as _, Result};
 use kube::{Api, Client};
-use trilby_config::yaml;
-use trilby_crds::configuration::Configuration;
+use trilby_crds::configuration::{Configuration, ConfigurationSpec, Mtls, TokenValidator};
+use trilby_files::yaml::{self, Node};
 
-/// Reads a Configuration file. An empty file yields the defaults. Environment variables are
-/// expanded before parsing, as daprd does for the same file.
+/// Reads sentry's settings from the first document of a Configuration file. An empty file yields the
+/// defaults. Environment variables are expanded before parsing, as daprd does for the same file.
 ///
 /// # Errors
 /// Fails if the file cannot be read or is not a valid Configuration.
 pub fn from_file(path: &str) -> Result<Configuration> {
-    let text = std::fs::read_to_string(path);
+    let text = trilby_files::read(path);
     let text = text.with_context(|| format!("failed to read the Configuration file {path}"))?;
     let text = expand(&text, |name| std::env::var(name).unwrap_or_default());
-    let documents = yaml::documents::<Configuration>(&text);
-    let documents =
-        documents.with_context(|| format!("failed to parse the Configuration file {path}"))?;
-    Ok(documents.into_iter().next().unwrap_or_default())
+    parse(&text).with_context(|| format!("failed to parse the Configuration file {path}"))
+}
+
+fn parse(text: &str) -> Result<Configuration, yaml::Error> {
+    let Some(document) = yaml::settings(text).next().transpose()? else {
+        return Ok(Configuration::default());
+    };
+    let spec = ConfigurationSpec {
+        mtls: document.get("spec.mtls")?.map(mtls).transpose()?,
+        ..ConfigurationSpec::default()
+    };
+    Ok(Configuration {
+        spec: Some(spec),
+        ..Configuration::default()
+    })
+}
+
+/// Reads the fields that sentry uses. The other fields are for daprd, which validates them.
+fn mtls(mtls: &Node) -> Result<Mtls, yaml::Error> {
+    let validators = |list: &Node| list.items()?.iter().map(validator).collect();
+    Ok(Mtls {
+        workload_cert_ttl: text_of(mtls, "workloadCertTTL")?,
+        allowed_clock_skew: text_of(mtls, "allowedClockSkew")?,
+        token_validators: mtls.get("tokenValidators")?.map(validators).transpose()?,
+        ..Mtls::default()
+    })
+}
+
+fn validator(validator: &Node) -> Result<TokenValidator, yaml::Error> {
+    let options = |options: &Node| {
+        let set = options.entries()?.iter().filter(|entry| !entry.is_empty());
+        Ok(set.map(|entry| (entry.key(), entry.to_json())).collect())
+    };
+    Ok(TokenValidator {
+        name: text_of(validator, "name")?,
+        options: validator.get("options")?.map(options).transpose()?,
+    })
+}
+
+fn text_of(mapping: &Node, key: &str) -> Result<Option<String>, yaml::Error> {
+    let value = mapping.get(key)?.map(Node::text).transpose()?;
+    Ok(value.map(str::to_owned))
 }
 
 /// Reads a Configuration from the API server.
@@ -74,6 +112,38 @@ mod tests {
         assert!(
             error.starts_with("failed to read the Configuration file "),
             "{error}"
+        );
+    }
+
+    #[rstest::rstest]
+    #[case::merge_key(b"spec:\n  mtls:\n    <<: {workloadCertTTL: 2h}")]
+    #[case::bom(b"\xef\xbb\xbf---\nspec: {mtls: {workloadCertTTL: 2h}}")]
+    #[case::latin1_comment(b"# \xe4\nspec: {mtls: {workloadCertTTL: 2h}}")]
+    #[case::yes(b"spec: {mtls: {enabled: yes, workloadCertTTL: 2h, tokenValidators: }}")]
+    #[case::number(b"spec: {mtls: {workloadCertTTL: 2h}, tracing: {samplingRate: 0.5}}")]
+    fn reads_files_as_daprd_does(#[case] bytes: &[u8]) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        let configuration = from_file(file.path().to_str().unwrap()).unwrap();
+        let mtls = configuration.spec.unwrap().mtls.unwrap();
+        assert_eq!(mtls.workload_cert_ttl.as_deref(), Some("2h"));
+    }
+
+    #[test]
+    fn reads_validators_without_their_empty_options() {
+        let text = "spec:\n  mtls:\n    tokenValidators:\n    - name: jwks\n      options:\n        \
+                    source: /keys\n        caCertificate:\n";
+        let mtls = parse(text).unwrap().spec.unwrap().mtls.unwrap();
+        let expected = serde_json::json!([{"name": "jwks", "options": {"source": "/keys"}}]);
+        assert_eq!(serde_json::json!(mtls.token_validators), expected);
+    }
+
+    #[test]
+    fn error_names_line_and_field() {
+        let error = parse("spec:\n  mtls:\n    tokenValidators: jwks\n").unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "line 3: tokenValidators: expected a list"
         );
     }
 }

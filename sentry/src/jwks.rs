@@ -93,16 +93,18 @@ impl Jwks {
     pub fn validate(&self, caller: &SigningCaller<'_>, token: &str) -> Result<Grant> {
         let keys = self.keys.load();
         let now = trilby_runtime::now();
+        // daprd sends its token file unchanged, with the newline that an editor has added.
+        let token = token.trim_start_matches('\u{feff}').trim();
         Ok(jwks::validate(caller, token, &keys, &self.sentry, now)?)
     }
 }
 
 async fn read(path: &Path) -> Result<KeySet> {
     let reading = || format!("failed to read the JWKS file {}", path.display());
-    let json = trilby_runtime::monitored(tokio::fs::read(path))
+    let json = trilby_runtime::monitored(trilby_files::read_value(path))
         .await
         .with_context(reading)?;
-    KeySet::parse(&json).with_context(reading)
+    KeySet::parse(json.as_bytes()).with_context(reading)
 }
 
 // === impl Refresher ===

@@ -4,10 +4,11 @@ use k8s_openapi::api::core::v1::{Event, Secret};
 use kube::Api;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
 use trilby_k8s::is_missing;
+use trilby_model::shared::TOKEN;
 use trilby_runtime::chain;
 use trilby_shared_instances_core::{
     Certificate, DesiredObject, FIELD_MANAGER, LocalObjectKey, ObjectKind, ObservedObject, Outcome,
-    Plan, RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
+    Plan, RelayKeys, RotationInputs, Step, TemplateInputs, Tokens, objects, secret,
 };
 use trilby_sidecar::InjectionInputs;
 
@@ -148,11 +149,12 @@ impl Reconciler<'_> {
         outcome.warnings = warnings
             .chain(accounts.filter_map(|account| plan.account_warning(account)))
             .chain(plan.priority_warning())
+            .chain(inputs.network.warnings.iter().cloned())
             .chain(plan.missing_configuration_warning(configured))
             .collect();
-        if let Some(peers) = &inputs.peers {
-            outcome.network_restrictions = plan.network_restrictions(peers);
-        }
+        outcome
+            .network_restrictions
+            .clone_from(&inputs.network.restrictions);
         let host = plan.names.host(&plan.namespace, &outcome.domain);
         let inputs = TemplateInputs {
             tls: template
@@ -191,6 +193,8 @@ impl Reconciler<'_> {
     }
 
     async fn apply_object(&mut self, desired: DesiredObject) -> Result<(), ReconcileError> {
+        // An earlier step may have created the service account.
+        let desired = self.applied.with_account(desired);
         let params = PatchParams::apply(FIELD_MANAGER).force();
         let api = self.objects(&desired.key);
         let applied = api
@@ -224,7 +228,7 @@ impl Reconciler<'_> {
         Ok(())
     }
 
-    /// Creates the token Secret or advances its rotation. If the Secret exists but belongs to
+    /// Creates or restores the token Secret, or advances its rotation. If the Secret exists but belongs to
     /// someone else, changes nothing and returns `None`.
     async fn rotate_tokens(&mut self, plan: &Plan) -> Result<Option<Tokens>, ReconcileError> {
         let name = plan.names.token_secret();
@@ -240,9 +244,17 @@ impl Reconciler<'_> {
         {
             return Ok(None);
         }
-        let before = existing
-            .as_ref()
-            .and_then(|secret| Tokens::read(secret, now));
+        let (before, keys_before) = match (&existing, self.credentials.clone()) {
+            (Some(secret), _) => (Tokens::read(secret, now), RelayKeys::read(secret)),
+            (None, Some((tokens, keys))) => {
+                tracing::warn!(
+                    name,
+                    "restoring a deleted Secret, which running pods still use"
+                );
+                (Some(tokens), Some(keys))
+            }
+            (None, None) => (None, None),
+        };
         let inputs = RotationInputs {
             now,
             rotate_after: plan.rotate_after(),
@@ -252,18 +264,25 @@ impl Reconciler<'_> {
             Some(before) => before.clone().step(entropy()?, inputs),
             None => Tokens::new(entropy()?, now),
         };
-        let tokens = tokens.withheld(plan.delays_bound_pods());
-        if before.as_ref() != Some(&tokens) {
+        let keys = match keys_before.clone() {
+            Some(keys) => keys.step(entropy::<1>()?[0], now, inputs.rotate_after),
+            None => RelayKeys::new(entropy()?, now),
+        };
+        let data = existing.as_ref().and_then(|secret| secret.data.as_ref());
+        let has_token = data.is_some_and(|data| data.contains_key(TOKEN));
+        if !has_token || before.as_ref() != Some(&tokens) || keys_before.as_ref() != Some(&keys) {
             let params = PatchParams::apply(FIELD_MANAGER).force();
-            let desired = secret(plan, &tokens)?;
+            let desired = secret(plan, &tokens, &keys)?;
             let applied = api
                 .patch(&name, &params, &Patch::Apply(&desired.body))
                 .await;
             applied.map_err(|error| failed(format!("apply Secret {name}"), error))?;
             tracing::info!("updated the tokens of a shared instance");
         }
-        let remaining = tokens.due(plan.rotate_after()).duration_since(now);
+        let due = tokens.due(inputs.rotate_after);
+        let remaining = due.min(keys.due(inputs.rotate_after)).duration_since(now);
         self.requeue(remaining.try_into().unwrap_or_default());
+        *self.credentials = Some((tokens.clone(), keys));
         Ok(Some(tokens))
     }
 }

@@ -12,7 +12,6 @@ use kube::{Api, Client};
 use serde::de::DeserializeOwned;
 use trilby_identity::TrustAnchors;
 use trilby_k8s::{ConfigMapData, Events, is_forbidden};
-use trilby_model::shared::MODE;
 use trilby_runtime::{Backoff, chain};
 use trilby_shared_instances_core::{Gateway, Peers, Plan};
 use trilby_sidecar::{EnvironmentError, SidecarConfig};
@@ -92,12 +91,6 @@ impl Environment {
     /// Reads the settings from the environment variables of this process.
     pub(crate) fn from_process_env(scheduler: bool) -> Result<Self, EnvironmentError> {
         Self::read(&|name| env::var(name).ok(), scheduler)
-    }
-
-    /// Returns the cluster's default `trilby.dev/mode`, which applies if neither a workload nor its
-    /// namespace sets one.
-    pub(crate) fn mode(&self) -> Option<String> {
-        self.sidecars.defaults.get(MODE).map(str::to_owned)
     }
 }
 

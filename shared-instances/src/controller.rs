@@ -19,12 +19,12 @@ use trilby_shared_instances_core::{Apps, Registry, WatchedKind, decide};
 use crate::context::Context;
 use crate::reconcile::{Reconciled, State, reconcile};
 use crate::reconciler::ReconcileJob;
-use crate::watch::{changes, into_json};
+use crate::watch::{changes, deleted_secrets, into_json};
 
 /// Maximum number of apps that are reconciled concurrently.
 const MAX_CONCURRENT: usize = 8;
 /// Maximum time between successful reconciliations of an app. A periodic resync is needed because
-/// Secrets and permissions are not watched.
+/// permissions and the content of Secrets are not watched.
 const RESYNC_INTERVAL: Duration = Duration::from_mins(10);
 /// Initial and maximum backoff after a failed reconciliation.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(5)];
@@ -39,6 +39,7 @@ struct Controller {
 /// Runs the control loop forever. If `namespace` is given, only that namespace is watched.
 pub(crate) async fn run(context: Arc<Context>, registry: Registry, namespace: Option<String>) {
     let mut changes = pin!(changes(&context.client, namespace.as_deref()));
+    let mut deletions = pin!(deleted_secrets(&context.client, namespace.as_deref()));
     let mut reconciling = FuturesUnordered::new();
     let anchors = context.anchors.clone();
     let mut roots = anchors.ready().await;
@@ -49,6 +50,7 @@ pub(crate) async fn run(context: Arc<Context>, registry: Registry, namespace: Op
         let is_ready = controller.registry.is_ready() && has_images;
         tokio::select! {
             Some((watched, event)) = changes.next() => controller.handle_event(watched, event),
+            Some(app) = deletions.next() => controller.queue.add(app, Duration::ZERO),
             app = controller.queue.next(), if is_ready => {
                 reconciling.push(controller.start(app));
             }

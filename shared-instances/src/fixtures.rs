@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
+use kube::Client;
 use serde_json::{Value, json};
 use trilby_identity::TrustAnchors;
 use trilby_identity_core::TrustBundle;
@@ -19,7 +20,8 @@ pub(crate) fn app() -> NamespacedName {
     NamespacedName::new("shop", "checkout")
 }
 
-/// Returns a registry that holds one `SharedInstance` with the given labels and spec.
+/// Returns a registry that holds one `SharedInstance` with the given labels and spec, and with
+/// one replica.
 pub(crate) fn with_instance(labels: &Value, spec: &Value) -> Registry {
     let mut registry = Registry::new(Settings {
         peers: Some(Peers::default()),
@@ -29,7 +31,8 @@ pub(crate) fn with_instance(labels: &Value, spec: &Value) -> Registry {
         "name": "checkout", "namespace": "shop", "uid": "i", "resourceVersion": "7",
         "labels": labels,
     });
-    let instance = json!({"metadata": metadata, "spec": spec});
+    let mut instance = json!({"metadata": metadata, "spec": spec});
+    instance["spec"]["replicas"] = 1.into();
     registry.apply(WatchedKind::Instances, &instance);
     registry
 }
@@ -52,16 +55,20 @@ pub(crate) fn not_found() -> (u16, Value) {
 
 /// Returns a context whose trust anchors have not been loaded yet.
 pub(crate) fn context_without_anchors(script: &Script) -> Arc<Context> {
-    context(script, TrustAnchors::follow("/dev/null"))
+    context(script.client(), TrustAnchors::follow("/dev/null"))
 }
 
 pub(crate) fn context_with_anchors(script: &Script) -> Arc<Context> {
-    let root = rcgen::generate_simple_self_signed(["root".to_owned()]).unwrap();
-    let bundle = TrustBundle::from_pem(root.cert.pem()).unwrap();
-    context(script, TrustAnchors::fixed(bundle).unwrap())
+    context_for(script.client())
 }
 
-fn context(script: &Script, anchors: TrustAnchors) -> Arc<Context> {
+pub(crate) fn context_for(client: Client) -> Arc<Context> {
+    let root = rcgen::generate_simple_self_signed(["root".to_owned()]).unwrap();
+    let bundle = TrustBundle::from_pem(root.cert.pem()).unwrap();
+    context(client, TrustAnchors::fixed(bundle).unwrap())
+}
+
+fn context(client: Client, anchors: TrustAnchors) -> Arc<Context> {
     let env = |name: &str| match name {
         "NAMESPACE" => Some("dapr-system".to_owned()),
         "SIDECAR_IMAGE" => Some("daprd:1".to_owned()),
@@ -70,5 +77,5 @@ fn context(script: &Script, anchors: TrustAnchors) -> Arc<Context> {
         _ => None,
     };
     let environment = Environment::read(&env, true).unwrap();
-    Arc::new(Context::new(script.client(), environment, anchors))
+    Arc::new(Context::new(client, environment, anchors))
 }

@@ -80,6 +80,22 @@ impl Reconciler<'_> {
         Ok(())
     }
 
+    /// Patches `spec.replicas`. A concurrent change causes another reconciliation anyway.
+    pub(crate) async fn scale(&self, name: &str, patch: &Value) -> Result<(), ReconcileError> {
+        let replicas = patch["spec"]["replicas"].as_i64();
+        let params = merge_params();
+        match self
+            .instances()
+            .patch(name, &params, &Patch::Merge(patch))
+            .await
+        {
+            Ok(_) => tracing::info!(replicas, "scaled a SharedInstance"),
+            Err(error) if is_conflict(&error) || is_missing(&error) => {}
+            Err(error) => return Err(failed("scale a SharedInstance", error)),
+        }
+        Ok(())
+    }
+
     /// Patches the annotations of a `SharedInstance`, unless it was deleted or replaced.
     pub(crate) async fn annotate(&self, name: &str, patch: &Value) -> Result<(), ReconcileError> {
         let params = merge_params();

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::SignedDuration;
 use tokio::time::Instant;
 use trilby_model::NamespacedName;
 use trilby_runtime::chain;
-use trilby_shared_instances_core::{Action, AppliedObjects, Notice};
+use trilby_shared_instances_core::{Action, AppliedObjects, Notice, RelayKeys, Tokens};
 
 use crate::context::Context;
 use crate::error::ReconcileError;
@@ -21,6 +21,8 @@ const SECRET_CHECK_INTERVAL: Duration = Duration::from_mins(5);
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) applied: AppliedObjects,
+    /// The last content of the token Secret, from which a deleted Secret is restored.
+    credentials: Option<(Tokens, RelayKeys)>,
     /// The Events of the previous reconciliation, kept so that they are not published twice.
     pub(crate) notices: Vec<Notice>,
     /// The last time at which the Secrets of all API keys were read.
@@ -72,6 +74,7 @@ pub(crate) async fn reconcile(
         context: &context,
         app: &app,
         applied: &mut state.applied,
+        credentials: &mut state.credentials,
         requeue_after: job.decision.requeue_after.map(SignedDuration::unsigned_abs),
     };
     let result = run(&mut reconciler, job).await;
@@ -93,6 +96,7 @@ async fn run(reconciler: &mut Reconciler<'_>, mut job: ReconcileJob) -> Result<(
                 reconciler.create(&instance, &job.decision.requesters).await
             }
             Action::Annotate { name, patch } => reconciler.annotate(&name, &patch).await,
+            Action::Scale { name, patch } => reconciler.scale(&name, &patch).await,
             Action::Adopt { owner, objects } => reconciler.adopt(&owner, &objects).await,
             Action::SetStrategy { name, strategy } => {
                 reconciler.set_strategy(&name, strategy).await

@@ -9,6 +9,7 @@ use kube::api::{DynamicObject, PatchParams};
 use trilby_model::NamespacedName;
 use trilby_shared_instances_core::{
     AppliedObjects, Decision, ENTROPY_BYTES, FIELD_MANAGER, LocalObjectKey, Notice, ObservedObject,
+    RelayKeys, Tokens,
 };
 use trilby_sidecar::Defaults;
 
@@ -34,6 +35,8 @@ pub(crate) struct Reconciler<'a> {
     pub(crate) context: &'a Context,
     pub(crate) app: &'a NamespacedName,
     pub(crate) applied: &'a mut AppliedObjects,
+    /// The last content of the token Secret.
+    pub(crate) credentials: &'a mut Option<(Tokens, RelayKeys)>,
     /// True if the Secrets of issued API keys are read again, and repaired if necessary.
     pub(crate) checks_secrets: bool,
     /// True if the previous reconciliation of the app failed.

@@ -58,7 +58,7 @@ pub fn start_with(environment: Environment, client: Client, process: &Process, f
         !flags.disable_leader_election,
     );
     let settings = Settings {
-        mode: environment.mode(),
+        defaults: environment.sidecars.defaults.clone(),
         kubernetes: (0, 0),
         namespace: environment.sidecars.namespace.clone(),
         configuration: flags.config,

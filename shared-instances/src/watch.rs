@@ -1,11 +1,15 @@
 //! Watches the Kubernetes objects that affect shared instances.
 
+use std::future::ready;
+
 use futures::stream::{BoxStream, Stream, StreamExt, select_all};
-use kube::api::DynamicObject;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{DynamicObject, ListParams};
 use kube::runtime::watcher::{self, Config, Event};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
-use trilby_k8s::events;
+use trilby_k8s::{Metadata, events, watch};
+use trilby_model::{NamespacedName, shared::INSTANCE};
 use trilby_shared_instances_core::WatchedKind;
 
 /// A watch event or error, together with the kind that it belongs to.
@@ -18,6 +22,30 @@ pub(crate) fn changes(
     namespace: Option<&str>,
 ) -> impl Stream<Item = Change> + Send + use<> {
     select_all(WatchedKind::all().map(|watched| changes_of(client, watched, namespace)))
+}
+
+/// Returns an endless stream of the apps whose Secret was deleted. Only the controller's memory still has
+/// the content of such a Secret, so the restoration must not wait.
+pub(crate) fn deleted_secrets(
+    client: &Client,
+    namespace: Option<&str>,
+) -> impl Stream<Item = NamespacedName> + Send + use<> {
+    let api: Api<Metadata<Secret>> = match namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
+    };
+    let app = |secret: &Metadata<Secret>| {
+        Some(NamespacedName::new(
+            &secret.namespace()?,
+            secret.labels().get(INSTANCE)?,
+        ))
+    };
+    watch(api, ListParams::default().labels(INSTANCE)).filter_map(move |event| {
+        ready(match event {
+            trilby_k8s::Event::Delete(secret) => app(&secret),
+            _ => None,
+        })
+    })
 }
 
 fn changes_of(
@@ -34,6 +62,10 @@ fn changes_of(
         (WatchedKind::Namespaces, Some(namespace)) => {
             config = config.fields(&format!("metadata.name={namespace}"));
             Api::all_with(client.clone(), &resource)
+        }
+        (WatchedKind::ApiServers, _) => {
+            config = config.fields("metadata.name=kubernetes");
+            Api::namespaced_with(client.clone(), "default", &resource)
         }
         (_, Some(namespace)) => Api::namespaced_with(client.clone(), namespace, &resource),
         (_, None) => Api::all_with(client.clone(), &resource),

@@ -135,6 +135,10 @@ struct Environment<'a> {
 impl Environment<'_> {
     fn show(&self, next: &str) -> Result<()> {
         let start = Instant::now();
+        if !self.all {
+            // The chart refuses to turn off the key of an earlier demo. A new cluster lacks the CRD.
+            let _ = self.kube.run(&["delete", "apikey", "laptop"]);
+        }
         let optional = format!("global.sharedInstances.apiKeys={}", self.all);
         Progress.step("install the chart", || self.install().up_with(&[&optional]))?;
         Progress.step("start the sample apps", || self.apps().up())?;

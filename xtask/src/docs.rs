@@ -98,6 +98,11 @@ fn links(workspace: &Path, pages: &[PathBuf]) -> Result<()> {
 
 /// Returns the Markdown files that git does not ignore.
 pub(crate) fn markdown_files(workspace: &Path) -> Result<Vec<PathBuf>> {
+    source_files(workspace, "*.md")
+}
+
+/// Returns the files that match a pattern, and that git does not ignore.
+pub(crate) fn source_files(workspace: &Path, pattern: &str) -> Result<Vec<PathBuf>> {
     let mut git = Command::new("git");
     git.current_dir(workspace);
     git.args([
@@ -105,7 +110,7 @@ pub(crate) fn markdown_files(workspace: &Path) -> Result<Vec<PathBuf>> {
         "--cached",
         "--others",
         "--exclude-standard",
-        "*.md",
+        pattern,
     ]);
     let files = output(&mut git)?;
     let files = files.lines().map(PathBuf::from);

@@ -25,7 +25,7 @@ pub(crate) struct Environments {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Environment {
-    /// Three worker nodes, which are cut off, killed and drained while the shop runs
+    /// Three worker nodes, which are cut off, killed and drained under load
     ThreeNodes,
     /// A network plugin that enforces network policies
     NetworkPolicies,

@@ -133,24 +133,22 @@ impl Package {
                     .args(["install", package])
                     .env("GOBIN", root.join("bin"));
             }
-            Self::Npm(package) => {
-                debian::ensure(
-                    &[("/usr/bin/node", "nodejs"), ("/usr/bin/npm", "npm")],
-                    Progress,
-                )?;
-                command = Command::new("npm");
-                command.args([
-                    "install",
-                    "--global",
-                    "--ignore-scripts",
-                    "--no-audit",
-                    package,
-                ]);
-                command.arg("--prefix").arg(root);
-            }
+            Self::Npm(package) => command = npm_installer(root, &[package])?,
         }
         Ok(command)
     }
+}
+
+/// Returns the command that installs npm packages into `root`. Installs npm if it is missing.
+pub(crate) fn npm_installer(root: &Path, packages: &[&str]) -> Result<Command> {
+    debian::ensure(
+        &[("/usr/bin/node", "nodejs"), ("/usr/bin/npm", "npm")],
+        Progress,
+    )?;
+    let mut npm = Command::new("npm");
+    npm.args(["install", "--global", "--ignore-scripts", "--no-audit"]);
+    npm.args(packages).arg("--prefix").arg(root);
+    Ok(npm)
 }
 
 pub(crate) fn on_path(name: &str) -> Option<PathBuf> {

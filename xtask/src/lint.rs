@@ -1,5 +1,7 @@
 //! `cargo xtask lint`: checks the sources and the documentation, and runs no test.
 
+mod scripts;
+
 use std::{path::Path, process::Command};
 
 use anyhow::Result;
@@ -21,6 +23,9 @@ pub(crate) fn run(workspace: &Path, selection: &Selection) -> Result<()> {
             docs::check(workspace)
         }),
         check("workflows", |workspace, ()| workflows(workspace)),
+        check("scripts: Python, JavaScript, shell", |workspace, ()| {
+            scripts::check(workspace)
+        }),
         check("licenses, bans and sources", |workspace, ()| {
             deny(workspace)
         }),

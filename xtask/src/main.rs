@@ -51,7 +51,7 @@ enum Command {
     Demo(demo::Demo),
     /// Run Trilby's tests, from unit tests to cluster tests
     Test(test::Test),
-    /// Check the formatting, Clippy's lints, the dependencies, the workflows and the documentation
+    /// Check the formatting, Clippy's lints, the dependencies, the workflows, the scripts and the documentation
     Lint(checks::Selection),
     /// Build container images, without a container engine, and optionally push them
     Images(images::Images),

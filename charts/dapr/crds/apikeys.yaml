@@ -2,7 +2,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    trilby.dev/version: 1.18.12-trilby.1
+    trilby.dev/version: 1.18.12-trilby.1.1
   labels:
     app.kubernetes.io/part-of: dapr
   name: apikeys.trilby.dev
@@ -124,7 +124,7 @@ spec:
                   rule: self == 'never' || self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self.matches('[1-9]')
               limits:
                 default: {}
-                description: Limits of the key. They apply to each pod of the shared instance separately.
+                description: Limits of the key. They apply to each replica of the shared instance separately.
                 properties:
                   concurrent:
                     default: 50

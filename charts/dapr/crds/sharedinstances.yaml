@@ -2,7 +2,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    trilby.dev/version: 1.18.12-trilby.1
+    trilby.dev/version: 1.18.12-trilby.1.1
   labels:
     app.kubernetes.io/part-of: dapr
   name: sharedinstances.trilby.dev
@@ -25,7 +25,7 @@ spec:
       name: Ready
       type: string
     - jsonPath: .status.readyInstances
-      name: Instances
+      name: Replicas
       type: integer
     - jsonPath: .status.desiredInstances
       name: Desired
@@ -60,14 +60,13 @@ spec:
             type: object
           spec:
             default:
-              replicas: 1
               strategy: Deployment
             description: |-
               Desired state of the shared instance. Omitted settings are derived from the workloads that
               use the instance.
             properties:
               affinity:
-                description: Scheduling affinity of the daprd pods, in the same format as in a pod spec.
+                description: Scheduling affinity of the replicas, in the same format as in a pod spec.
                 properties:
                   nodeAffinity:
                     properties:
@@ -508,6 +507,17 @@ spec:
                 maxItems: 128
                 type: array
                 x-kubernetes-list-type: set
+              holdTimeout:
+                description: |-
+                  How long a call waits for a pod of the app, as a Go duration of at least `1s`. Defaults to
+                  `45s`. An invocation fails after this time. If a message or a job has waited this long and no
+                  pod listens, daprd restarts and leaves the work in the broker and the scheduler. Keep the value
+                  at least 15 seconds below the time after which the broker redelivers a message.
+                maxLength: 32
+                type: string
+                x-kubernetes-validations:
+                - message: holdTimeout must be a duration of at least 1s, such as 45s
+                  rule: self.matches('^([0-9]+([.][0-9]+)?(ns|us|ms|s|m|h))+$') && duration(self) >= duration('1s')
               hostAlias:
                 description: |-
                   Replaces the app ID in the host name under which the Gateway exposes the app to clients with
@@ -525,7 +535,7 @@ spec:
                       How long to keep the shared instance after its last workload and API key are gone, as a Go
                       duration. Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
                       trilby` is never deleted automatically. An instance that has expired keys, `annotations` or
-                      `resources` loses only its pods.
+                      `resources` loses only its replicas.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -549,13 +559,13 @@ spec:
                 additionalProperties:
                   type: string
                 description: |-
-                  Node selector of the daprd pods. With the `DaemonSet` strategy, defaults to the node
+                  Node selector of the replicas. With the `DaemonSet` strategy, defaults to the node
                   selector of the oldest workload that uses this shared instance.
                 type: object
               podAnnotations:
                 additionalProperties:
                   type: string
-                description: Additional annotations for the daprd pods. Put daprd settings in `annotations` instead.
+                description: Additional annotations for the replicas. Put daprd settings in `annotations` instead.
                 maxProperties: 128
                 type: object
                 x-kubernetes-validations:
@@ -565,7 +575,7 @@ spec:
                 additionalProperties:
                   maxLength: 63
                   type: string
-                description: Additional labels for the daprd pods, for example to enable a cloud's workload identity.
+                description: Additional labels for the replicas, for example to enable a cloud's workload identity.
                 maxProperties: 64
                 type: object
                 x-kubernetes-validations:
@@ -573,7 +583,7 @@ spec:
                   rule: self.all(key, !key.startsWith('dapr.io/') && !key.startsWith('trilby.dev/'))
               priorityClassName:
                 description: |-
-                  Priority class of the daprd pods. Defaults to the priority class of the oldest workload that
+                  Priority class of the replicas. Defaults to the priority class of the oldest workload that
                   uses this shared instance.
                 maxLength: 253
                 minLength: 1
@@ -581,7 +591,9 @@ spec:
               proxyResources:
                 description: |-
                   Resource requests and limits of the proxy container that runs next to daprd. By default, the
-                  proxy gets only the values that a `ResourceQuota` requires, which are copied from daprd.
+                  proxy requests 10m of CPU and 32Mi of memory if daprd has resources. If a `ResourceQuota` or a
+                  `LimitRange` calls for limits, it gets 256Mi of memory and the CPU limit of daprd. These
+                  defaults are adjusted to the bounds of a `LimitRange`.
                 properties:
                   limits:
                     additionalProperties:
@@ -595,12 +607,13 @@ spec:
                     type: object
                 type: object
               replicas:
-                default: 1
-                description: Number of daprd replicas. Defaults to 1. `kubectl scale` and autoscalers set this field.
+                description: |-
+                  Number of daprd replicas. Trilby adapts this field to the app's pods and load, until you,
+                  `kubectl scale` or an autoscaler set it. Remove the field to let Trilby set it again.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: 'replicas must not be negative: use 0 to stop the pods without deleting the SharedInstance'
+                - message: 'replicas must not be negative: use 0 to stop the instance without deleting the SharedInstance'
                   rule: self >= 0
               resources:
                 description: |-
@@ -632,7 +645,7 @@ spec:
                     type: string
                 type: object
               serviceAccountName:
-                description: Service account of the daprd pods. By default, a dedicated service account is created.
+                description: Service account of the replicas. By default, a dedicated service account is created.
                 maxLength: 253
                 minLength: 1
                 type: string
@@ -640,7 +653,7 @@ spec:
                 default: Deployment
                 description: |-
                   Workload kind that runs daprd: `Deployment` for replicas on any node, or `DaemonSet` for one
-                  pod on each node.
+                  replica on each node. A replica is one pod of the shared instance.
                 enum:
                 - Deployment
                 - DaemonSet
@@ -660,7 +673,7 @@ spec:
                 type: object
               tolerations:
                 description: |-
-                  Tolerations of the daprd pods. Defaults to the tolerations of the oldest workload that uses
+                  Tolerations of the replicas. Defaults to the tolerations of the oldest workload that uses
                   this shared instance.
                 items:
                   properties:
@@ -685,8 +698,8 @@ spec:
                 type: array
               topologySpreadConstraints:
                 description: |-
-                  Topology spread constraints of the daprd pods, in the same format as in a pod spec. By
-                  default, the pods are spread evenly across nodes where possible.
+                  Topology spread constraints of the replicas, in the same format as in a pod spec. By
+                  default, the replicas are spread evenly across nodes where possible.
                 items:
                   properties:
                     labelSelector:
@@ -738,8 +751,9 @@ spec:
                 type: array
             type: object
             x-kubernetes-validations:
-            - message: 'the DaemonSet strategy runs one pod on each node and cannot be scaled: set replicas to 1 and remove autoscaling, or set strategy to Deployment'
-              rule: self.strategy != 'DaemonSet' || (self.replicas == 1 && !has(self.autoscaling))
+            - message: 'the DaemonSet strategy runs one replica on each node and cannot be scaled: set replicas to 1 and remove autoscaling, or set strategy to Deployment'
+              optionalOldSelf: true
+              rule: self.strategy != 'DaemonSet' || (!has(self.autoscaling) && (!has(self.replicas) || self.replicas == 1 || (oldSelf.hasValue() && has(oldSelf.value().replicas) && self.replicas == oldSelf.value().replicas)))
             - message: 'appId is immutable: create a SharedInstance for the new app ID and delete this one'
               rule: has(self.appId) == has(oldSelf.appId) && (!has(self.appId) || self.appId == oldSelf.appId)
           status:
@@ -778,8 +792,10 @@ spec:
               conditions:
                 description: |-
                   Conditions of the shared instance: `Ready` (apps can call daprd), `AppReady` (daprd can call
-                  the app), `Conflict` (another object or setting conflicts with the shared instance) and
-                  `Exposed` (the Gateway routes to the instance; only if the app has API keys).
+                  the app), `Conflict` (another object or setting conflicts with the shared instance),
+                  `Exposed` (the Gateway routes to the instance; only if the app has API keys), `Isolated`
+                  (only if the instance's `NetworkPolicy` blocks traffic that a sidecar would receive) and
+                  `Limited` (only if a setting gives the app less capacity than sidecars would).
                 items:
                   properties:
                     lastTransitionTime:
@@ -811,7 +827,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               desiredInstances:
-                description: Desired number of daprd pods.
+                description: Desired number of replicas.
                 format: int32
                 type: integer
               idleSince:
@@ -832,11 +848,17 @@ spec:
                 description: Generation of the `SharedInstance` that this status describes.
                 type: integer
               readyInstances:
-                description: Number of daprd pods that are ready.
+                description: Number of replicas that are ready.
                 format: int32
                 type: integer
               selector:
-                description: Label selector of the daprd pods. Autoscalers use it to find the metrics of the pods.
+                description: Label selector of the replicas. Autoscalers use it to find the metrics of the replicas.
+                type: string
+              surplusSince:
+                description: |-
+                  Time since which the shared instance has had more capacity than the app needs. The instance
+                  shrinks five minutes later.
+                format: date-time
                 type: string
               urls:
                 description: URLs at which apps reach the shared instance.

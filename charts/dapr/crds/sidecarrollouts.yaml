@@ -2,7 +2,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    trilby.dev/version: 1.18.12-trilby.1
+    trilby.dev/version: 1.18.12-trilby.1.1
   labels:
     app.kubernetes.io/part-of: dapr
   name: sidecarrollouts.trilby.dev

@@ -359,10 +359,10 @@ dapr_shared:
     enabled: ["boolean",false]
     extraComponentSettings: ["object",{}]
   networkPolicy:
-    callers: ["array",[]]
+    callers: ["array",null]
     enabled: ["boolean",true]
     keyClients: ["array",[]]
-    monitoring: ["array",[]]
+    monitoring: ["array",null]
   nodeSelector: ["object",{}]
   priorityClassName: ["other",""]
   readinessProbe:
@@ -433,7 +433,7 @@ dapr_sidecar_injector:
   sidecarRunAsGroup: ["integer",null]
   sidecarRunAsNonRoot: ["boolean",true]
   sidecarRunAsUser: ["integer",null]
-  sidecarTerminationMessagePolicy: ["other","FallbackToLogsOnError"]
+  sidecarTerminationMessagePolicy: ["other","File"]
   tolerations: ["array",[]]
   topologySpreadConstraints: ["array",[]]
   webhookFailurePolicy: ["other","Fail"]

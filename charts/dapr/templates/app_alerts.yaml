@@ -26,6 +26,26 @@ spec:
             summary: {{ `"Prometheus cannot scrape daprd in {{ $value }} pods of {{ $labels.namespace }}/{{ $labels.app_id }}"` }}
             description: daprd is crashing, is unreachable, or exceeds the sample limit. The other alerts for apps do not cover these pods.
             {{ include "trilby.runbook" "DaprSidecarDown" }}
+        # The pods of an app on a shared instance have no daprd, so the proxies report them. An app
+        # that is scaled to zero has no unready endpoints.
+        - alert: DaprAppNotReady
+          expr: |-
+            max by (namespace, app_id) (trilby_proxy_endpoints{state="unready"}) > 0
+            unless max by (namespace, app_id) (trilby_proxy_endpoints{state="ready"}) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ `"None of the {{ $value }} pods of {{ $labels.namespace }}/{{ $labels.app_id }} is ready"` }}
+            description: The shared instance cannot deliver calls to the app. The app crashes, does not listen on its port, or cannot reach the instance.
+            {{ include "trilby.runbook" "DaprAppNotReady" }}
+        - alert: DaprProxyDown
+          expr: count by (namespace, app_id) (up{job=~".+/dapr-shared-instances"} == 0)
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ `"Prometheus cannot scrape the proxy in {{ $value }} replicas of the shared instance of {{ $labels.namespace }}/{{ $labels.app_id }}"` }}
+            description: The proxy is crashing or unreachable. The app cannot use a replica whose proxy is down.
+            {{ include "trilby.runbook" "DaprProxyDown" }}
         # daprd's service invocation metrics omit calls that fail in name resolution or on connect.
         # The metrics of its API servers include them. The ratio is per API, so that many successful
         # state calls do not hide failing invocations.

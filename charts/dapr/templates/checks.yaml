@@ -93,6 +93,7 @@ checks read the cluster, so `helm template` skips them. */}}
 {{- if and (include "trilby.runsSharedInstances" .) (not .Values.dapr_rbac.admissionPolicies.enabled) }}
 {{- fail "only admission policies confine the shared instances controller: set dapr_rbac.admissionPolicies.enabled to true, or global.sharedInstances.enabled to false" }}
 {{- end }}
+{{- include "trilby.refuseDisablingApiKeys" . }}
 {{- $shared := .Values.dapr_shared }}
 {{- if and (or $shared.gateway.name $shared.managedMode.enabled) (not (and .Values.global.sharedInstances.enabled .Values.global.sharedInstances.apiKeys)) }}
 {{- fail "dapr_shared.gateway and dapr_shared.managedMode need API keys: set global.sharedInstances.enabled and global.sharedInstances.apiKeys to true" }}
@@ -100,6 +101,9 @@ checks read the cluster, so `helm template` skips them. */}}
 {{- if $shared.gateway.name }}
 {{- if not $shared.gateway.namespace }}
 {{- fail "dapr_shared.gateway.name is set without a namespace: set dapr_shared.gateway.namespace to the namespace of the Gateway" }}
+{{- end }}
+{{- if not $shared.gateway.sectionName }}
+{{- fail "dapr_shared.gateway.name is set without a listener, so API keys could be sent without TLS: set dapr_shared.gateway.sectionName to the name of the Gateway's HTTPS listener" }}
 {{- end }}
 {{- $pattern := toString $shared.gateway.hostname }}
 {{- $example := $pattern | replace "{appId}" "a" | replace "{namespace}" "a" }}
@@ -114,5 +118,26 @@ checks read the cluster, so `helm template` skips them. */}}
 {{- end }}
 {{- if and (not $sidecar.sidecarRunAsNonRoot) (ne $user 0) }}
 {{- fail (printf "dapr_sidecar_injector.sidecarRunAsUser is %d, but sidecarRunAsNonRoot is false: remove one of them" $user) }}
+{{- end }}
+{{- end }}
+{{- /* Fails if the controller serves API keys now, and these values would turn them off. It could then
+no longer issue or expose them. This check reads the cluster, so `helm template` skips it. */}}
+{{- define "trilby.refuseDisablingApiKeys" -}}
+{{- $global := .Values.global }}
+{{- $keepsKeys := and $global.sharedInstances.enabled $global.sharedInstances.apiKeys }}
+{{- if and (not $keepsKeys) (not $global.revision) (.Capabilities.APIVersions.Has "trilby.dev/v1alpha1/ApiKey") }}
+{{- $namespace := ternary .Release.Namespace "" (not (not $global.rbac.namespaced)) }}
+{{- $role := lookup "rbac.authorization.k8s.io/v1" (ternary "ClusterRole" "Role" (not $namespace)) $namespace "dapr-shared-instances" }}
+{{- $servesKeys := false }}
+{{- range $role.rules }}
+{{- if has "apikeys" .resources }}{{ $servesKeys = true }}{{ end }}
+{{- end }}
+{{- if $servesKeys }}
+{{- range (lookup "trilby.dev/v1alpha1" "ApiKey" $namespace "").items }}
+{{- if not .metadata.deletionTimestamp }}
+{{- fail (printf "these values would turn off the existing API keys, such as %s/%s: set global.sharedInstances.enabled and global.sharedInstances.apiKeys to true, or first delete the keys that `kubectl get apikeys --all-namespaces` lists" .metadata.namespace .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

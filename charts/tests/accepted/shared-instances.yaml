@@ -2,5 +2,5 @@
 global: {sharedInstances: {apiKeys: true, defaultMode: shared-deployment}}
 dapr_sidecar_injector: {sidecarDefaults: {dapr.io/log-level: debug}}
 dapr_shared:
-  gateway: {name: public, namespace: gateways, hostname: "{appId}--{namespace}.dapr.example.com"}
+  gateway: {name: public, namespace: gateways, sectionName: dapr, hostname: "{appId}--{namespace}.dapr.example.com"}
   managedMode: {enabled: true}

@@ -164,7 +164,15 @@ rules:
     verbs: [get]
   - apiGroups: [dapr.io]
     resources: [components]
-    verbs: [get, list]
+    verbs: [get, list, watch]
+  # The status of a Deployment shows whether its app would lose a pod that has an unusable mode.
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [get]
+  # The relay's resources must satisfy the LimitRanges of its namespace.
+  - apiGroups: [""]
+    resources: [limitranges]
+    verbs: [list, watch]
   - apiGroups: [""]
     resources: [events]
     verbs: [list]
@@ -342,7 +350,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
-  # The proxy gets resources only if a quota requires them and no LimitRange provides them.
+  # The proxy's resources must satisfy the quotas and LimitRanges of its namespace.
   - apiGroups: [""]
     resources: [resourcequotas, limitranges]
     verbs: [list, watch]
@@ -388,10 +396,10 @@ rules:
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
     verbs: [get, list, watch, create, patch]
-  # The controller never lists Secrets. It passes that permission on to an instance whose app has it.
+  # The controller watches the metadata of its own Secrets, and passes `list` on to an instance whose app has it.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, list, create, patch]
+    verbs: [get, list, watch, create, patch]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch]
@@ -1082,132 +1090,6 @@ spec:
       protocol: TCP
       appProtocol: http
 ---
-# Source: dapr/charts/dapr_operator/templates/dapr_operator_deployment.yaml
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: dapr-operator
-  namespace: dapr-system
-  labels:
-    app: dapr-operator
-    app.kubernetes.io/component: 'operator'
-    app.kubernetes.io/managed-by: 'Helm'
-    app.kubernetes.io/name: 'dapr'
-    app.kubernetes.io/part-of: dapr
-    app.kubernetes.io/version: '1.18.12-trilby.1'
-spec:
-  replicas: 1
-  selector:
-    matchLabels:
-      app: dapr-operator
-  template:
-    metadata:
-      labels:
-        app: dapr-operator
-        app.kubernetes.io/component: 'operator'
-        app.kubernetes.io/managed-by: 'Helm'
-        app.kubernetes.io/name: 'dapr'
-        app.kubernetes.io/part-of: dapr
-        app.kubernetes.io/version: '1.18.12-trilby.1'
-        "istio.io/dataplane-mode": "none"
-        "sidecar.istio.io/inject": "false"
-      annotations:
-        "dapr.io/control-plane": "operator"
-        "linkerd.io/inject": "disabled"
-        "prometheus.io/path": "/"
-        "prometheus.io/port": "9090"
-        "prometheus.io/scrape": "true"
-    spec:
-      serviceAccountName: dapr-operator
-      affinity:
-        nodeAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            nodeSelectorTerms:
-            - matchExpressions:
-              - key: kubernetes.io/os
-                operator: In
-                values: ["linux"]
-      containers:
-        - name: dapr-operator
-          image: "ghcr.io/trilby-dev/operator:1.18.12-trilby.1"
-          command: ["/operator"]
-          args:
-            - --watch-interval
-            - "0"
-            - --max-pod-restarts-per-minute
-            - "20"
-            - --log-level
-            - "info"
-            - --trust-anchors-file
-            - /var/run/secrets/dapr.io/tls/ca.crt
-            - --enable-metrics
-            - --metrics-port
-            - "9090"
-            - --shutdown-delay-duration=3s
-            - --default-mode
-            - "sidecar"
-          env:
-            - name: NAMESPACE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-          ports:
-            - containerPort: 6500
-              protocol: TCP
-            - name: metrics
-              containerPort: 9090
-              protocol: TCP
-          imagePullPolicy: IfNotPresent
-          terminationMessagePolicy: FallbackToLogsOnError
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop: [ALL]
-            readOnlyRootFilesystem: true
-            runAsNonRoot: true
-            seccompProfile:
-              type: RuntimeDefault
-          livenessProbe:
-            httpGet:
-              path: /livez
-              port: 8080
-            failureThreshold: 3
-            initialDelaySeconds: 10
-            periodSeconds: 5
-            terminationGracePeriodSeconds: 2
-            timeoutSeconds: 10
-          readinessProbe:
-            httpGet:
-              path: /healthz
-              port: 8080
-            failureThreshold: 3
-            initialDelaySeconds: 1
-            periodSeconds: 1
-          volumeMounts:
-            - name: dapr-trust-bundle
-              mountPath: /var/run/secrets/dapr.io/tls
-              readOnly: true
-            - name: dapr-identity-token
-              mountPath: /var/run/secrets/dapr.io/sentrytoken
-              readOnly: true
-            - name: dapr-operator-tmp
-              mountPath: /tmp
-      volumes:
-        - name: dapr-trust-bundle
-          configMap:
-            name: dapr-trust-bundle
-        - name: dapr-identity-token
-          projected:
-            sources:
-            - serviceAccountToken:
-                path: token
-                expirationSeconds: 600
-                audience: "spiffe://cluster.local/ns/dapr-system/dapr-sentry"
-        - name: dapr-operator-tmp
-          emptyDir:
-            medium: Memory
-            sizeLimit: 64Mi
----
 # Source: dapr/charts/dapr_sentry/templates/dapr_sentry_deployment.yaml
 apiVersion: apps/v1
 kind: Deployment
@@ -1419,7 +1301,7 @@ spec:
             - name: SIDECAR_RUN_AS_NON_ROOT
               value: "true"
             - name: SIDECAR_TERMINATION_MESSAGE_POLICY
-              value: "FallbackToLogsOnError"
+              value: "File"
           ports:
             - name: https
               containerPort: 4000
@@ -1471,6 +1353,132 @@ spec:
                 path: token
                 expirationSeconds: 600
                 audience: "spiffe://cluster.local/ns/dapr-system/dapr-sentry"
+---
+# Source: dapr/templates/operator.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: dapr-operator
+  namespace: dapr-system
+  labels:
+    app: dapr-operator
+    app.kubernetes.io/component: 'operator'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app: dapr-operator
+  template:
+    metadata:
+      labels:
+        app: dapr-operator
+        app.kubernetes.io/component: 'operator'
+        app.kubernetes.io/managed-by: 'Helm'
+        app.kubernetes.io/name: 'dapr'
+        app.kubernetes.io/part-of: dapr
+        app.kubernetes.io/version: '1.18.12-trilby.1'
+        "istio.io/dataplane-mode": "none"
+        "sidecar.istio.io/inject": "false"
+      annotations:
+        "dapr.io/control-plane": "operator"
+        "linkerd.io/inject": "disabled"
+        "prometheus.io/path": "/"
+        "prometheus.io/port": "9090"
+        "prometheus.io/scrape": "true"
+    spec:
+      serviceAccountName: dapr-operator
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: kubernetes.io/os
+                operator: In
+                values: ["linux"]
+      containers:
+        - name: dapr-operator
+          image: "ghcr.io/trilby-dev/operator:1.18.12-trilby.1"
+          command: ["/operator"]
+          args:
+            - --watch-interval
+            - "0"
+            - --max-pod-restarts-per-minute
+            - "20"
+            - --log-level
+            - "info"
+            - --trust-anchors-file
+            - /var/run/secrets/dapr.io/tls/ca.crt
+            - --enable-metrics
+            - --metrics-port
+            - "9090"
+            - --shutdown-delay-duration=3s
+            - --default-mode
+            - "sidecar"
+          env:
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+          ports:
+            - containerPort: 6500
+              protocol: TCP
+            - name: metrics
+              containerPort: 9090
+              protocol: TCP
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
+            readOnlyRootFilesystem: true
+            runAsNonRoot: true
+            seccompProfile:
+              type: RuntimeDefault
+          livenessProbe:
+            httpGet:
+              path: /livez
+              port: 8080
+            failureThreshold: 3
+            initialDelaySeconds: 10
+            periodSeconds: 5
+            terminationGracePeriodSeconds: 2
+            timeoutSeconds: 10
+          readinessProbe:
+            httpGet:
+              path: /healthz
+              port: 8080
+            failureThreshold: 3
+            initialDelaySeconds: 1
+            periodSeconds: 1
+          volumeMounts:
+            - name: dapr-trust-bundle
+              mountPath: /var/run/secrets/dapr.io/tls
+              readOnly: true
+            - name: dapr-identity-token
+              mountPath: /var/run/secrets/dapr.io/sentrytoken
+              readOnly: true
+            - name: dapr-operator-tmp
+              mountPath: /tmp
+      volumes:
+        - name: dapr-trust-bundle
+          configMap:
+            name: dapr-trust-bundle
+        - name: dapr-identity-token
+          projected:
+            sources:
+            - serviceAccountToken:
+                path: token
+                expirationSeconds: 600
+                audience: "spiffe://cluster.local/ns/dapr-system/dapr-sentry"
+        - name: dapr-operator-tmp
+          emptyDir:
+            medium: Memory
+            sizeLimit: 64Mi
 ---
 # Source: dapr/templates/shared_instances.yaml
 apiVersion: apps/v1
@@ -1556,7 +1564,7 @@ spec:
             - name: NATIVE_SIDECAR_IN_JOBS
               value: "true"
             - name: NETWORK_POLICY_PEERS
-              value: "{\"callers\":[{\"podSelector\":{\"matchExpressions\":[{\"key\":\"dapr.io/app-id\",\"operator\":\"Exists\"}]}}],\"keyClients\":[{\"podSelector\":{}}],\"monitoring\":[]}"
+              value: "{\"keyClients\":[{\"podSelector\":{}}]}"
             - name: SHARED_INSTANCES_ENABLED
               value: "true"
             - name: SHARED_PROXY_IMAGE
@@ -1572,7 +1580,7 @@ spec:
             - name: SIDECAR_RUN_AS_NON_ROOT
               value: "true"
             - name: SIDECAR_TERMINATION_MESSAGE_POLICY
-              value: "FallbackToLogsOnError"
+              value: "File"
           ports:
             - name: metrics
               containerPort: 9090
@@ -2036,6 +2044,35 @@ webhooks:
         apiVersions: [v1alpha1, v2alpha1]
         resources: [components, configurations, httpendpoints, mcpservers, resiliencies, subscriptions, workflowaccesspolicies]
         operations: [CREATE, UPDATE]
+      # The operator warns about a workload with a misspelled annotation or an unusable mode.
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [replicationcontrollers]
+        operations: [CREATE, UPDATE]
+      - apiGroups: ["apps"]
+        apiVersions: [v1]
+        resources: [deployments, statefulsets, daemonsets, replicasets]
+        operations: [CREATE, UPDATE]
+      - apiGroups: ["batch"]
+        apiVersions: [v1]
+        resources: [jobs, cronjobs]
+        operations: [CREATE, UPDATE]
+      - apiGroups: ["argoproj.io"]
+        apiVersions: [v1alpha1]
+        resources: [rollouts]
+        operations: [CREATE, UPDATE]
+      - apiGroups: ["serving.knative.dev"]
+        apiVersions: [v1]
+        resources: [services]
+        operations: [CREATE, UPDATE]
+    matchConditions:
+      - name: dapr-resource-or-trilby-annotation
+        expression: >-
+          request.resource.group == 'dapr.io'
+          || !request.userInfo.username.startsWith('system:serviceaccount:kube-system:')
+          && (request.resource.resource == 'cronjobs' ? object.?spec.?jobTemplate.orValue({}) : object)
+          .?spec.?template.?metadata.?annotations.orValue({}).exists(name,
+          name.matches('(?i)^(t[a-z]{4,6}[.]dev/|trilby[.]|dapr[.]io/(mode|relay))'))
     matchPolicy: Exact
     failurePolicy: Ignore
     timeoutSeconds: 2
@@ -2323,6 +2360,46 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
+  name: dapr-shared-instances-egress
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  failurePolicy: Fail
+  paramKind: {"apiVersion":"networking.k8s.io/v1","kind":"NetworkPolicy"}
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [networking.k8s.io], apiVersions: [v1], resources: [networkpolicies], operations: [CREATE, UPDATE]}
+  matchConditions:
+    - name: by-the-control-plane
+      expression: >-
+        request.userInfo.username in ['system:serviceaccount:dapr-system:dapr-shared-instances']
+  variables:
+    - name: restrictsNamespace
+      expression: >-
+        'Egress' in params.spec.?policyTypes.orValue([])
+        && size(params.spec.?podSelector.?matchLabels.orValue({})) == 0
+        && size(params.spec.?podSelector.?matchExpressions.orValue([])) == 0
+    - name: appId
+      expression: "object.metadata.?labels[?'trilby.dev/instance'].orValue('')"
+    - name: ownPeers
+      expression: >-
+        dyn([[{'podSelector': {'matchLabels': {'trilby.dev/instance': variables.appId}}}],
+        [{'podSelector': {'matchLabels': {'trilby.dev/bound-to': variables.appId}}}]])
+  validations:
+    - expression: >-
+        !variables.restrictsNamespace
+        || dyn(object).spec.?egress.orValue([]).all(rule, rule.?to.orValue([]) in variables.ownPeers)
+      message: in a namespace that restricts egress, the shared instances controller may allow egress only to an instance and its bound pods
+      reason: Forbidden
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
   name: dapr-shared-instances-objects
   labels:
     app.kubernetes.io/component: 'shared-instances'
@@ -2359,11 +2436,17 @@ spec:
       expression: >-
         {'secrets': ['-shared-token'], 'configmaps': ['-shared-usage'],
         'roles': ['-shared.trilby.dev'], 'rolebindings': ['-shared.trilby.dev'],
+        'networkpolicies': ['-shared', '-shared-app'],
         'services': ['-shared', '-shared-app', '-sidecars', '-dapr']}[?variables.resource].orValue(['-shared'])
+    # The name of a policy for some of the bound pods ends with a digest of its selector.
+    - name: stem
+      expression: >-
+        variables.resource == 'networkpolicies' && variables.name.matches('-shared-app-[0-9a-f]{16}$')
+        ? variables.name.substring(0, size(variables.name) - 17) : variables.name
     - name: labeled
       expression: >-
         variables.versions.filter(each, 'trilby.dev/instance' in each.?labels.orValue({})
-        && variables.suffixes.exists(suffix, variables.name == each.labels['trilby.dev/instance'] + suffix))
+        && variables.suffixes.exists(suffix, variables.stem == each.labels['trilby.dev/instance'] + suffix))
     # An instance takes this Service over from the operator, and hands it back.
     - name: isHandover
       expression: >-
@@ -2520,8 +2603,10 @@ spec:
         variables.pod.?volumes.orValue([]).all(volume,
         has(volume.secret) && volume.secret.defaultMode in [292, 420]
         && volume.secret.?items.orValue([]).all(item, !has(item.mode))
+        || has(volume.configMap) && volume.configMap.defaultMode in [292, 420]
+        && volume.configMap.?items.orValue([]).all(item, !has(item.mode))
         || has(volume.projected) && volume.projected.sources.all(source, has(source.serviceAccountToken)))
-      message: the shared instances controller may mount only Secrets that are not executable, and the pod's token
+      message: the shared instances controller may mount only Secrets and ConfigMaps that are not executable, and the pod's token
       reason: Forbidden
     - expression: >-
         ['hostNetwork', 'hostPID', 'hostIPC', 'nodeName', 'runtimeClassName', 'resourceClaims'].all(field,
@@ -2619,6 +2704,9 @@ spec:
     - name: appId
       expression: "object.metadata.?labels[?'trilby.dev/instance'].orValue('')"
     - {name: own, expression: "dyn({'trilby.dev/instance': variables.appId})"}
+    - {name: replicaPeers, expression: "dyn([{'podSelector': {'matchLabels': variables.own}}])"}
+    - name: isForBoundPods
+      expression: variables.resource == 'networkpolicies' && !object.metadata.name.endsWith('-shared')
     - name: isUnchanged
       expression: oldObject != null && dyn(object).spec == dyn(oldObject).spec
   validations:
@@ -2631,10 +2719,16 @@ spec:
       message: the shared instances controller may create only headless Services and Services for the pods of an instance
       reason: Forbidden
     - expression: >-
-        !(variables.resource in ['networkpolicies', 'poddisruptionbudgets'])
+        !(variables.resource in ['networkpolicies', 'poddisruptionbudgets']) || variables.isForBoundPods
         || variables.spec.?podSelector.or(variables.spec.?selector).?matchLabels.orValue({}) == variables.own
-        && !('Egress' in variables.spec.?policyTypes.orValue([]))
-      message: the shared instances controller may select only the pods of an instance, and may not allow egress
+      message: the shared instances controller may select only the pods of an instance
+      reason: Forbidden
+    - expression: >-
+        !variables.isForBoundPods
+        || variables.spec.?podSelector.?matchLabels[?'trilby.dev/bound-to'].orValue('') == variables.appId
+        && variables.spec.?ingress.orValue([]).all(rule, rule.?from.orValue([]) == variables.replicaPeers)
+        && variables.spec.?egress.orValue([]).all(rule, rule.?to.orValue([]) == variables.replicaPeers)
+      message: the shared instances controller may connect only bound pods, and only to their instance
       reason: Forbidden
     - expression: >-
         variables.resource != 'poddisruptionbudgets' || variables.spec.?maxUnavailable.orValue(0) == 1
@@ -2690,7 +2784,7 @@ spec:
     # base64.
     - expression: >-
         request.resource.resource != 'secrets' || dyn(object).type == 'Opaque'
-        && variables.written.all(key, key in ['token', 'token-withheld-until-instance-is-ready', 'accepted',
+        && variables.written.all(key, key in ['token', 'relay-keys', 'accepted',
         'app-token', 'daprd-token', 'DAPR_API_TOKEN', 'DAPR_HTTP_ENDPOINT', 'DAPR_GRPC_ENDPOINT']
         && !string(variables.data[key]).startsWith('f0VMR'))
       message: the shared instances controller may write only tokens and endpoints, to opaque Secrets
@@ -2822,6 +2916,22 @@ metadata:
 spec:
   policyName: dapr-token-secrets
   validationActions: [Deny]
+---
+# Source: dapr/templates/shared_instances.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dapr-shared-instances-egress
+  labels:
+    app.kubernetes.io/component: 'shared-instances'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  policyName: dapr-shared-instances-egress
+  validationActions: [Deny]
+  paramRef: {selector: {}, parameterNotFoundAction: Allow}
 ---
 # Source: dapr/templates/shared_instances.yaml
 apiVersion: admissionregistration.k8s.io/v1

@@ -4,9 +4,10 @@ use std::cell::RefCell;
 use std::pin::pin;
 
 use futures::future::join_all;
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, stream};
 use http::Request;
 use indicatif::{ProgressBar, ProgressStyle};
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::core::GroupVersionKind;
 use kube::{Api, Client, Error};
@@ -19,6 +20,9 @@ use trilby_runtime::chain;
 
 use crate::flags::Flags;
 use crate::pods::{PodAccess, Pods};
+
+/// Maximum number of concurrent requests for Secrets.
+const SECRET_CONCURRENCY: usize = 20;
 
 /// Creates a spinner that counts the objects read. The spinner is drawn on standard error, and only
 /// if standard error is a terminal.
@@ -63,7 +67,7 @@ pub(crate) async fn facts(
             Ok(Some(namespace)) => drop(facts.apply(FactSource::Namespaces, value(namespace))),
             // When files are checked, their namespace may not have been created yet.
             Ok(None) if flags.filename.is_empty() => {
-                return Err(format!("namespace {name} not found"));
+                return Err(format!("namespace {name} not found; check --namespace"));
             }
             _ => {}
         }
@@ -95,17 +99,37 @@ pub(crate) async fn facts(
     // Skip the probes when files are checked, because their objects are not running yet.
     if flags.filename.is_empty() {
         probe(client, flags, &mut facts).await;
+        read_secret_keys(client, flags, &mut facts).await;
     }
     Ok(facts)
 }
 
-/// Requests sidecar metadata and control plane metrics from pods, and records the responses.
+/// Requests sidecar metadata, control plane metrics and the logs of crashed sidecars, and records
+/// the responses.
 async fn probe(client: &Client, flags: &Flags, facts: &mut Facts) {
     let pods = Pods::new(client.clone(), PodAccess::Proxy);
     let now = trilby_runtime::now();
     let mut responses = pin!(pods.stream(facts.probes(now), flags.timeout()));
     while let Some(response) = responses.next().await {
         facts.record(&response, now);
+    }
+    let mut logs = pin!(pods.stream(facts.crash_logs(), flags.timeout()));
+    while let Some(response) = logs.next().await {
+        facts.record_crash_log(&response);
+    }
+}
+
+/// Records the keys of the Secrets that no operator reports on. Their values are discarded.
+async fn read_secret_keys(client: &Client, flags: &Flags, facts: &mut Facts) {
+    let reads = stream::iter(facts.unchecked_secrets()).map(async |key| {
+        let api = Api::<Secret>::namespaced(client.clone(), &key.namespace);
+        let secret = with_timeout(flags, api.get_opt(&key.name)).await;
+        let names = |secret: Secret| secret.data.unwrap_or_default().into_keys().collect();
+        (key, secret.map(|secret| secret.map(names)))
+    });
+    let mut reads = pin!(reads.buffer_unordered(SECRET_CONCURRENCY));
+    while let Some((key, names)) = reads.next().await {
+        facts.record_secret(key, names.map_err(|error| cause(&error)));
     }
 }
 

@@ -30,7 +30,8 @@ pub struct Flags {
     /// Output format of the report
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     pub(crate) output: Format,
-    /// Show all findings, including advice and ignored findings
+    /// Show all findings, including advice and ignored findings, and the apps that can move to a
+    /// shared instance
     #[arg(short, long)]
     pub(crate) all: bool,
     /// Exit with status 1 on findings of this severity or higher

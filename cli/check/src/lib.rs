@@ -8,18 +8,18 @@
 
 mod cluster;
 mod flags;
+mod logs;
 mod manifests;
 mod output;
 mod pods;
 
-use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use trilby_check_core::{Facts, Report, check};
+use trilby_check_core::{Facts, Report, check, moves};
 use trilby_cli_support::{Cluster, EXIT_ERROR, clusters, ignore_closed_pipe};
 
 use crate::manifests::Manifests;
@@ -116,8 +116,9 @@ fn report(name: &str, mut facts: Facts, files: &Manifests, flags: &Flags) -> Res
         facts.set_target(version.clone(), values(flags)?);
     }
     let mut report = check(name, &facts, &flags.ignore);
+    report.moves = moves(&facts);
     if !flags.filename.is_empty() {
-        report.keep_files();
+        report.keep_files(&facts);
         report.not_read.extend(files.broken.iter().cloned());
     }
     Ok(report)
@@ -128,9 +129,10 @@ fn values(flags: &Flags) -> Result<Value> {
     let mut values = json!({});
     for path in &flags.values {
         let context = || format!("failed to read values file {}", path.display());
-        let text = fs::read_to_string(path).with_context(context)?;
-        let more = trilby_config::yaml::from_str(&text).with_context(context)?;
-        json_patch::merge(&mut values, &more);
+        let text = trilby_files::read(path).with_context(context)?;
+        for document in trilby_files::yaml::manifests(&text) {
+            json_patch::merge(&mut values, &document.with_context(context)?.value);
+        }
     }
     Ok(values)
 }

@@ -1,16 +1,15 @@
 //! Reads manifests from files, directories and standard input.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use serde_json::Value;
-use trilby_check_core::{FileLocation, UnreadSource};
-use trilby_runtime::chain;
+use trilby_check_core::{FactSource, FileLocation, UnreadSource};
+use trilby_files::yaml::{self, Manifest};
 
-/// Maximum size of a manifest file, in bytes.
-const MAX_FILE_BYTES: u64 = 64 << 20;
+/// The API groups of which the checks know every kind.
+const OWN_GROUPS: [&str; 2] = ["dapr.io", "trilby.dev"];
 
 /// Extensions of the files that are read from a directory.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
@@ -22,7 +21,7 @@ pub(crate) type Declared = (FileLocation, Value);
 #[derive(Default)]
 pub(crate) struct Manifests {
     pub(crate) objects: Vec<Declared>,
-    /// Files or documents that are not valid YAML.
+    /// Documents that kubectl cannot apply, because of their syntax or their kind.
     pub(crate) broken: Vec<UnreadSource>,
 }
 
@@ -33,7 +32,8 @@ impl Manifests {
     /// followed, which prevents cycles.
     pub(crate) fn read(&mut self, path: &Path) -> Result<()> {
         if path == Path::new("-") {
-            self.parse(&read(io::stdin())?, "stdin");
+            let text = trilby_files::read_from(io::stdin());
+            self.parse(&text.context("failed to read stdin")?, "stdin");
         } else if path.is_dir() {
             let entries = fs::read_dir(path)?.map(|entry| Ok(entry?.path()));
             let mut paths: Vec<PathBuf> = entries.collect::<io::Result<_>>()?;
@@ -43,46 +43,67 @@ impl Manifests {
             }
         } else {
             let context = || format!("failed to read {}", path.display());
-            let text = File::open(path).map_err(Into::into).and_then(read);
+            let text = trilby_files::read(path);
             self.parse(&text.with_context(context)?, &path.display().to_string());
         }
         Ok(())
     }
 
     fn parse(&mut self, text: &str, file: &str) {
-        for (line, from, document) in documents(text) {
-            let place = FileLocation {
-                file: file.to_owned(),
-                line,
-            };
-            match trilby_config::yaml::from_str(document) {
-                Ok(object) => {
-                    let items = items(object).into_iter();
-                    self.objects.extend(items.map(|item| (place.clone(), item)));
-                }
-                Err(_) => self.broken.push(broken(file, from, document)),
+        let hint = if text.contains("{{") {
+            "; to check a Helm chart, run: helm template . | trilby check -f -"
+        } else {
+            ""
+        };
+        for document in yaml::manifests(text) {
+            match document {
+                Ok(manifest) => self.add(manifest, file),
+                Err(error) => self.reject(file, format!("{error}{hint}")),
             }
         }
     }
+
+    fn add(&mut self, Manifest { line, value }: Manifest, file: &str) {
+        for object in items(value) {
+            if let Some(cause) = unknown_kind(&object) {
+                self.reject(file, format!("line {line}: {cause}"));
+            } else {
+                let file = file.to_owned();
+                self.objects.push((FileLocation { file, line }, object));
+            }
+        }
+    }
+
+    fn reject(&mut self, file: &str, cause: String) {
+        self.broken.push(UnreadSource {
+            source: file.to_owned(),
+            cause,
+            not_checked: Vec::new(),
+        });
+    }
 }
 
-/// Describes the parse error of a document, with line numbers relative to the file. `from` is the
-/// line on which the document starts.
-fn broken(file: &str, from: usize, document: &str) -> UnreadSource {
-    let above = "\n".repeat(from - 1);
-    let read = trilby_config::yaml::from_str::<Value>(&(above + document));
-    let error = read.err().map_or_else(String::new, |error| chain(&error));
-    let is_template = document.contains("{{");
-    let hint = if is_template {
-        "; to check a Helm chart, run: helm template . | trilby check -f -"
-    } else {
-        ""
-    };
-    UnreadSource {
-        source: file.to_owned(),
-        cause: error + hint,
-        not_checked: Vec::new(),
+/// Describes the mistake if the API group of Dapr or Trilby does not have the object's kind. No
+/// check would look at such an object.
+fn unknown_kind(object: &Value) -> Option<String> {
+    let (group, _) = object["apiVersion"].as_str()?.split_once('/')?;
+    if !OWN_GROUPS.contains(&group) {
+        return None;
     }
+    let kind = object["kind"].as_str().unwrap_or_default();
+    let types = FactSource::all().map(FactSource::resource_type);
+    let types = types.filter(|known| known.group == group);
+    let kinds: Vec<_> = types.map(|known| known.kind).collect();
+    if kinds.contains(&kind.strip_suffix("List").unwrap_or(kind)) {
+        return None;
+    }
+    let remedy = match kinds.iter().find(|known| known.eq_ignore_ascii_case(kind)) {
+        Some(known) => format!("did you mean {known}?"),
+        None => format!("use one of {}", kinds.join(", ")),
+    };
+    Some(format!(
+        "{group} has no kind {kind:?}, so the API server rejects the object; {remedy}"
+    ))
 }
 
 /// Returns true if a directory entry is a manifest file or a subdirectory.
@@ -92,36 +113,6 @@ fn is_manifest_or_directory(path: &Path) -> bool {
         .symlink_metadata()
         .is_ok_and(|metadata| metadata.is_dir());
     is_folder || (path.is_file() && EXTENSIONS.iter().any(|known| extension == *known))
-}
-
-fn read(source: impl Read) -> Result<String> {
-    let mut text = String::new();
-    let read = source.take(MAX_FILE_BYTES + 1).read_to_string(&mut text)?;
-    ensure!(
-        read as u64 <= MAX_FILE_BYTES,
-        "the input is larger than 64 MiB"
-    );
-    Ok(text)
-}
-
-/// Splits a YAML stream into documents. Returns three values for each document: the line number
-/// where its content starts, the line number where the document starts, and its text.
-fn documents(text: &str) -> Vec<(usize, usize, &str)> {
-    let mut found = Vec::new();
-    let mut from = (1, 0);
-    let mut first = None;
-    let mut at = 0;
-    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
-        if line.trim_end() == "---" || line.starts_with("--- ") {
-            found.extend(first.take().map(|first| (first, from.0, &text[from.1..at])));
-            from = (number, at);
-        } else if !line.trim().is_empty() && !line.starts_with('#') {
-            first.get_or_insert(number);
-        }
-        at += line.len();
-    }
-    found.extend(first.map(|first| (first, from.0, &text[from.1..])));
-    found
 }
 
 /// Returns the items of a list, such as the output of `kubectl get -o yaml`, or else the object
@@ -137,16 +128,32 @@ fn items(mut object: Value) -> Vec<Value> {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Manifests {
+        let mut manifests = Manifests::default();
+        manifests.parse(text, "file");
+        manifests
+    }
+
     #[test]
     fn tracks_start_lines_of_documents() {
         let text = "# of a chart\n---\n# Source: x\n\na: 1\nb: |\n  ---\n--- \n---\nc: 2\n";
-        let found = documents(text);
-        let lines: Vec<_> = found
-            .iter()
-            .map(|&(content, start, _)| (content, start))
-            .collect();
-        assert_eq!(lines, [(5, 2), (10, 9)]);
-        let first: Value = trilby_config::yaml::from_str(found[0].2).unwrap();
-        assert_eq!(first["b"], "---\n");
+        let objects = parse(text).objects;
+        let lines: Vec<_> = objects.iter().map(|(place, _)| place.line).collect();
+        assert_eq!(lines, [5, 10]);
+        assert_eq!(objects[0].1["b"], "---\n");
+    }
+
+    #[test]
+    fn reports_unknown_kinds_only_in_the_groups_of_dapr_and_trilby() {
+        let manifests = parse(
+            "{apiVersion: dapr.io/v1alpha1, kind: component}\n---\n\
+             {apiVersion: trilby.dev/v1alpha1, kind: Key}\n---\n\
+             {apiVersion: dapr.io/v1alpha1, kind: MCPServer}\n---\n\
+             {apiVersion: example.com/v1, kind: component}",
+        );
+        assert_eq!(manifests.objects.len(), 2);
+        let [case, other] = [0, 1].map(|index| &manifests.broken[index].cause);
+        assert!(case.starts_with("line 1: ") && case.ends_with("did you mean Component?"));
+        assert!(other.starts_with("line 3: ") && other.contains("ApiKey"));
     }
 }

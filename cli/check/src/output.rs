@@ -1,6 +1,7 @@
 //! Writes reports as text, JSON, SARIF or `JUnit` XML.
 
 mod junit;
+mod moves;
 mod sarif;
 mod text;
 

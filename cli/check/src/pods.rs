@@ -6,16 +6,16 @@ use std::time::Duration;
 use axum::body::Bytes;
 use futures::{Stream, StreamExt, stream};
 use http::{Request, Response};
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::LogParams;
+use kube::Client;
 use kube::client::Body;
-use kube::{Api, Client};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 use trilby_check_core::{PodEndpoint, PodRequest, PodResponse};
 use trilby_model::pod::PUBLIC_PORT;
 use trilby_net::{http_get, read_body, tree_exceeds};
 use trilby_runtime::{BoxError, chain};
+
+use crate::logs;
 
 /// The default metrics port of sidecars and control plane services.
 const METRICS_PORT: u16 = 9090;
@@ -36,8 +36,6 @@ const MIN_STREAMED_LIMIT_BYTES: usize = 256 << 10;
 /// Maximum memory that a parsed JSON response may take, in bytes. This allows a few thousand
 /// metadata entries.
 const MAX_PARSED_JSON_BYTES: usize = 2 << 20;
-/// Number of log lines to fetch per container.
-const LOG_LINES: i64 = 200;
 
 /// The network path that is used to reach pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +99,7 @@ impl Pods {
 
     async fn get(&self, request: &PodRequest, limit: usize) -> Result<String, BoxError> {
         let (port, path) = match &request.endpoint {
-            PodEndpoint::Log(container) => return self.log(request, container, limit).await,
+            PodEndpoint::Log(log) => return logs::read(&self.client, request, log, limit).await,
             PodEndpoint::Metadata => (PUBLIC_PORT, "/v1.0/metadata"),
             PodEndpoint::Metrics(port) => (port.unwrap_or(METRICS_PORT), "/"),
         };
@@ -125,23 +123,6 @@ impl Pods {
             return Err(error_message(&response).into());
         }
         Ok(String::from_utf8(response.into_body().into())?)
-    }
-
-    async fn log(
-        &self,
-        request: &PodRequest,
-        container: &str,
-        limit: usize,
-    ) -> Result<String, BoxError> {
-        let pods = Api::<Pod>::namespaced(self.client.clone(), &request.namespace);
-        let params = LogParams {
-            container: Some(container.to_owned()),
-            tail_lines: Some(LOG_LINES),
-            limit_bytes: limit.try_into().ok(),
-            timestamps: true,
-            ..LogParams::default()
-        };
-        Ok(pods.logs(&request.pod, &params).await?)
     }
 }
 

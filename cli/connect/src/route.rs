@@ -1,6 +1,6 @@
 //! Reaches an app's shared instance, either with an API key or with a kubeconfig.
 
-use std::{convert::Infallible, env, fs, path::Path};
+use std::{convert::Infallible, env, path::Path};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::{FutureExt, future::BoxFuture};
@@ -51,7 +51,7 @@ impl Route {
     /// Returns the route that the flags and the environment select.
     pub(crate) async fn select(flags: &ClientFlags) -> Result<Self> {
         let read = |path: &Path| {
-            fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))
+            trilby_files::read(path).with_context(|| format!("failed to read {}", path.display()))
         };
         let file = flags.env_file.as_deref().map(read).transpose()?;
         let variable = |name: &str| match &file {

@@ -10,6 +10,7 @@ use trilby_console_core::{Content, Page, Query};
 
 use crate::console::Console;
 use crate::error::Unavailable;
+use crate::lookups::NO_WORKER;
 use crate::pages::error_page;
 use crate::request::{Caller, PageRequest};
 
@@ -32,6 +33,10 @@ pub(crate) async fn apply(
     };
     let (status, cause) = match Action::parse(&request.query) {
         Err(cause) => (StatusCode::BAD_REQUEST, cause.to_owned()),
+        // daprd would retry for 15 seconds before it fails.
+        Ok(_) if console.lacks_worker(&viewer, &request).await? => {
+            (StatusCode::CONFLICT, NO_WORKER.to_owned())
+        }
         Ok(action) => match console.lookups.apply(port, id, action).await {
             Ok(next) => return Ok(Redirect::to(&Page::sibling_instance(&next)).into_response()),
             Err(cause) => (StatusCode::BAD_GATEWAY, cause),

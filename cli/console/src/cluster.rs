@@ -239,6 +239,20 @@ impl Cluster {
         }
     }
 
+    /// Periodically reads why sidecars have crashed. Runs until it is canceled.
+    pub(crate) async fn read_crash_logs(self: Arc<Self>, pods: Pods) {
+        loop {
+            sleep(POD_INTERVAL).await;
+            let mut due = self.with(|state| state.facts.crash_logs());
+            due.truncate(PODS_PER_INTERVAL);
+            let mut responses = pin!(pods.stream(due, PODS_TIMEOUT));
+            while let Some(response) = responses.next().await {
+                self.state.write().facts.record_crash_log(&response);
+                self.changed.notify_one();
+            }
+        }
+    }
+
     /// Returns Prometheus metrics in the text format, for use in alerts. The metrics count the
     /// findings by reason, severity and namespace.
     pub(crate) fn metrics(&self) -> String {

@@ -7,6 +7,7 @@ use futures::future::OptionFuture;
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 use trilby_check::{MAX_TOTAL_RESPONSE_BYTES, PodAccess, Pods, max_bytes};
+use trilby_console_core::workflow::lacks_worker;
 use trilby_console_core::{Content, Features, Frame, LocalSidecar, Query, Rights, View};
 use trilby_runtime::now;
 
@@ -137,6 +138,22 @@ impl Console {
                     .with_caveat(state.caveat()),
             )
         }))
+    }
+
+    /// Returns true if the app of the requested workflow instance is known to have no worker.
+    pub(crate) async fn lacks_worker(
+        &self,
+        viewer: &Viewer,
+        request: &PageRequest,
+    ) -> Result<bool, Unavailable> {
+        let Some(page) = &request.page else {
+            return Ok(false);
+        };
+        let requests = self.with_view(viewer, |view, _| page.worker_requests(view));
+        let tenant = request.caller.tenant();
+        let _memory = self.reserve(tenant, max_bytes(&requests)).await?;
+        let responses = self.pods.collect(requests, POD_REQUESTS_TIMEOUT).await;
+        Ok(lacks_worker(&responses))
     }
 
     /// Reserves memory for the responses that one page needs.

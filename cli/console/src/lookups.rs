@@ -24,6 +24,7 @@ use self::workflows::Workflows;
 pub(crate) use limits::MAX_LOOKUP_BYTES;
 pub(crate) use local::local_sidecars;
 pub use prometheus::Prometheus;
+pub(crate) use workflows::NO_WORKER;
 
 /// Timeout of one lookup or action.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -102,7 +103,8 @@ impl Lookups {
             Box::pin(async { workflows.await?.apply(id, action).await }),
         );
         // daprd confirms a termination only after a worker has processed it.
-        let unconfirmed = "the sidecar has not confirmed the change, which can still take effect";
+        let unconfirmed = "the sidecar has not confirmed the change, which can still take effect; \
+             check that the app's workflow worker is connected";
         applied
             .await
             .map_err(|_| unconfirmed)?

@@ -3,10 +3,12 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use http::Response;
 use kube::Client;
+use tokio::time::timeout;
 use tower::service_fn;
 use trilby_check::{PodAccess, Pods, objects};
 use trilby_check_core::FactSource;
@@ -25,6 +27,8 @@ use crate::{routes, scraper, sessions};
 const MAX_WAITING: usize = 256;
 /// Maximum size of a request body, in bytes. The only bodies are forms.
 const MAX_BODY_BYTES: usize = 64 << 10;
+/// Timeout for reading the selected namespace at startup.
+const NAMESPACE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The configuration of the console.
 #[derive(Debug)]
@@ -75,13 +79,16 @@ pub struct LocalListener {
 /// Starts the console. Returns the URL of the local listener if that listener is enabled.
 ///
 /// # Errors
-/// Returns an error if a listener cannot bind its address, or if the TLS certificate or key cannot
-/// be loaded.
+/// Returns an error if the selected namespace does not exist, if a listener cannot bind its address,
+/// or if the TLS certificate or key cannot be loaded.
 pub async fn start(
     process: &Process,
     client: Client,
     settings: Settings,
 ) -> Result<Option<String>, BoxError> {
+    if let Some(namespace) = &settings.namespace {
+        require_namespace(&client, namespace).await?;
+    }
     let cluster = watch_cluster(process, &client, &settings);
     let mut console = Console::new(cluster, client, settings.pod_access, process.stopping());
     console.lookups.access = settings.loopback;
@@ -94,6 +101,16 @@ pub async fn start(
         .local
         .map(|local| serve_local(process, console, local));
     local.transpose()
+}
+
+/// Fails if the API server reports that a namespace does not exist. Its lists would succeed and be
+/// empty. Other errors are left to the watches, whose errors the pages show.
+pub(crate) async fn require_namespace(client: &Client, name: &str) -> Result<(), BoxError> {
+    let namespaces = objects(client.clone(), FactSource::Namespaces, None);
+    match timeout(NAMESPACE_TIMEOUT, namespaces.get_opt(name)).await {
+        Ok(Ok(None)) => Err(format!("namespace {name} not found; check --namespace").into()),
+        _ => Ok(()),
+    }
 }
 
 /// Starts a console for the workflows of the sidecars on this host. Returns its URL.
@@ -170,6 +187,10 @@ fn watch_cluster(process: &Process, client: &Client, settings: &Settings) -> Arc
     );
     let pods = Pods::new(client.clone(), settings.pod_access);
     process.spawn_until_stopping("probes", cluster.clone().probe_pods(pods.clone()));
+    // All users share the findings, so they may quote logs only if the credentials are the user's own.
+    if settings.pod_access == PodAccess::Proxy && settings.login.is_none() {
+        process.spawn_until_stopping("crash logs", cluster.clone().read_crash_logs(pods.clone()));
+    }
     process.spawn_until_stopping("scraper", scraper::run(cluster.clone(), pods));
     process.spawn_until_stopping("findings", cluster.clone().run_checks());
     let metrics_source = cluster.clone();

@@ -2,6 +2,7 @@
 
 mod actions;
 mod fairness;
+mod logs;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -455,4 +456,24 @@ async fn rejects_oversized_sidecar_response(#[case] types: usize, #[case] is_acc
         .collect()
         .await;
     assert_eq!(responses[0].text.is_ok(), is_accepted);
+}
+
+#[rstest]
+#[case::exists("shop", false)]
+#[case::mistyped("shpo", true)]
+#[case::forbidden("bank", false)]
+#[tokio::test]
+async fn refuses_a_namespace_that_does_not_exist(#[case] name: &str, #[case] is_refused: bool) {
+    let server = ApiServer::new();
+    server.put("/api/v1/namespaces", json!({"metadata": {"name": "shop"}}));
+    server.react(|request| {
+        let forbidden = Reaction::Reject {
+            code: 403,
+            retry_after: None,
+        };
+        request.path.ends_with("/bank").then_some(forbidden)
+    });
+    let result = crate::server::require_namespace(&server.client(), name).await;
+    let expected = is_refused.then(|| format!("namespace {name} not found; check --namespace"));
+    assert_eq!(result.err().map(|error| error.to_string()), expected);
 }

@@ -24,6 +24,8 @@ pub(crate) struct Contents {
     pub(crate) header: Header,
     /// If empty, all namespaces are selected.
     pub(crate) namespaces: BTreeSet<String>,
+    /// The namespaces of the backup that are not selected.
+    pub(crate) skipped: BTreeSet<String>,
     /// The number of jobs in the selected namespaces.
     pub(crate) jobs: u64,
 }
@@ -43,6 +45,7 @@ impl Contents {
             checksum: Checksum::default(),
             header: decoder.header().clone(),
             namespaces,
+            skipped: BTreeSet::new(),
             jobs: 0,
         };
         let mut present = BTreeSet::new();
@@ -57,6 +60,9 @@ impl Contents {
                 "the backup has no jobs in namespace {missing}; its namespaces include: {}",
                 present.join(", ")
             );
+        }
+        if !contents.namespaces.is_empty() {
+            contents.skipped = &present - &contents.namespaces;
         }
         Ok(contents)
     }

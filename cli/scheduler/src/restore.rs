@@ -7,6 +7,7 @@ mod choices;
 mod comparison;
 mod refusals;
 mod report;
+mod reused_list;
 mod situation;
 mod workflow_list;
 
@@ -22,7 +23,10 @@ use trilby_runtime::chain;
 use trilby_scheduler_backup::rpc::{is_full_batch, response};
 use trilby_scheduler_core::{restore::plan::Plan, usage::size};
 
-use self::{comparison::Comparison, situation::Situation, workflow_list::WorkflowList};
+use self::{
+    comparison::Comparison, reused_list::ReusedList, situation::Situation,
+    workflow_list::WorkflowList,
+};
 use crate::{
     flags::RestoreFlags,
     report::{Report, show_plan},
@@ -39,9 +43,9 @@ pub(crate) async fn run(target: &Target, flags: &RestoreFlags, output: Output) -
     let (situation, mut client) = Situation::read(target, flags).await?;
     // A plan is meaningless while another restore is unfinished.
     begin(&mut client, &situation, 0, true).await?;
-    let plan = plan(&mut client, &situation).await?;
+    let (plan, unmatched) = plan(&mut client, &situation).await?;
     show_plan(output, &report::describe(&situation, &plan))?;
-    refusals::check(&situation, &plan)?;
+    refusals::check(&situation, &plan, unmatched.as_ref())?;
     let restore = begin(&mut client, &situation, plan.growth, flags.dry_run).await?;
     if flags.dry_run {
         return Ok(report::result(&situation, &plan, 0));
@@ -71,14 +75,22 @@ async fn begin(
     Ok(begun.into_inner().restore.unwrap_or_default())
 }
 
-async fn plan(client: &mut Client, situation: &Situation<'_>) -> Result<Plan> {
-    let mut list = WorkflowList::create(situation.flags)?;
+/// Returns the plan, and the entries of `--reused-workflow-ids` that match no job.
+async fn plan(
+    client: &mut Client,
+    situation: &Situation<'_>,
+) -> Result<(Plan, Option<ReusedList>)> {
+    let mut list = WorkflowList::create(situation)?;
+    let mut unmatched = situation.reused.clone();
     let mut comparison = Comparison::start(client, situation, "Comparing jobs").await?;
     while let Some(compared) = comparison.next().await? {
         list.add(&compared.decision)?;
+        if let Some(unmatched) = &mut unmatched {
+            unmatched.remove(&compared.decision);
+        }
     }
     list.finish()?;
-    Ok(comparison.into_plan())
+    Ok((comparison.into_plan(), unmatched))
 }
 
 /// Deletes and stores the jobs. Returns what was done, and the number of jobs that were not stored

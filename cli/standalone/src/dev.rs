@@ -3,6 +3,7 @@
 mod dapr_home;
 mod flags;
 mod greeting;
+mod name_resolution;
 mod ports;
 
 use std::{
@@ -37,7 +38,9 @@ pub fn run(mut flags: Flags) -> Result<ExitCode> {
     };
     let home = DaprHome::find()?;
     if flags.components {
-        home.write_components(&data)?;
+        for warning in home.write_components(&data)? {
+            eprintln!("warning: {warning}");
+        }
     }
     if let Some(pid) = ports::check(&flags.needed_ports())? {
         ensure!(

@@ -132,13 +132,13 @@ fn read(folder: &Path) -> Result<Keys> {
     Ok(keys)
 }
 
-/// Writes `keys` to `folder`. Before a file is changed, it is backed up in the same directory. The
-/// backup helps if the user joined the wrong host.
+/// Writes `keys` to `folder`. A file that differs or cannot be read is first backed up in the same
+/// directory. The backup helps if the user joined the wrong host.
 fn replace(folder: &Path, keys: &Keys) -> Result<()> {
     private::create_folder(folder)?;
     let old = format!("{}.old", trilby_runtime::now().as_second());
     for (file, content) in FILES.map(|name| folder.join(name)).iter().zip(&**keys) {
-        if fs::read(file).is_ok_and(|existing| existing != *content) {
+        if file.exists() && !fs::read(file).is_ok_and(|existing| existing == *content) {
             // Link instead of renaming, because sentry generates a new CA if its files are missing.
             fs::hard_link(file, file.with_added_extension(&old))?;
         }

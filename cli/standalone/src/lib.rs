@@ -13,6 +13,8 @@
 mod command_lines;
 mod control_plane;
 pub mod dev;
+#[cfg(test)]
+mod frozen;
 mod job_store;
 mod join;
 mod peer_settings;

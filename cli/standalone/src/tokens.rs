@@ -168,9 +168,13 @@ fn refresh(file: &Path, text: &str) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use trilby_sentry_core::validator::{SigningCaller, jwks};
+    use trilby_sentry_core::{
+        Bundle, Parts,
+        validator::{SigningCaller, jwks},
+    };
 
     use super::*;
+    use crate::frozen;
 
     const TRUST_DOMAIN: &str = "localhost";
 
@@ -200,6 +204,37 @@ mod tests {
             trilby_runtime::now(),
         )
         .is_ok()
+    }
+
+    #[test]
+    fn frozen_credentials_keep_their_ca_tokens_and_revocations() {
+        let data = frozen::credentials();
+        let data = data.path();
+        prepare(data, TRUST_DOMAIN).unwrap();
+        let token = |app_id| fs::read_to_string(data.join(app_id).with_extension("token")).unwrap();
+        assert!(is_accepted(data, "orders", &token("orders")));
+        assert!(!is_accepted(data, "revoked", &token("revoked")));
+        let read = |name| fs::read(credentials(data).join(name)).unwrap();
+        let parts = Parts {
+            anchors: read("ca.crt"),
+            issuer_chain: read("issuer.crt"),
+            issuer_key: read("issuer.key").into(),
+        };
+        Bundle::load(&parts, trilby_runtime::now()).unwrap();
+    }
+
+    #[test]
+    fn credentials_are_written_in_the_frozen_format() {
+        let data = frozen::credentials();
+        let folder = credentials(data.path());
+        let stored = || {
+            let keys = ["tokens.key", "tokens.jwks"].map(|name| folder.join(name));
+            let keys = keys.map(|file| fs::read_to_string(file).unwrap());
+            (frozen::files(&folder), keys)
+        };
+        let before = stored();
+        prepare(data.path(), TRUST_DOMAIN).unwrap();
+        assert_eq!(stored(), before, "see docs/reference/formats.md");
     }
 
     #[test]

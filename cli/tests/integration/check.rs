@@ -62,6 +62,52 @@ fn files_are_checked_without_a_cluster(#[case] manifest: &str, #[case] code: i32
     assert_eq!(output.status.code(), Some(code), "{output:?}");
 }
 
+/// Returns a Deployment whose sidecars request 250 MiB, with one more annotation.
+fn deployment(name: &str, replicas: u8, (key, value): (&str, &str)) -> String {
+    let annotations = json!({
+        "dapr.io/enabled": "true", "dapr.io/app-id": name,
+        "dapr.io/sidecar-memory-request": "250Mi", key: value,
+    });
+    let pod =
+        json!({"containers": [{"name": "app"}], "volumes": [{"name": "data", "emptyDir": {}}]});
+    let deployment = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name},
+        "spec": {"replicas": replicas, "template": {"metadata": {"annotations": annotations}, "spec": pod}},
+    });
+    format!("{deployment}\n---\n")
+}
+
+#[test]
+fn report_shows_the_moves_of_the_guide() {
+    let manifests = [
+        deployment("admin", 1, ("dapr.io/app-port", "80")),
+        deployment("checkout", 10, ("dapr.io/app-port", "80")),
+        deployment("media", 4, ("dapr.io/volume-mounts", "data:/data")),
+    ]
+    .concat();
+    let check = |flags: &[&str]| {
+        let output = trilby(
+            &[&["check", "-n", "shop", "-f", "-"], flags].concat(),
+            &manifests,
+        );
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
+        stdout(&output)
+    };
+    let guide = include_str!("../../../docs/guides/check.md");
+    let start = guide.find("Apps with sidecars: 3.").unwrap();
+    let (example, _) = guide[start..].split_once("```").unwrap();
+    let text = check(&["--all"]);
+    assert!(text.contains(example), "{text}");
+    let text = check(&[]);
+    assert!(
+        text.contains("Would save memory: 1 (use --all") && !text.contains("RESERVED"),
+        "{text}"
+    );
+    let report: Value = serde_json::from_str(&check(&["-o", "json"])).unwrap();
+    let reserved = &report["reports"][0]["moves"][1]["reserved"];
+    assert_eq!(*reserved, json!({"sidecarsMiB": 2500, "sharedMiB": 644}));
+}
+
 #[test]
 fn a_finding_names_file_line_and_remedy() {
     let folder = tempfile::tempdir().unwrap();
@@ -97,6 +143,18 @@ fn demo_manifests_pass(#[values("apps", "broker", "jobs", "resources", "workflow
     let file = format!("../e2e/manifests/{name}.yaml");
     let output = trilby(&["check", "-f", &file], "");
     assert!(output.status.success(), "{output:?}");
+}
+
+#[rstest]
+#[case::bom(format!("\u{feff}---\n{BROKEN}").into())]
+#[case::latin1_comment([b"# \xe4\n", BROKEN.as_bytes()].concat())]
+#[case::utf16(format!("\u{feff}{BROKEN}").encode_utf16().flat_map(u16::to_le_bytes).collect())]
+fn the_encoding_of_a_file_does_not_change_its_findings(#[case] bytes: Vec<u8>) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, bytes).unwrap();
+    let output = trilby(&["check", "-f", file.path().to_str().unwrap()], "");
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(stdout(&output).contains("states.redis"), "{output:?}");
 }
 
 #[test]

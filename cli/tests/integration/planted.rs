@@ -194,6 +194,11 @@ fn in_resources() -> Vec<Mistake> {
             json!({"spec": second}),
         ),
         one(
+            "ProtectionIneffective",
+            "Configuration shop/strict",
+            json!({"spec": {"components": {"deny": ["bindings.*"]}}}),
+        ),
+        one(
             "SidecarStartMayFail",
             BROKER,
             json!({"spec": {"type": "pubsub.rediss"}}),

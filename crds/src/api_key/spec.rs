@@ -33,7 +33,7 @@ pub struct ApiKeySpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "expires_after")]
     pub expires_after: Option<String>,
-    /// Limits of the key. They apply to each pod of the shared instance separately.
+    /// Limits of the key. They apply to each replica of the shared instance separately.
     #[schemars(extend("x-default" = {}))]
     pub limits: Limits,
     /// The building blocks that the key may call. If absent, the key may call all of them.

@@ -122,7 +122,7 @@ pub struct Idle {
     /// How long to keep the shared instance after its last workload and API key are gone, as a Go
     /// duration. Defaults to `10m`. A `SharedInstance` without the label `app.kubernetes.io/managed-by:
     /// trilby` is never deleted automatically. An instance that has expired keys, `annotations` or
-    /// `resources` loses only its pods.
+    /// `resources` loses only its replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "idle_after")]
     pub after: Option<String>,
@@ -152,12 +152,11 @@ pub(crate) fn app_id(_: &mut SchemaGenerator) -> Schema {
     }]})
 }
 
-/// Returns the schema of `spec.replicas`. The scale subresource fails if the field is absent, so the
-/// field has a default.
+/// Returns the schema of `spec.replicas`. It has no default, which would look like a user's choice.
 pub(super) fn replicas(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"type": "integer", "format": "int32", "x-default": 1, "x-kubernetes-validations": [{
+    json_schema!({"type": "integer", "format": "int32", "x-kubernetes-validations": [{
         "rule": "self >= 0",
-        "message": "replicas must not be negative: use 0 to stop the pods without deleting the \
+        "message": "replicas must not be negative: use 0 to stop the instance without deleting the \
              SharedInstance",
     }]})
 }
@@ -243,6 +242,13 @@ fn rotate_after(_: &mut SchemaGenerator) -> Schema {
     duration(
         "1h",
         "tokens.rotateAfter must be a duration of at least 1h, such as 720h",
+    )
+}
+
+pub(super) fn hold_timeout(_: &mut SchemaGenerator) -> Schema {
+    duration(
+        "1s",
+        "holdTimeout must be a duration of at least 1s, such as 45s",
     )
 }
 

@@ -16,7 +16,7 @@ const COLUMNS: [(&str, &str, &str); 9] = [
         "string",
         r#".status.conditions[?(@.type=="Ready")].status"#,
     ),
-    ("Instances", "integer", ".status.readyInstances"),
+    ("Replicas", "integer", ".status.readyInstances"),
     ("Desired", "integer", ".status.desiredInstances"),
     ("Pods", "integer", ".status.boundPods"),
     (

@@ -14,8 +14,10 @@ pub struct SharedInstanceStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions of the shared instance: `Ready` (apps can call daprd), `AppReady` (daprd can call
-    /// the app), `Conflict` (another object or setting conflicts with the shared instance) and
-    /// `Exposed` (the Gateway routes to the instance; only if the app has API keys).
+    /// the app), `Conflict` (another object or setting conflicts with the shared instance),
+    /// `Exposed` (the Gateway routes to the instance; only if the app has API keys), `Isolated`
+    /// (only if the instance's `NetworkPolicy` blocks traffic that a sidecar would receive) and
+    /// `Limited` (only if a setting gives the app less capacity than sidecars would).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Option<Vec<Condition>>,
@@ -25,13 +27,13 @@ pub struct SharedInstanceStatus {
     /// Number of pods that use the shared instance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bound_pods: Option<i32>,
-    /// Number of daprd pods that are ready.
+    /// Number of replicas that are ready.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready_instances: Option<i32>,
-    /// Desired number of daprd pods.
+    /// Desired number of replicas.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub desired_instances: Option<i32>,
-    /// Label selector of the daprd pods. Autoscalers use it to find the metrics of the pods.
+    /// Label selector of the replicas. Autoscalers use it to find the metrics of the replicas.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
     /// URLs at which apps reach the shared instance.
@@ -51,6 +53,11 @@ pub struct SharedInstanceStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub idle_since: Option<Time>,
+    /// Time since which the shared instance has had more capacity than the app needs. The instance
+    /// shrinks five minutes later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::time")]
+    pub surplus_since: Option<Time>,
 }
 
 /// The URLs at which apps reach a shared instance.

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests may panic")]
 
+mod frozen;
 mod reference;
 mod samples;
 mod yaml;

@@ -79,6 +79,9 @@ pub(crate) struct Flags {
     /// Wait this many milliseconds after SIGTERM before exiting, like an app that saves its work
     #[arg(long, env, default_value_t = 0)]
     pub(crate) stop_delay_ms: u64,
+    /// Save the app's name under the key `last-words` this many milliseconds after closing its ports
+    #[arg(long, env)]
+    pub(crate) late_save_ms: Option<u64>,
     /// Name that `/hello` returns. In a pod, the default is the pod's name
     #[arg(long, env, default_value = "testapp")]
     pub(crate) hostname: String,

@@ -39,6 +39,8 @@ pub(crate) struct Outcome {
     /// Median duration of all calls, in microseconds.
     median_us: u128,
     slowest_ms: u128,
+    /// Longest time in which no call succeeded, in milliseconds.
+    longest_outage_ms: u128,
     /// Start time and URL of the slowest call.
     slowest: String,
     /// The first few failed calls, each with its start time, URL and error.
@@ -69,7 +71,9 @@ pub(crate) async fn run(sidecar: &Sidecar, load: Load) -> Outcome {
         calls.spawn(call(sidecar, PlannedCall { number, url, body }, start));
     }
     let mut outcome = Outcome::default();
+    let sending = start.elapsed();
     completed.extend(calls.join_all().await);
+    outcome.longest_outage_ms = longest_outage(&completed, sending).as_millis();
     completed.sort_unstable_by_key(|call| call.latency);
     let median = completed.get(completed.len() / 2);
     outcome.median_us = median.map_or(0, |call| call.latency.as_micros());
@@ -78,6 +82,18 @@ pub(crate) async fn run(sidecar: &Sidecar, load: Load) -> Outcome {
         outcome.add(call, load.keep);
     }
     outcome
+}
+
+fn longest_outage(calls: &[Call], duration: Duration) -> Duration {
+    let successes = calls.iter().filter(|call| call.result.is_ok());
+    let mut times: Vec<_> = successes.map(|call| call.ended.min(duration)).collect();
+    times.extend([Duration::ZERO, duration]);
+    times.sort_unstable();
+    let gaps = times.iter().zip(times.iter().skip(1));
+    let longest = gaps
+        .map(|(earlier, later)| later.saturating_sub(*earlier))
+        .max();
+    longest.unwrap_or_default()
 }
 
 /// A call that has not been sent yet.
@@ -93,6 +109,8 @@ struct Call {
     /// Start time and URL of the call.
     label: String,
     latency: Duration,
+    /// Time from the start of the load until the response.
+    ended: Duration,
     result: Result<String, String>,
 }
 
@@ -116,6 +134,7 @@ async fn call(sidecar: Sidecar, planned: PlannedCall, start: Instant) -> Call {
         planned,
         label,
         latency,
+        ended: start.elapsed(),
         result,
     }
 }

@@ -54,12 +54,23 @@ async fn serve(app: Arc<App>, flags: &Flags) -> anyhow::Result<()> {
     let address = |port| SocketAddr::new(flags.listen_address, port);
     let http = http::serve(app.clone(), address(flags.http_port()), stopped(stop_delay));
     match flags.protocol {
-        Protocol::Http => http.await,
+        Protocol::Http => http.await?,
         Protocol::Grpc => {
             let grpc = callback::serve(app, address(flags.app_port), stopped(stop_delay));
-            tokio::try_join!(http, grpc).map(drop)
+            tokio::try_join!(http, grpc)?;
         }
     }
+    if let Some(delay) = flags.late_save_ms {
+        tokio::time::sleep(Duration::from_millis(delay)).await;
+        let items = serde_json::json!([{"key": "last-words", "value": flags.hostname}]);
+        let path = format!("state/{}", flags.state_store);
+        let sidecar = Sidecar::new(flags);
+        let response = sidecar
+            .call(Method::POST, &path, items.to_string().into())
+            .await;
+        anyhow::ensure!(response.status().is_success(), "failed to save the state");
+    }
+    Ok(())
 }
 
 /// Runs in one-shot mode, like a Kubernetes Job: fetches `url`, then optionally stops the sidecar.

@@ -6,8 +6,11 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 use trilby_injector_core::{Callers, Review, admit};
-use trilby_model::DAPRD;
-use trilby_operator_core::validation;
+use trilby_model::{
+    DAPRD,
+    shared::{Mode, RELAY},
+};
+use trilby_operator_core::{modes::Modes, validation};
 use trilby_sidecar::{
     Actors, Defaults, Injection, InjectionInputs, InjectionPlan, Native, PullPolicy,
     SecurityDefaults, SidecarConfig, TerminationMessagePolicy,
@@ -64,6 +67,7 @@ fn injection(body: &[u8]) -> Option<Injection> {
         &Callers::default(),
         &CONFIG,
         &Defaults::default(),
+        &[],
     );
     let injection = match admission.plan {
         InjectionPlan::Inject(candidate) => candidate.inject(&CONFIG, &inputs, &[]),
@@ -76,7 +80,8 @@ fn injection(body: &[u8]) -> Option<Injection> {
         .filter(|injection| !injection.patch.is_empty())
 }
 
-/// Checks that the patch applies, keeps every container, adds at most one daprd, and is idempotent.
+/// Checks that the patch applies, keeps every container, adds at most one daprd or relay, and is
+/// idempotent.
 fn check_injection(mut review: Value) {
     let Some(first) = injection(review.to_string().as_bytes()) else {
         return;
@@ -93,11 +98,9 @@ fn check_injection(mut review: Value) {
     let before = container_names(pod);
     json_patch::patch(pod, &first.patch).expect("the patch applies to the pod");
     let mut after = container_names(pod);
-    let added = after.iter().position(|name| name == DAPRD);
-    if let Some(sidecar) = added
-        && !before.iter().any(|name| name == DAPRD)
-    {
-        after.remove(sidecar);
+    let is_added = |name: &Value| (name == DAPRD || name == RELAY) && !before.contains(name);
+    if let Some(added) = after.iter().position(is_added) {
+        after.remove(added);
     }
     assert_eq!(after, before);
     let second = injection(review.to_string().as_bytes());
@@ -124,7 +127,12 @@ fn container_names(pod: &Value) -> Vec<Value> {
 /// changes nothing.
 fn check_validation(mut review: Value) {
     let respond = |review: &Value| {
-        let reply = validation::respond(review.clone(), 3, |_| Vec::new());
+        let modes = Modes::new(Some(Mode::Sidecar), Defaults::default());
+        let sharing = validation::Sharing {
+            modes: &modes,
+            bound_apps: &|_| ["a".into()].into(),
+        };
+        let reply = validation::respond(review.clone(), 3, &sharing, |_| Vec::new());
         reply.map(|mut reply| reply["response"].take())
     };
     let Some(response) = respond(&review) else {

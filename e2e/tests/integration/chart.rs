@@ -14,6 +14,7 @@ mod job_store;
 mod key_policies;
 mod known_values;
 mod messages;
+mod mode_warnings;
 mod network_policies;
 mod observability;
 mod original;

@@ -1,6 +1,8 @@
 //! Black-box tests of the built binaries: flags, exit codes, health, metrics and signals.
 
 mod api_table;
+mod control_plane;
+mod protection;
 mod rotation;
 pub(crate) mod service;
 
@@ -89,6 +91,7 @@ fn list_of_flags_is_up_to_date() {
         "shared-instances",
         "rollouts",
         "proxy",
+        "proxy relay",
     ] {
         let (program_name, command) = name.split_once(' ').unwrap_or((name, ""));
         let command = command.split_terminator(' ');

@@ -31,7 +31,7 @@ pub struct TestApp<'a> {
     pub actors: bool,
     /// If true, the app runs workflows.
     pub workflows: bool,
-    /// If true, a bound pod gets a relay.
+    /// If false, a bound pod opts out of the relay.
     pub relay: bool,
     /// If true, the app listens only on 127.0.0.1, where no probe can reach it.
     pub loopback: bool,
@@ -40,7 +40,7 @@ pub struct TestApp<'a> {
     /// Time that the app takes to handle an event, in milliseconds.
     pub event_delay_ms: u64,
     /// Termination grace period, in seconds. A pod gets a shutdown delay only if the delay is
-    /// shorter.
+    /// shorter. A deleted pod with a relay stays for the whole period.
     pub grace_period: u8,
     /// If true, a pod with a sidecar gets the recommended shutdown delay of 25 seconds, which needs a
     /// longer [`Self::grace_period`].
@@ -59,11 +59,11 @@ impl<'a> TestApp<'a> {
             grpc: false,
             actors: false,
             workflows: false,
-            relay: false,
+            relay: true,
             loopback: false,
             probe: Some("/healthz"),
             event_delay_ms: 0,
-            grace_period: 20,
+            grace_period: 8,
             delays_sidecar: false,
         }
     }
@@ -97,9 +97,14 @@ impl<'a> TestApp<'a> {
         } else {
             ""
         };
+        let opt_out = if self.relay {
+            ""
+        } else {
+            r#"trilby.dev/relay: "false""#
+        };
         let manifest = MANIFEST
             .replace("${SHUTDOWN_DELAY}", delay)
-            .replace("${RELAY}", &self.relay.to_string())
+            .replace("${OPT_OUT}", opt_out)
             .replace("${LISTEN_ADDRESS}", listen_address)
             .replace("${PROBE}", &probe.to_string())
             .replace("${NAME}", self.name)
@@ -232,12 +237,26 @@ pub fn rolled_out(apps: &Apps<'_>, workload: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns the namespace's pods, shared instances and Events as text, for error messages.
+/// Returns why the namespace's containers have last exited, and its pods, shared instances and Events, for
+/// error messages.
 pub fn describe_namespace(apps: &Apps<'_>) -> String {
-    let args = ["get", "pods,sharedinstances,events"];
-    apps.kube
-        .run(&args)
-        .unwrap_or_else(|error| format!("{error:#}"))
+    let run = |args: &[&str]| {
+        apps.kube
+            .run(args)
+            .unwrap_or_else(|error| format!("{error:#}"))
+    };
+    let mut parts = Vec::new();
+    for pod in apps.kube.pods("").unwrap_or_default() {
+        let name = pod["metadata"]["name"].as_str().unwrap_or_default();
+        let statuses = pod["status"]["containerStatuses"].as_array().into_iter();
+        for status in statuses.flatten().filter(|one| one["restartCount"] != 0) {
+            let container = status["name"].as_str().unwrap_or_default();
+            let log = run(&["logs", name, container, "--previous", "--tail=3"]);
+            parts.push(format!("{container} of {name} exited after:\n{log}"));
+        }
+    }
+    parts.push(run(&["get", "pods,sharedinstances,events"]));
+    parts.join("\n")
 }
 
 fn pods(kube: &Kube, selector: &str) -> Result<Vec<String>> {

@@ -37,12 +37,12 @@ pub fn install_sdk_toolchains() -> Result<()> {
 }
 
 /// Moves running apps to another `trilby.dev/mode` at the same time, and waits until their previous
-/// pods are gone. Bound pods get a relay, because the apps call `127.0.0.1`.
+/// pods are gone.
 ///
 /// # Errors
 /// Fails if a new pod does not start, or if an old pod does not terminate.
 pub fn change_mode(kube: &Kube, names: &[&str], mode: &str) -> Result<()> {
-    let annotations = json!({"trilby.dev/mode": mode, "trilby.dev/relay": "true"});
+    let annotations = json!({"trilby.dev/mode": mode});
     let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
     let patch = format!("--patch={patch}");
     roll_out(

@@ -2,17 +2,20 @@
 //! parsed (Dapr: `pkg/injector/service/handler.go`).
 
 use trilby_model::quoted;
-use trilby_sidecar::{Admission, Defaults, SidecarConfig, Skip, Warning, plan};
+use trilby_sidecar::{
+    Admission, Defaults, SidecarConfig, Skip, Warning, plan, shared::ComponentProfile,
+};
 
 use crate::{Callers, Request, UserInfo};
 
 /// Decides how to respond to an admission request. `defaults` are the default annotations of the
-/// pod's namespace.
+/// pod's namespace, and `components` are the profiles of its Components.
 pub fn admit(
     request: &Request<'_>,
     callers: &Callers,
     config: &SidecarConfig,
     defaults: &Defaults,
+    components: &[ComponentProfile],
 ) -> Admission {
     if request.kind.kind != "Pod" {
         return Admission::skip(String::new(), Skip::NotAPod, Vec::new());
@@ -30,6 +33,7 @@ pub fn admit(
         authorize,
         config,
         defaults,
+        components,
     )
 }
 
@@ -60,7 +64,7 @@ mod tests {
         let request = serde_json::from_str(&request).unwrap();
         let callers = Callers::new("", "").unwrap();
         let config = SidecarConfig::placeholder().unwrap();
-        admit(&request, &callers, &config, &Defaults::default()).plan
+        admit(&request, &callers, &config, &Defaults::default(), &[]).plan
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod callers;
 mod glob;
 mod retries;
 mod review;
+pub mod rollout;
 mod summary;
 mod workload;
 

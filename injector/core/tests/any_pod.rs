@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 use trilby_injector_core::{Callers, Request, Review, admit};
 use trilby_sidecar::{
-    Actors, Component, Defaults, InjectionInputs, InjectionPlan, Native, PullPolicy,
+    Actors, Component, Defaults, Denial, InjectionInputs, InjectionPlan, Native, PullPolicy,
     SecurityDefaults, SidecarConfig, Skip, TerminationMessagePolicy,
 };
 
@@ -67,6 +67,7 @@ fn plan_with(object: &Value, defaults: &Defaults) -> InjectionPlan {
         &Callers::new("", "").unwrap(),
         &config(),
         defaults,
+        &[],
     )
     .plan
 }
@@ -291,22 +292,36 @@ proptest! {
     }
 
     #[test]
-    fn binds_once_and_preserves_the_pod(mut before in pod(), mode in shared_mode()) {
+    fn binds_once_and_preserves_the_pod(mut before in pod(), mode in shared_mode(), relay: bool) {
+        before["metadata"]["annotations"]["trilby.dev/relay"] = relay.to_string().into();
         before["metadata"]["annotations"]["trilby.dev/mode"] = mode.into();
+        if let InjectionPlan::Deny(Denial::Unfit(unfit)) = plan(&before) {
+            // The remedies must suffice: the pod is bound without the annotations that they name.
+            let annotations = before["metadata"]["annotations"].as_object_mut().unwrap();
+            annotations.retain(|key, _| unfit.obstacles.iter().all(|obstacle| obstacle.field != *key));
+        }
         let InjectionPlan::Bind(binding) = plan(&before) else { unreachable!("expected the pod to be bound") };
         let binding = binding.bind(&config()).unwrap();
         let mut after = before.clone();
         json_patch::patch(&mut after, &binding.patch).unwrap();
 
-        prop_assert!(survives(&before, &after), "{after}");
+        let mut rest = after.clone();
+        let mut relays = 0;
         for list in ["containers", "initContainers"] {
-            prop_assert_eq!(names(&before, list), names(&after, list), "binding must not add containers");
-            for container in after["spec"][list].as_array().into_iter().flatten() {
+            let Some(containers) = rest["spec"][list].as_array_mut() else { continue };
+            relays += containers.extract_if(.., |container| container["name"] == "trilby-relay").count();
+            for (index, container) in containers.iter().enumerate() {
                 let env = container["env"].to_string();
-                prop_assert_eq!(env.matches("\"DAPR_HTTP_ENDPOINT\"").count(), 1);
-                prop_assert!(env.contains("\"DAPR_API_TOKEN\""));
+                // The user may have declared the variable, even twice.
+                let declared = before["spec"][list][index]["env"].to_string();
+                let ports = |env: &str| env.matches("\"DAPR_HTTP_PORT\"").count();
+                prop_assert_eq!(ports(&env), ports(&declared).max(1));
+                prop_assert!(relay || env.contains("\"DAPR_HTTP_ENDPOINT\"") && env.contains("\"DAPR_API_TOKEN\""));
             }
+            prop_assert_eq!(names(&before, list), names(&rest, list), "binding must add only the relay");
         }
+        prop_assert_eq!(relays, usize::from(relay));
+        prop_assert!(survives(&before, &rest), "{after}");
         prop_assert_eq!(&after["metadata"]["labels"]["trilby.dev/bound-to"], "app");
         let InjectionPlan::Bind(again) = plan(&after) else { unreachable!("expected the pod to be bound again") };
         prop_assert!(again.bind(&config()).unwrap().patch.is_empty());
@@ -324,7 +339,7 @@ proptest! {
         }),
     ]) {
         if let Ok(review) = Review::read(&body) {
-            let _ = admit(&review.request, &Callers::default(), &config(), &Defaults::default());
+            let _ = admit(&review.request, &Callers::default(), &config(), &Defaults::default(), &[]);
         }
     }
 

@@ -2,14 +2,19 @@
 
 use std::{convert::Infallible, sync::Arc};
 
+use axum::body::to_bytes;
 use http::{Request, Response, StatusCode};
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
 use tokio::sync::watch;
+use tower::ServiceExt;
 use trilby_identity::TrustAnchors;
 use trilby_identity_core::TrustBundle;
 use trilby_injector::{
-    Components, Kubernetes, Metrics, Settings, namespaces::Namespaces, webhook::Webhook,
+    Components, Kubernetes, Metrics, Rollouts, Settings,
+    namespaces::Namespaces,
+    profiles::Profiles,
+    webhook::{Webhook, router},
 };
 
 /// A request to the fake API server. `line` has the form `GET /path?query`.
@@ -80,7 +85,10 @@ pub(crate) fn webhook(kubernetes: Kubernetes, mtls: bool, metrics: Metrics) -> W
         mtls: watch::Sender::new(mtls).subscribe(),
         identity_token: true,
         namespaces: Namespaces::default(),
+        rollouts: Rollouts::new(kubernetes.clone()),
+        limit_ranges: Profiles::default(),
         components: Components::new(kubernetes),
+        profiles: Profiles::default(),
         metrics,
     }
 }
@@ -100,4 +108,16 @@ pub(crate) fn review(annotations: &[(&str, &str)]) -> Value {
             json!(value);
     }
     review
+}
+
+/// Returns the webhook's response to a review whose pod names `mode`.
+pub(crate) async fn response_for_mode(webhook: Webhook, mut review: Value, mode: &str) -> Value {
+    review["request"]["object"]["metadata"]["annotations"]["trilby.dev/mode"] = mode.into();
+    let request = Request::post("/mutate").header("content-type", "application/json");
+    let request = request
+        .body(axum::body::Body::from(review.to_string()))
+        .unwrap();
+    let body = router(webhook).oneshot(request).await.unwrap().into_body();
+    let body = to_bytes(body, usize::MAX).await.unwrap();
+    serde_json::from_slice::<Value>(&body).unwrap()["response"].take()
 }

@@ -5,7 +5,9 @@
 mod common;
 mod logs;
 mod namespaces;
+mod profiles;
 mod retries;
+mod rollouts;
 mod startup;
 mod upkeep;
 mod uptime;

@@ -273,9 +273,11 @@ async fn binds_without_api_calls() {
     let pod = patched(&review, &reply);
     let containers = pod["spec"]["containers"].as_array().unwrap();
     assert_eq!(containers.len(), 1);
-    let endpoint = json!({"name": "DAPR_HTTP_ENDPOINT",
-        "value": "http://app-shared.default.svc.cluster.local:3500"});
-    assert_eq!(containers[0]["env"][0], endpoint);
+    assert_eq!(pod["spec"]["initContainers"][0]["name"], "trilby-relay");
+    assert_eq!(
+        containers[0]["env"][0],
+        json!({"name": "DAPR_HTTP_PORT", "value": "3500"})
+    );
     assert_eq!(pod["metadata"]["labels"]["trilby.dev/bound-to"], "app");
 }
 

@@ -10,6 +10,7 @@ mod api_rules;
 mod component;
 mod component_types;
 mod configuration;
+mod encryption;
 mod expression;
 mod http_endpoint;
 mod mcp_server;
@@ -24,6 +25,7 @@ use serde_json::Value;
 use self::problem::Problems;
 pub use self::{
     component::component_type_since,
+    encryption::{encrypts_state, is_encryption_key},
     problem::{Effect, Problem},
     values::nearest,
     workflow::scheduler_limits,

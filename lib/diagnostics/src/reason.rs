@@ -441,6 +441,11 @@ reasons! { findings {
         "an error in the resource prevents daprd from starting. Running sidecars may exit when \
          they reload the resource",
         "fix the field that the message reports";
+    ProtectionIneffective Critical
+        "a resource asks for encryption or restricts access, but daprd would run without that \
+         protection. Trilby's operator withholds the resource, and running sidecars keep the \
+         version that they have. Dapr's operator delivers it",
+        "fix the setting that the message reports";
     SidecarStartMayFail Warning
         "the resource may prevent daprd from starting, depending on the daprd version or the \
          available pluggable components",
@@ -469,7 +474,7 @@ reasons! { findings {
         "create the Secret, or fix the reference";
     SecretKeyNotFound Critical
         "a Secret does not contain the key that a resource or annotation refers to. Sidecars \
-         either fail to start or get an empty value",
+         fail to start, run without the resource, or get an empty value",
         "add the key to the Secret, or fix the reference";
     SecretForbidden Critical
         "a resource refers to a Secret that the operator is not allowed to read, so sidecars run \
@@ -484,7 +489,8 @@ reasons! { findings {
         "fix the entry in `scopes`, or the app's `dapr.io/app-id` annotation";
     MiddlewareNotFound Critical
         "a Configuration refers to an HTTP middleware Component that is not available to the app. \
-         daprd silently skips the middleware, so requests bypass its checks",
+         daprd silently skips such middleware. If the middleware can reject requests, Trilby's \
+         operator keeps new sidecars from starting",
         "create the Component, or fix the name and type of the handler in the Configuration";
     PubsubNotFound Critical
         "a subscription refers to a pub/sub Component that is not available to the app, so no \
@@ -539,6 +545,15 @@ reasons! { findings {
         "an app cannot use Dapr, because its shared instance (the daprd that all its pods share) \
          has had no ready pods for two minutes",
         "run `kubectl describe` on the pods that the message identifies";
+    AppNotReady Critical
+        "pods that use a shared instance cannot receive calls. Their app crashes, does not listen \
+         on the configured port, or has not reached the instance for two minutes",
+        "fix the error that the message shows. Set `dapr.io/app-port` to the port that the app \
+         listens on, or remove the annotation if the app has no port";
+    RelayCrashing Critical
+        "the container `trilby-relay`, which connects a pod to its shared instance, fails to \
+         start or keeps crashing. The app in that pod cannot use Dapr",
+        "fix the error that the message shows. The log of the container has the details";
     PodsRejected Critical
         "an app cannot use Dapr, because Kubernetes refuses to create the pods of its shared \
          instance",
@@ -548,6 +563,15 @@ reasons! { findings {
         "a shared instance cannot scale up or finish an update, because Kubernetes refuses to \
          create more pods",
         "fix the cause that the message quotes. An update needs quota for one additional pod";
+    CallsFailing Warning
+        "a shared instance has ready replicas, but has failed calls to the Dapr API within the last \
+         minute",
+        "fix the cause that the message names. The condition recovers a minute after the last such \
+         call";
+    UpdateStalled Warning
+        "the new replicas of a shared instance have not become ready for ten minutes. The old \
+         replicas keep serving with their old settings",
+        "check the status of the instance's newest pod, and read the log of its container daprd";
     ObjectRejected Critical
         "Kubernetes refuses an object of a shared instance or an API key, for example because of \
          a ResourceQuota or an admission policy",
@@ -572,6 +596,20 @@ reasons! { findings {
          key with the same app ID need a shared instance",
         "set `trilby.dev/mode` to the same shared mode on all workloads with that app ID, or use \
          different app IDs";
+    SharedModeRefused Critical
+        "a workload names a shared mode, but one of its settings or Components cannot work on a shared \
+         instance, so the injector rejects its new pods, or gives them sidecars if the app would lose \
+         pods",
+        "change the setting that the message names, or set `trilby.dev/mode` to `sidecar`";
+    CapacityLimited Advice
+        "a setting gives an app on a shared instance less capacity or availability than sidecars \
+         would",
+        "make the change that the message names, or set `trilby.dev/mode` to `sidecar`";
+    SidecarFallback Advice
+        "the default mode of the namespace or the cluster is a shared mode, but one of the workload's \
+         settings or Components cannot work on a shared instance, so its new pods get sidecars",
+        "change the setting that the message names, or set `trilby.dev/mode` to `sidecar` on the pod \
+         template. Restart the workload if its pods still use a shared instance";
 
     // API keys and connected clients.
     ApiKeyNotReady Critical
@@ -902,9 +940,11 @@ reasons! { findings {
         "set `spec.serviceAccountName` on the SharedInstance, and `spec.podLabels` if the cloud's \
          workload identity needs a label";
     InstancesReady Info
-        "at least one pod of a shared instance is ready";
+        "at least one replica of a shared instance is ready";
+    Updating Info
+        "a shared instance is ready, but some of its replicas still have their old settings";
     Starting Info
-        "the pods of a shared instance are being created, or an API key waits for its shared \
+        "the replicas of a shared instance are being created, or an API key waits for its shared \
          instance to be ready";
     Idle Info
         "no workload or valid API key uses a shared instance, so it has no pods. It keeps its \
@@ -923,13 +963,13 @@ reasons! { findings {
     NoReadyPod Warning
         "no pod of a shared instance's app is ready. Calls to the app wait for a limited time and \
          then fail",
-        "start the app, or check that it listens on its app port and is ready. If it listens only on \
-         127.0.0.1, set `trilby.dev/relay` to \"true\" on its pod template";
+        "start the app, or check that it listens on its app port and is ready. The log of its \
+         container `trilby-relay` names the cause";
     AppPortClosed Warning
         "the pods of a shared instance's app are ready, but refuse connections to the app port. \
          Calls to the app fail",
-        "check `dapr.io/app-port`. If the app listens only on 127.0.0.1, set `trilby.dev/relay` to \
-         \"true\" on its pod template";
+        "check `dapr.io/app-port`. If the app listens only on 127.0.0.1, remove the annotation \
+         `trilby.dev/relay`, and restart its pods";
     NoApp Advice
         "a shared instance has no app port, so daprd has no app to call",
         "if the app receives calls, set `dapr.io/app-port` on the workload or `spec.app.port` on \

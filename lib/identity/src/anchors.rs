@@ -116,7 +116,7 @@ impl TrustAnchors {
         };
         let mut last = None;
         loop {
-            let read = trilby_runtime::monitored(tokio::fs::read(path)).await;
+            let read = trilby_runtime::monitored(trilby_files::read_pem(path)).await;
             let seen = read.as_ref().map_err(std::io::Error::kind).cloned();
             if last.as_ref() != Some(&seen) {
                 last = Some(seen);

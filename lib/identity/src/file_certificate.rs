@@ -104,7 +104,7 @@ impl FileCertificate {
 
 async fn load([chain, key]: &[PathBuf; 2]) -> Result<Arc<CertifiedKey>, FileCertificateError> {
     let read = async |path: &PathBuf| {
-        let content = trilby_runtime::monitored(tokio::fs::read(path)).await;
+        let content = trilby_runtime::monitored(trilby_files::read_pem(path)).await;
         content.map_err(|error| FileCertificateError::Read(path.display().to_string(), error))
     };
     let chain = read(chain).await?;

@@ -61,9 +61,9 @@ fn from_file(path: PathBuf) -> Result<SecretString, TokenError> {
     if path.as_os_str().is_empty() {
         return Err(TokenError::NoName);
     }
-    match std::fs::read_to_string(&path) {
-        Ok(token) if token.is_empty() => Err(TokenError::Empty(path)),
-        Ok(token) => Ok(token.into()),
+    match trilby_files::read(&path) {
+        Ok(token) if token.trim().is_empty() => Err(TokenError::Empty(path)),
+        Ok(token) => Ok(token.trim().into()),
         Err(source) => Err(TokenError::Unreadable { path, source }),
     }
 }
@@ -82,7 +82,7 @@ mod tests {
         assert!(missing.to_string().contains(path.to_str().unwrap()));
         std::fs::write(&path, "").unwrap();
         assert!(matches!(from_file(path.clone()), Err(TokenError::Empty(_))));
-        std::fs::write(&path, "abc").unwrap();
+        std::fs::write(&path, "\u{feff}abc\r\n").unwrap();
         assert_eq!(from_file(path).unwrap().expose_secret(), "abc");
         assert!(matches!(from_file(PathBuf::new()), Err(TokenError::NoName)));
     }

@@ -9,7 +9,7 @@ use std::{pin::Pin, time::Duration};
 use futures::{Stream, StreamExt};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
-    Api, ResourceExt,
+    Api,
     api::{ListParams, PostParams},
 };
 use tokio::time::{Instant, error::Elapsed, sleep_until, timeout_at};
@@ -130,17 +130,6 @@ impl Election {
             }
         }
         self.led = !self.led;
-    }
-
-    /// Makes one attempt to set an annotation on the Lease. Check [`Self::lease`] for the outcome.
-    /// A failure is logged and briefly delays the next write.
-    pub async fn annotate(&mut self, key: &str, value: String) {
-        if let Some(pause) = self.pause {
-            sleep_until(pause).await;
-        }
-        let annotate =
-            |lease: &mut Lease| _ = lease.annotations_mut().insert(key.to_owned(), value);
-        self.write(annotate).await;
     }
 
     /// Releases the Lease if this candidate holds it. Other candidates then do not have to wait for

@@ -152,6 +152,27 @@ mod tests {
         assert_eq!(select(other, Some(&cart.key())), "daprd:3");
     }
 
+    #[test]
+    fn reads_and_writes_the_frozen_config_map() {
+        let sample = include_str!("../tests/samples/sidecar-images-d18fd350.json");
+        let stored = Images(serde_json::from_str(sample).unwrap());
+        let cart = Scope::app("shop", Some("cart"));
+        let bank = Scope::namespace("bank");
+        let other = Scope::app("shop", Some("other"));
+        assert_eq!(stored.select(other, None), Some("daprd:1.18.12"));
+        assert_eq!(stored.select(cart, None), Some("daprd:1.18.10"));
+        assert_eq!(stored.select(bank, None), Some("daprd:1.18.11"));
+        assert_eq!(
+            stored.select(cart, Some("03bf6fb338.1")),
+            Some("daprd:1.18.13")
+        );
+
+        let mut written = Images::only("daprd:1.18.12").with("daprd:1.18.13");
+        written.0.insert(cart.key(), "daprd:1.18.10".into());
+        written.0.insert(bank.key(), "daprd:1.18.11".into());
+        assert_eq!(written, stored, "see docs/reference/formats.md");
+    }
+
     /// Pod templates store revisions, so the hash must be the same in every release.
     #[test]
     fn revision_is_stable() {

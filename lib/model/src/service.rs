@@ -15,8 +15,10 @@ use crate::{APP_ID, ENABLED};
 const HTTP_PORT: i32 = 80;
 const HTTP_TARGET_PORT: i32 = 3500;
 const GRPC_PORT: i32 = 50001;
-const INTERNAL_PORT: i32 = 50002;
-const METRICS_PORT: i32 = 9090;
+/// Default port on which daprd receives calls from other daprd processes.
+pub const INTERNAL_PORT: i32 = 50002;
+/// Default port of daprd's metrics.
+pub const METRICS_PORT: i32 = 9090;
 
 /// The parts of a Dapr-enabled workload's spec that determine its `<app-id>-dapr` Service.
 #[derive(Clone, Debug, PartialEq)]

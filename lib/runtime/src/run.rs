@@ -19,7 +19,7 @@ use tokio::{
     runtime::{Builder, Runtime},
     sync::mpsc::UnboundedReceiver,
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use trilby_net::Listener;
 
 use crate::{
@@ -68,6 +68,8 @@ pub struct Process {
     /// Canceled by the shutdown signal. `stopping` follows after the shutdown delay.
     terminating: CancellationToken,
     stopping: CancellationToken,
+    /// The work that must finish between the shutdown signal and `stopping`.
+    postponements: TaskTracker,
 }
 
 /// Runs a service until it receives a shutdown signal or fails, and returns the exit code.
@@ -215,6 +217,7 @@ impl Process {
             tasks,
             terminating: CancellationToken::new(),
             stopping: CancellationToken::new(),
+            postponements: TaskTracker::new(),
         }
     }
 
@@ -268,6 +271,17 @@ impl Process {
             stopping.cancelled().await;
             Ok::<(), Infallible>(())
         });
+    }
+
+    /// Runs `work` after the shutdown signal, and keeps all tasks running until it has finished. Only
+    /// a second signal or the kubelet's grace period limits that time.
+    pub fn postpone_shutdown(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let terminating = self.terminating.clone();
+        let postponement = self.postponements.track_future(async move {
+            terminating.cancelled().await;
+            work.await;
+        });
+        self.spawn_until_stopping("postponed-shutdown", postponement);
     }
 
     /// Returns a token that is canceled during shutdown, when the process starts stopping its
@@ -324,8 +338,13 @@ impl Process {
         signals.next().await;
         self.health.target(NOT_STOPPING).unready();
         self.terminating.cancel();
+        self.postponements.close();
+        let delayed = async {
+            tokio::time::sleep(delay).await;
+            self.postponements.wait().await;
+        };
         tokio::select! {
-            () = tokio::time::sleep(delay) => {}
+            () = delayed => {}
             () = signals.next() => {}
         }
     }

@@ -9,16 +9,20 @@ use serde_json::{
     Value,
     value::{RawValue, to_raw_value},
 };
-use trilby_model::{APP_ID, app_id::check, shared::Names};
+use trilby_diagnostics::Reason;
+use trilby_model::{
+    app_id::check,
+    shared::{BOUND_TO, Mode, Names},
+};
 
-use self::annotations::{missing_annotations, mode, opt_in_warnings};
+use self::annotations::{missing_annotations, opt_in_warnings};
 use crate::{
-    Candidate, Defaults, Injection, SidecarConfig, Warning,
+    Candidate, Defaults, Injection, SettingOrigin, SidecarConfig, Warning,
     amendment::amend,
     defaults::SettingSources,
     options::Options,
     pod::{AdmissionPod, Metadata, PartialPod},
-    shared::Binding,
+    shared::{Binding, Choice, ComponentProfile, PodProfile, choose, requested_mode},
 };
 
 pub use self::denial::{Denial, OwnerError};
@@ -38,6 +42,9 @@ pub struct Admission {
     pub app_id: String,
     /// The action to take for the pod.
     pub plan: InjectionPlan,
+    /// The sidecar for a pod that the plan rejects only because of its mode. The injector uses it where
+    /// a rejection would leave a running app without the pod.
+    pub fallback: Option<Box<Candidate>>,
 }
 
 /// The action that the injector takes for a pod.
@@ -77,13 +84,14 @@ pub enum Skip {
 ///
 /// `authorize` is called only for a pod that opts in to Dapr or cannot be parsed. If `authorize`
 /// fails, its error becomes a warning and the pod is admitted unchanged. `defaults` are the
-/// namespace's default annotations.
+/// namespace's default annotations, and `components` are the profiles of its Components.
 pub fn plan(
     object: Option<&RawValue>,
     namespace: &str,
     authorize: impl FnOnce() -> Result<(), Warning>,
     config: &SidecarConfig,
     defaults: &Defaults,
+    components: &[ComponentProfile],
 ) -> Admission {
     let partial = PartialPod::read(object);
     let app_id = partial.as_ref().map(|partial| app_id(&partial.metadata));
@@ -96,11 +104,41 @@ pub fn plan(
     if let Err(warning) = authorize() {
         return Admission::skip(app_id, Skip::Unauthorized, vec![warning]);
     }
-    let plan = plan_authorized(object, namespace, config, defaults);
-    Admission { app_id, plan }
+    let plan = plan_authorized(object, namespace, config, defaults, components);
+    let fallback = match &plan {
+        InjectionPlan::Deny(denial) => fallback(denial, object, namespace, config, defaults),
+        _ => None,
+    };
+    Admission {
+        app_id,
+        plan,
+        fallback,
+    }
 }
 
-/// Returns the decision that the injector would make if an authorized controller created `pod`.
+/// Returns the sidecar that can replace the `denial`. The creator of a pod without a controller sees
+/// the denial, and a sidecar would collide with the relay of a pod that is already bound.
+fn fallback(
+    denial: &Denial,
+    object: Option<&RawValue>,
+    namespace: &str,
+    config: &SidecarConfig,
+    defaults: &Defaults,
+) -> Option<Box<Candidate>> {
+    if !denial.may_be_caused_by_mode() {
+        return None;
+    }
+    let pod = AdmissionPod::read(object).ok()?;
+    if pod.metadata.controller().is_none() || pod.metadata.labels.contains_key(BOUND_TO) {
+        return None;
+    }
+    let mut candidate = Candidate::new(pod, namespace, config, defaults).ok()?;
+    candidate.fall_back(format!("the pod gets a sidecar: {denial}"));
+    Some(Box::new(candidate))
+}
+
+/// Returns the decision that the injector would make if an authorized controller created `pod` in
+/// a namespace without Components.
 ///
 /// # Errors
 /// Fails if `pod` cannot be serialized as JSON.
@@ -111,7 +149,7 @@ pub fn preview(
 ) -> Result<Admission, serde_json::Error> {
     let object = to_raw_value(pod)?;
     let name = pod["metadata"]["namespace"].as_str().unwrap_or_default();
-    Ok(plan(Some(&object), name, || Ok(()), config, namespace))
+    Ok(plan(Some(&object), name, || Ok(()), config, namespace, &[]))
 }
 
 fn plan_authorized(
@@ -119,6 +157,7 @@ fn plan_authorized(
     namespace: &str,
     config: &SidecarConfig,
     defaults: &Defaults,
+    components: &[ComponentProfile],
 ) -> InjectionPlan {
     let pod = match AdmissionPod::read(object) {
         Ok(pod) => pod,
@@ -128,7 +167,7 @@ fn plan_authorized(
         let unchanged = || InjectionPlan::Skip(Skip::Injected, Vec::new());
         return amend(&pod).map_or_else(unchanged, InjectionPlan::Amend);
     }
-    with_dapr(pod, namespace, config, defaults).unwrap_or_else(InjectionPlan::Deny)
+    with_dapr(pod, namespace, config, defaults, components).unwrap_or_else(InjectionPlan::Deny)
 }
 
 /// Returns the plan for a pod that opts in to Dapr.
@@ -137,40 +176,53 @@ fn with_dapr(
     namespace: &str,
     config: &SidecarConfig,
     defaults: &Defaults,
+    components: &[ComponentProfile],
 ) -> Result<InjectionPlan, Denial> {
     let bytes = pod.metadata.annotation_bytes();
     if bytes > MAX_ANNOTATION_BYTES {
         return Err(Denial::AnnotationSize(bytes));
     }
-    let opt_in = pod.metadata.opt_in();
-    let is_function = opt_in.is_some_and(|opt_in| opt_in.is_function);
-    let (mode, origin) = mode(opt_in.and_then(|opt_in| opt_in.mode), config, defaults)?;
-    let annotated = pod.metadata.annotations.get(APP_ID).map(String::as_str);
-    let annotated = annotated.filter(|id| !id.is_empty());
-    let derived = if is_function && annotated.is_none() {
-        pod.function_app_id(namespace)
-    } else {
-        None
-    };
-    if mode.is_shared() {
-        if !config.shared_instances {
-            return Err(Denial::SharedInstancesOff(origin));
-        }
-        let names = Names::of(derived.as_deref().or(annotated).unwrap_or_default())?;
-        let binding = Binding::new(pod, namespace, names, mode, config, defaults);
-        if binding.has_relay_with_tls() {
-            return Err(Denial::RelayWithTls);
-        }
-        return Ok(InjectionPlan::Bind(Box::new(binding)));
+    defaults.require_security_settings(|key| pod.metadata.annotations.contains_key(key))?;
+    let profile = PodProfile::of(&pod, namespace);
+    let (requested, origin) = requested_mode(&profile, defaults, &config.defaults);
+    if !config.shared_instances && requested.is_ok_and(Mode::is_shared) {
+        return Err(Denial::SharedInstancesOff(origin));
     }
-    let candidate = Candidate::new(pod, derived, namespace, config, defaults)?;
-    Ok(InjectionPlan::Inject(Box::new(candidate)))
+    let is_bound = pod
+        .metadata
+        .labels
+        .get(BOUND_TO)
+        .is_some_and(|label| label == profile.app_id());
+    let sidecar = |pod, fallback: Option<String>| {
+        let mut candidate = Candidate::new(pod, namespace, config, defaults)?;
+        if let Some(reason) = fallback {
+            candidate.fall_back(reason);
+        }
+        Ok(InjectionPlan::Inject(Box::new(candidate)))
+    };
+    let mode = match choose(&profile, defaults, &config.defaults, components) {
+        Choice::Shared(mode) => mode,
+        // An earlier review has bound the pod, and a sidecar would collide with its relay.
+        Choice::Fallback(unfit) if is_bound => unfit.mode,
+        Choice::Fallback(unfit) => return sidecar(pod, Some(unfit.redacted().to_string())),
+        Choice::Sidecar => return sidecar(pod, None),
+        Choice::Refused(unfit) => {
+            Names::of(profile.app_id())?;
+            return Err(Denial::Unfit(unfit.redacted()));
+        }
+        Choice::Unknown(_) if origin == SettingOrigin::Namespace => {
+            return Err(Denial::NamespaceMode);
+        }
+        Choice::Unknown(error) => return Err(Denial::Mode(error)),
+    };
+    let names = Names::of(profile.app_id())?;
+    let binding = Binding::new(pod, namespace, names, mode, config, defaults);
+    Ok(InjectionPlan::Bind(Box::new(binding)))
 }
 
 /// Returns the app ID annotation, or the pod name if the annotation is missing or empty.
 fn app_id(metadata: &Metadata) -> &str {
-    let annotated = metadata.annotations.get(APP_ID).filter(|id| !id.is_empty());
-    annotated.unwrap_or(&metadata.name)
+    metadata.annotated_app_id().unwrap_or(&metadata.name)
 }
 
 // === impl Admission ===
@@ -181,6 +233,7 @@ impl Admission {
         Self {
             app_id,
             plan: InjectionPlan::Skip(skip, warnings),
+            fallback: None,
         }
     }
 }
@@ -188,15 +241,20 @@ impl Admission {
 // === impl Candidate ===
 
 impl Candidate {
-    /// Validates the app ID and reads the pod's options. `derived` is the fallback app ID for an
-    /// `OpenFunction` function that has no app ID annotation.
+    fn fall_back(&mut self, reason: String) {
+        self.is_fallback = true;
+        self.warnings
+            .push(Warning::with_reason(Reason::SidecarFallback, reason));
+    }
+
+    /// Validates the app ID and reads the pod's options.
     fn new(
         mut pod: AdmissionPod,
-        derived: Option<String>,
         namespace: &str,
         config: &SidecarConfig,
         defaults: &Defaults,
     ) -> Result<Self, Denial> {
+        let derived = pod.derived_app_id(namespace);
         let app_id = derived.as_deref().unwrap_or(app_id(&pod.metadata));
         check(app_id, MAX_APP_ID_LEN)?;
         let app_id = app_id.to_owned();
@@ -217,6 +275,7 @@ impl Candidate {
             pod,
             namespace: namespace.to_owned(),
             app_id,
+            is_fallback: false,
             options,
             warnings,
         })

@@ -2,11 +2,12 @@
 //! are never changed.
 
 use k8s_openapi::api::core::v1::{EnvVar, VolumeMount};
+use trilby_model::shared::RELAY;
 
 use crate::{
     operations::Operations,
     options::{Options, plain},
-    pod::Container,
+    pod::{AdmissionPod, Container},
     sidecar::HTTP_PORT,
 };
 
@@ -64,4 +65,20 @@ pub(crate) fn add_mount(
         return Ok(());
     }
     operations.add(&["spec", list, &index, "volumeMounts", "-"], mount)
+}
+
+/// Returns the init containers and the containers of `pod`, except its relay. Each one comes with its
+/// list and its position.
+pub(crate) fn app_containers(
+    pod: &AdmissionPod,
+) -> impl Iterator<Item = ((&'static str, usize), &Container)> {
+    let lists = [
+        ("initContainers", &pod.spec.init_containers),
+        ("containers", &pod.spec.containers),
+    ];
+    let all = lists.into_iter().flat_map(|(list, containers)| {
+        let numbered = containers.iter().enumerate();
+        numbered.map(move |(index, container)| ((list, index), container))
+    });
+    all.filter(|(_, container)| container.name != RELAY)
 }

@@ -10,6 +10,8 @@ pub struct Candidate {
     pub(crate) app_id: String,
     /// Annotations to add to the pod, because sentry and the operator read them from the pod.
     pub(crate) annotations: Vec<(&'static str, String)>,
+    /// True if the pod gets a sidecar because it cannot use its mode.
+    pub(crate) is_fallback: bool,
     pub(crate) options: Options,
     pub(crate) warnings: Vec<Warning>,
 }

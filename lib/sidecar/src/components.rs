@@ -10,7 +10,8 @@ use trilby_model::{is_in_scope, quoted};
 
 use crate::{Warning, pod::nullable, shutdown::Delay};
 
-const CONTAINER: &str = "dapr.io/component-container";
+/// Annotation of a Component that defines the container of a pluggable component.
+pub(crate) const CONTAINER: &str = "dapr.io/component-container";
 /// Environment variable that holds the folder of the pluggable component sockets.
 pub(crate) const SOCKETS_FOLDER: &str = "DAPR_COMPONENT_SOCKETS_FOLDER";
 

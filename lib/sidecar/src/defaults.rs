@@ -46,6 +46,15 @@ const FREE_FORM: [&str; 21] = [
     "dapr.io/volume-mounts-rw",
     "trilby.dev/start-sidecar-before",
 ];
+/// The [`FREE_FORM`] annotations without which a sidecar is less protected.
+const SECURITY: [&str; 6] = [
+    API_TLS_SECRET,
+    "dapr.io/api-token-secret",
+    "dapr.io/app-token-secret",
+    "dapr.io/config",
+    "dapr.io/sidecar-listen-addresses",
+    "dapr.io/sidecar-seccomp-profile-type",
+];
 
 /// Default values for annotations that a pod does not set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -118,6 +127,16 @@ impl Defaults {
         (defaults, rejected.into_keys().collect())
     }
 
+    /// Returns these defaults, and `fallbacks` for the annotations that they lack.
+    pub(crate) fn or(&self, fallbacks: &[(&str, &str)]) -> Self {
+        let mut defaults = self.clone();
+        for (key, value) in fallbacks {
+            let entry = defaults.values.entry((*key).to_owned());
+            entry.or_insert_with(|| (*value).to_owned());
+        }
+        defaults
+    }
+
     /// Returns the keys and values of all defaults.
     pub fn into_annotations(self) -> BTreeMap<String, String> {
         self.values
@@ -126,6 +145,17 @@ impl Defaults {
     /// Returns true if there are no defaults, and no ignored ones to warn about.
     pub fn is_empty(&self) -> bool {
         self.values.is_empty() && self.ignored.is_empty()
+    }
+
+    /// Returns the security settings that this namespace names in vain, and that a pod lacks. `is_on_pod`
+    /// returns true for the pod's own annotations.
+    pub(crate) fn missing_security_settings(
+        &self,
+        is_on_pod: impl Fn(&str) -> bool,
+    ) -> Vec<&'static str> {
+        let mut missing = self.ignored.clone();
+        missing.retain(|key| SECURITY.contains(key) && !is_on_pod(key));
+        missing
     }
 
     /// Returns the default value of annotation `key`, if there is one.
@@ -163,8 +193,7 @@ impl<'a> SettingSources<'a> {
             .find_map(|(value, source)| Some((value?, source)))
     }
 
-    /// Returns a warning for each ignored annotation of the namespace that the pod lacks. The pod
-    /// could otherwise run without a token or an access policy, unnoticed.
+    /// Returns a warning for each ignored annotation of the namespace that the pod lacks.
     pub(crate) fn ignored_defaults(&self) -> impl Iterator<Item = Warning> {
         let ignored = self.namespace.ignored.iter();
         let lacking = ignored.filter(|key| !self.pod.annotations.contains_key(**key));
@@ -224,9 +253,9 @@ mod tests {
     }
 
     #[test]
-    fn warns_if_a_pod_lacks_the_token_that_its_namespace_names() {
-        let token = [("dapr.io/api-token-secret", "token")];
-        let (namespace, _) = Defaults::of_namespace(pairs(&token));
+    fn warns_if_a_pod_lacks_the_image_that_its_namespace_names() {
+        let image = [(SIDECAR_IMAGE, "daprd:1")];
+        let (namespace, _) = Defaults::of_namespace(pairs(&image));
         assert!(!namespace.is_empty(), "the injector must keep it");
         let warnings = |annotations: &[(&str, &str)]| {
             let pod = Metadata {
@@ -241,8 +270,8 @@ mod tests {
             Options::read(sources, &config()).1
         };
         let warning = warnings(&[]).remove(0).to_string();
-        assert!(warning.starts_with("dapr.io/api-token-secret on the namespace"));
-        assert!(warnings(&token).is_empty());
+        assert!(warning.starts_with("dapr.io/sidecar-image on the namespace"));
+        assert!(warnings(&image).is_empty());
     }
 
     #[test]

@@ -85,6 +85,15 @@ impl SidecarConfig {
     }
 }
 
+impl std::str::FromStr for Defaults {
+    type Err = EnvironmentError;
+
+    /// Parses the cluster's defaults in the format of the variable `SIDECAR_DEFAULTS`.
+    fn from_str(json: &str) -> Result<Self, EnvironmentError> {
+        defaults(&|_| Some(json.to_owned()))
+    }
+}
+
 fn config(
     env: Lookup<'_>,
     resolv_conf: &str,
@@ -143,16 +152,16 @@ fn pull_policy(env: Lookup<'_>) -> PullPolicy {
     env("SIDECAR_IMAGE_PULL_POLICY").map_or(PullPolicy::Always, |value| PullPolicy::parse(&value))
 }
 
-/// Reads `SIDECAR_TERMINATION_MESSAGE_POLICY`. An unknown value is an error. Otherwise, a typo
-/// would select the default policy, which exposes daprd's logs in the pod status.
+/// Reads `SIDECAR_TERMINATION_MESSAGE_POLICY`. The default keeps daprd's log, which can contain
+/// passwords, out of the pod status.
 fn termination_message_policy(
     env: Lookup<'_>,
 ) -> Result<TerminationMessagePolicy, EnvironmentError> {
     const NAME: &str = "SIDECAR_TERMINATION_MESSAGE_POLICY";
     let value = text(env, NAME);
     match value.as_str() {
-        "" | "FallbackToLogsOnError" => Ok(TerminationMessagePolicy::FallbackToLogsOnError),
-        "File" => Ok(TerminationMessagePolicy::File),
+        "FallbackToLogsOnError" => Ok(TerminationMessagePolicy::FallbackToLogsOnError),
+        "" | "File" => Ok(TerminationMessagePolicy::File),
         _ => Err(invalid(NAME, value, "File or FallbackToLogsOnError")),
     }
 }

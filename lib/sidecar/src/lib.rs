@@ -4,7 +4,7 @@
 //! templates. The shared-instances controller uses this crate to build the pods of an instance.
 //!
 //! ```text
-//! plan(pod, authorize, cluster settings, namespace defaults)
+//! plan(pod, authorize, cluster settings, namespace defaults, Components)
 //!   ├─ Skip    admit the pod unchanged
 //!   ├─ Deny    reject the pod, with the reason and the remedy
 //!   ├─ Inject  Candidate::inject(cluster, inputs, components) ─ Injection
@@ -60,7 +60,7 @@ pub use defaults::{Defaults, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
 pub use injection::Injection;
 pub use listeners::Listener;
-pub use options::TCP_KEEPALIVE;
+pub use options::{NO_BUILT_IN_STORE, TCP_KEEPALIVE};
 pub use pod::{Metadata, Owner, PartialPod, Toleration, nullable};
 pub use restored::Destination;
 pub use sidecar_config::{

@@ -17,10 +17,10 @@ use trilby_model::Release;
 use self::{reader::Reader, runtime::default_delay};
 use crate::{Defaults, Native, SidecarConfig, Warning, defaults::SettingSources, pod::Metadata};
 
-pub use self::runtime::TCP_KEEPALIVE;
+pub use self::runtime::{NO_BUILT_IN_STORE, TCP_KEEPALIVE};
 pub(crate) use self::{
     app::{App, PROTOCOL},
-    container::{Components, Container, Mount, Probe, START_BEFORE},
+    container::{Components, Container, Mount, NATIVE, Probe, START_BEFORE},
     env::{from_field, from_secret, plain},
     runtime::{
         CONFIGURATION, Limits, Listen, Log, SHORT_DELAY, SHUTDOWN_DELAY, Services, Shutdown,
@@ -38,6 +38,17 @@ pub(crate) struct Options {
     pub(crate) shutdown: Shutdown,
     pub(crate) container: Container,
     pub(crate) components: Components,
+}
+
+/// Reads the options that determine whether a pod can use a shared instance. The options that have
+/// a default in the injector's settings are not meaningful.
+pub(crate) fn of_app(sources: SettingSources<'_>) -> (App, Container, Components) {
+    let mut reader = Reader::new(sources);
+    (
+        App::read(&mut reader, None),
+        Container::read(&mut reader, "", false),
+        Components::read(&mut reader, ""),
+    )
 }
 
 // === impl Options ===
@@ -83,7 +94,7 @@ impl Options {
             limits: Limits::read(reader),
             shutdown: Shutdown::read(reader, default_delay(config, sources.pod)),
             container,
-            components: Components::read(reader, config),
+            components: Components::read(reader, &config.sockets_folder),
         }
     }
 }

@@ -6,13 +6,17 @@ use std::slice;
 use json_patch::Patch;
 use k8s_openapi::api::core::v1::{Volume, VolumeMount};
 use serde::Serialize;
-use trilby_model::{APP_ID, DAPRD, rollout::CHOSEN_IMAGE, shared::SIDECAR_INJECTED};
+use trilby_model::{
+    APP_ID, DAPRD,
+    rollout::CHOSEN_IMAGE,
+    shared::{SIDECAR_FALLBACK, SIDECAR_INJECTED},
+};
 
 use crate::{
     Candidate, Component, Injection, InjectionInputs, SidecarConfig, Warning, app,
     components::{self, ComponentContainer, SOCKETS_FOLDER},
     operations::Operations,
-    options::{CONFIGURATION, plain},
+    options::{CONFIGURATION, NO_BUILT_IN_STORE, plain},
     pod::Container,
     shutdown::Delay,
     sidecar::{Health, PodSecurity, Sidecar},
@@ -158,13 +162,15 @@ impl Candidate {
             (APP_ID, &self.app_id),
             (METRICS_ENABLED, &metrics),
         ];
+        let fallback = self.is_fallback.then_some((SIDECAR_FALLBACK, "true"));
         labels
             .iter()
+            .chain(&fallback)
             .try_for_each(|(label, value)| operations.add(&["metadata", "labels", label], value))
     }
 
-    /// Adds the annotations that sentry and the operator read from the pod. The Configuration name
-    /// is added if it came from a default. For a pod of `OpenFunction` or Knative, the derived
+    /// Adds the annotations that sentry and the operator read from the pod. Their settings are
+    /// added if they came from a default. For a pod of `OpenFunction` or Knative, the derived
     /// annotations are added too. The image is recorded even while sidecar rollouts are disabled, so
     /// that enabling them does not restart pods whose image a webhook has rewritten.
     fn add_annotations(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
@@ -173,6 +179,14 @@ impl Candidate {
         let name = &self.options.services.configuration;
         if !name.is_empty() && !self.pod.metadata.annotations.contains_key(CONFIGURATION) {
             operations.add(&["metadata", "annotations", CONFIGURATION], name)?;
+        }
+        let is_default = !self
+            .pod
+            .metadata
+            .annotations
+            .contains_key(NO_BUILT_IN_STORE);
+        if self.options.services.no_secret_store && is_default {
+            operations.add(&["metadata", "annotations", NO_BUILT_IN_STORE], "true")?;
         }
         self.annotations
             .iter()

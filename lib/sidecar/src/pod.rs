@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::ResourceRequirements;
 use serde::{
     Deserialize, Deserializer,
     de::{DeserializeOwned, IgnoredAny},
 };
 use serde_json::{Map, Value, value::RawValue};
 use trilby_model::{
-    DAPRD, OptIn, knative,
+    APP_ID, DAPRD, OptIn, knative,
     mesh::Mesh,
     opt_in,
     shared::{FUNCTION_CONTEXTS, function_app_id},
@@ -73,7 +74,7 @@ pub struct Owner {
     controller: bool,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Spec {
     #[serde(default, deserialize_with = "nullable")]
@@ -81,7 +82,7 @@ pub(crate) struct Spec {
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) init_containers: Vec<Container>,
     #[serde(default, deserialize_with = "nullable")]
-    pub(crate) volumes: Vec<Named>,
+    pub(crate) volumes: Vec<Volume>,
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) tolerations: Vec<Toleration>,
     pub(crate) security_context: Option<SecurityContext>,
@@ -111,8 +112,8 @@ pub(crate) struct Container {
     pub(crate) volume_mounts: Vec<Mount>,
     pub(crate) lifecycle: Option<Lifecycle>,
     pub(crate) startup_probe: Option<IgnoredAny>,
-    pub(crate) readiness_probe: Option<IgnoredAny>,
-    pub(crate) liveness_probe: Option<IgnoredAny>,
+    #[serde(default, deserialize_with = "lenient")]
+    pub(crate) resources: ResourceRequirements,
     #[serde(default, deserialize_with = "lenient")]
     pub(crate) ports: Vec<Port>,
     #[serde(default, deserialize_with = "lenient")]
@@ -163,6 +164,16 @@ pub(crate) struct Variable {
     pub(crate) value: String,
 }
 
+/// A volume of a pod. Of its possible sources, only those that any pod can mount are read.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Volume {
+    #[serde(default, deserialize_with = "nullable")]
+    pub(crate) name: String,
+    pub(crate) secret: Option<IgnoredAny>,
+    pub(crate) config_map: Option<IgnoredAny>,
+}
+
 /// Any object with a `name` field. All other fields are ignored.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Named {
@@ -174,6 +185,8 @@ pub(crate) struct Named {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SecurityContext {
     seccomp_profile: Option<IgnoredAny>,
+    #[serde(default, deserialize_with = "lenient")]
+    pub(crate) run_as_user: Option<i64>,
     #[serde(default, deserialize_with = "nullable")]
     pub(crate) sysctls: Vec<Named>,
 }
@@ -271,6 +284,12 @@ impl Metadata {
         opt_in(&self.annotations, |label| self.labels.contains_key(label))
     }
 
+    /// Returns the app ID annotation, unless it is missing or empty.
+    pub(crate) fn annotated_app_id(&self) -> Option<&str> {
+        let app_id = self.annotations.get(APP_ID)?;
+        (!app_id.is_empty()).then_some(app_id)
+    }
+
     /// Returns the total length of the annotations' keys and values, in bytes.
     pub(crate) fn annotation_bytes(&self) -> usize {
         let annotations = self.annotations.iter();
@@ -352,7 +371,11 @@ impl AdmissionPod {
     }
 
     /// Derives the app ID from the `OpenFunction` context variable in the pod's containers.
-    pub(crate) fn function_app_id(&self, namespace: &str) -> Option<String> {
+    /// Returns `None` if the pod is not a function, or has an app ID annotation.
+    pub(crate) fn derived_app_id(&self, namespace: &str) -> Option<String> {
+        if !self.metadata.opt_in()?.is_function || self.metadata.annotated_app_id().is_some() {
+            return None;
+        }
         let variables = self
             .spec
             .containers

@@ -9,7 +9,7 @@
   - - trilby.dev/mode
     - "The [deployment model](../concepts/deployment-models.md): `sidecar`, `shared-deployment` or `shared-daemonset`. Default: the Helm value `global.sharedInstances.defaultMode`."
   - - trilby.dev/relay
-    - "`true` lets an app on a shared instance [use `localhost`](../concepts/shared-instances.md#apps-that-use-localhost)."
+    - "`false` binds the pod to its shared instance [without a relay](../guides/without-relay.md), and so without encryption. Default: `true`."
   - - dapr.io/enable-native-sidecar
     - "Whether daprd is a restartable init container. Default: `true` in [Jobs](../concepts/injection.md#jobs) and Knative Services with one container."
   - - trilby.dev/start-sidecar-before
@@ -72,7 +72,7 @@
   - - dapr.io/app-token-secret
     - "Secret whose key `token` the sidecar sends to the app."
   - - trilby.dev/api-tls-secret
-    - "Secret with which a shared instance [serves TLS](../concepts/shared-instances.md#tls-for-the-dapr-api)."
+    - "Secret with which a shared instance [serves TLS](../guides/without-relay.md#tls-for-the-dapr-api) to clients other than relays."
   - - dapr.io/disable-builtin-k8s-secret-store
     - "`true` removes daprd's secret store `kubernetes`."
   - - dapr.io/sentry-request-jwt-audiences
@@ -105,6 +105,14 @@
     - "Memory request of daprd, such as `128Mi`."
   - - dapr.io/sidecar-memory-limit
     - "Memory limit of daprd."
+  - - trilby.dev/relay-cpu-request
+    - "CPU request of the [relay](../concepts/relay.md#resources). Default: `5m`."
+  - - trilby.dev/relay-cpu-limit
+    - "CPU limit of the relay. Default: `250m` if all containers of the pod have a CPU limit."
+  - - trilby.dev/relay-memory-request
+    - "Memory request of the relay. Default: `8Mi`."
+  - - trilby.dev/relay-memory-limit
+    - "Memory limit of the relay. Default: `128Mi` if all containers of the pod have a memory limit."
   - - dapr.io/env
     - "Environment variables of daprd, as comma-separated `NAME=VALUE` pairs."
   - - dapr.io/env-from-secret
@@ -116,11 +124,11 @@
   - - dapr.io/sidecar-liveness-probe-delay-seconds
     - "Time before the first liveness probe of daprd. Default: `180`."
   - - dapr.io/sidecar-liveness-probe-period-seconds
-    - "Time between two liveness probes. Default: `10`."
+    - "Time between two liveness probes. Default: `10`, or `5` on a shared instance."
   - - dapr.io/sidecar-liveness-probe-timeout-seconds
-    - "Timeout of a liveness probe. Default: `3`."
+    - "Timeout of a liveness probe. Default: `3`, or `5` on a shared instance."
   - - dapr.io/sidecar-liveness-probe-threshold
-    - "Number of consecutive failures after which the liveness probe has failed. Default: `5`."
+    - "Number of consecutive failures after which the liveness probe has failed. Default: `5`, or `3` on a shared instance."
   - - dapr.io/sidecar-readiness-probe-delay-seconds
     - "Time before the first readiness probe of daprd. Default: `1`."
   - - dapr.io/sidecar-readiness-probe-period-seconds
@@ -133,7 +141,7 @@
 - title: Shutdown
   annotations:
   - - trilby.dev/shutdown-delay-seconds
-    - "Time for which a deleted pod [keeps serving](../concepts/injection.md#shutdown). Default: `0`."
+    - "Time for which a deleted pod [keeps serving](../concepts/injection.md#shutdown). Default: `0`, or `5` on a shared instance."
   - - dapr.io/graceful-shutdown-seconds
     - "Time in which daprd finishes its work after SIGTERM. Default: `5`."
   - - dapr.io/block-shutdown-duration

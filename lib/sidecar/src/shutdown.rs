@@ -40,7 +40,7 @@ use crate::{
 /// messages. The value is the shortest possible duration of a `sleep` hook.
 const DAPRD_LEAD_SECONDS: u32 = 1;
 /// Kubernetes' default `terminationGracePeriodSeconds`.
-const DEFAULT_GRACE_SECONDS: u32 = 30;
+pub(crate) const DEFAULT_GRACE_SECONDS: u32 = 30;
 
 /// The shutdown delay of one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +83,11 @@ impl Delay {
             .filter(|rest| *rest > 0)
     }
 
+    /// Returns the pod's termination grace period with the delay, in seconds.
+    pub(crate) const fn extended_grace(self) -> u32 {
+        self.grace.saturating_add(self.seconds)
+    }
+
     /// Returns the `preStop` handler that keeps a container running for the delay.
     pub(crate) fn hook(self) -> Value {
         sleep(self.seconds)
@@ -93,7 +98,7 @@ impl Delay {
     pub(crate) fn additions(self, pod: &AdmissionPod) -> impl Iterator<Item = (PointerBuf, Value)> {
         let grace = (
             PointerBuf::from_tokens(["spec", "terminationGracePeriodSeconds"]),
-            json!(u64::from(self.grace) + u64::from(self.seconds)),
+            json!(self.extended_grace()),
         );
         std::iter::once(grace).chain(hooks(pod, self.seconds, |_| true))
     }
@@ -219,13 +224,17 @@ pub(crate) fn delay(
     delay.ok()
 }
 
+/// Returns the termination grace period that `pod` has before it is patched, in seconds.
+pub(crate) fn grace_seconds(pod: &AdmissionPod) -> u32 {
+    let grace = pod.spec.termination_grace_period_seconds;
+    let grace = grace.map_or(Ok(DEFAULT_GRACE_SECONDS), u32::try_from);
+    grace.unwrap_or_default()
+}
+
 fn compute_delay(pod: &AdmissionPod, options: &Options, daprd: Daprd) -> Result<Delay, Exempt> {
     let spec = &pod.spec;
     let seconds = options.shutdown.delay;
-    let grace = spec.termination_grace_period_seconds;
-    let grace = grace
-        .map_or(Ok(DEFAULT_GRACE_SECONDS), u32::try_from)
-        .unwrap_or_default();
+    let grace = grace_seconds(pod);
     if seconds == 0 {
         Err(Exempt::Off)
     } else if daprd == Daprd::Native {

@@ -66,7 +66,7 @@ fn sleep(seconds: u32) -> Lifecycle {
     }
 }
 
-fn ports(options: &Options) -> Vec<ContainerPort> {
+pub(crate) fn ports(options: &Options) -> Vec<ContainerPort> {
     let listen = &options.listen;
     let ports = [
         ("dapr-http", Some(HTTP_PORT)),
@@ -94,7 +94,7 @@ fn ports(options: &Options) -> Vec<ContainerPort> {
 /// the liveness probe's default initial delay.
 fn startup() -> ContainerProbe {
     ContainerProbe {
-        http_get: Some(get(Health::Apis)),
+        http_get: Some(health_check(Health::Apis)),
         period_seconds: Some(1),
         failure_threshold: Some(180),
         ..ContainerProbe::default()
@@ -114,12 +114,12 @@ fn liveness(times: &Probe) -> ContainerProbe {
 
 fn readiness(times: &Probe, ready: Health) -> ContainerProbe {
     ContainerProbe {
-        http_get: Some(get(ready)),
+        http_get: Some(health_check(ready)),
         ..probe(times)
     }
 }
 
-fn get(health: Health) -> HTTPGetAction {
+pub(crate) fn health_check(health: Health) -> HTTPGetAction {
     let path = match health {
         Health::Full => "/v1.0/healthz",
         Health::Apis => "/v1.0/healthz/outbound",

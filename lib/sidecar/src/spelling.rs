@@ -4,11 +4,10 @@ use std::{collections::BTreeSet, sync::LazyLock};
 
 use serde_json::Value;
 use trilby_config::truthy;
+use trilby_diagnostics::lint::nearest;
 use trilby_model::{APP_ID, ENABLED, shared::MODE};
 
 use crate::{SidecarConfig, Warning, options::Options};
-
-const PREFIX: &str = "dapr.io/";
 
 /// Valid annotations that are not sidecar settings. [`SETTING_KEYS`] does not include them.
 const OTHER_KEYS: [&str; 5] = [
@@ -31,18 +30,32 @@ pub(crate) fn known() -> impl Iterator<Item = &'static str> {
     OTHER_KEYS.into_iter().chain(settings)
 }
 
-/// Returns a warning for each unknown `dapr.io/` annotation that closely resembles a known one.
-/// Other unknown annotations are not reported, because they may belong to a newer Dapr release.
+/// Returns a warning for each unknown annotation that closely resembles a known one. Other unknown
+/// annotations are not reported, because they may belong to a newer release.
 pub fn misspelt(annotations: &Value) -> Vec<Warning> {
     let names = annotations.as_object().into_iter().flatten();
-    let names = names.map(|(name, _)| name.as_str());
-    let unknown = names.filter(|name| name.starts_with(PREFIX) && known().all(|key| key != *name));
-    let misspelt = unknown.filter_map(|name| {
-        let meant = trilby_diagnostics::lint::nearest(name, known())?;
+    let misspelt = names.filter_map(|(name, _)| {
+        let meant = meant(name)?;
         let text = format!("{name} has no effect; did you mean {meant}?");
         Some(Warning::new(text))
     });
     misspelt.collect()
+}
+
+/// Returns the known annotation that `name` misspells, or that has the other project's prefix.
+fn meant(name: &str) -> Option<&'static str> {
+    let lowercase = name.to_lowercase();
+    let (prefix, setting) = lowercase.split_once('/')?;
+    let is_ours = prefix == "dapr.io"
+        || prefix.starts_with("trilby.")
+        || nearest(prefix, ["trilby.dev"].into_iter()).is_some();
+    if !is_ours || known().any(|key| key == name) {
+        return None;
+    }
+    let has_setting = |key: &&str| key.split_once('/').is_some_and(|(_, own)| own == setting);
+    known()
+        .find(has_setting)
+        .or_else(|| nearest(&lowercase, known()))
 }
 
 /// Returns a warning if `dapr.io/enabled` is set on the workload's own metadata but not on its pod
@@ -71,5 +84,18 @@ mod tests {
         });
         let text = "dapr.io/app-prot has no effect; did you mean dapr.io/app-port?";
         assert_eq!(misspelt(&annotations), [Warning::new(text)]);
+    }
+
+    #[rstest::rstest]
+    #[case("trilby.dev/realy", Some("trilby.dev/relay"))]
+    #[case("trilby.dev/Mode", Some(MODE))]
+    #[case("dapr.io/mode", Some(MODE))]
+    #[case("trilby.io/mode", Some(MODE))]
+    #[case("tribly.dev/mode", Some(MODE))]
+    #[case("trilby.dev/app-port", Some("dapr.io/app-port"))]
+    #[case("trilby.dev/ignore", None)]
+    #[case("example.dev/mode", None)]
+    fn suggests_annotation(#[case] name: &str, #[case] expected: Option<&str>) {
+        assert_eq!(meant(name), expected);
     }
 }

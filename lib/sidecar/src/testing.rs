@@ -80,7 +80,7 @@ pub(crate) fn admitted_with(
             .then_some(())
             .ok_or_else(|| Warning::new("unauthorized"))
     };
-    plan(Some(&object), "default", authorize, config, defaults)
+    plan(Some(&object), "default", authorize, config, defaults, &[])
 }
 
 pub(crate) struct Injected {

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{
-    EmptyDirVolumeSource, ProjectedVolumeSource, ServiceAccountTokenProjection, Volume,
-    VolumeMount, VolumeProjection,
+    EmptyDirVolumeSource, KeyToPath, ProjectedVolumeSource, SecretVolumeSource,
+    ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
 };
 
 use crate::{options::Mount, pod::AdmissionPod};
@@ -19,6 +19,9 @@ const TOKEN_PATH: &str = "/var/run/secrets/dapr.io/sentrytoken";
 const TOKEN_SECONDS: i64 = 7200;
 /// File mode of the token: writable by the owner and readable by all users.
 const TOKEN_MODE: i32 = 0o644;
+/// File mode of Secret volumes. The files are world-readable, because the user ID that a container
+/// image runs as is not known in advance.
+pub(crate) const READABLE: i32 = 0o444;
 /// Name of the volume for the sockets of pluggable components.
 pub(crate) const COMPONENTS: &str = "dapr-components-unix-domain-socket";
 
@@ -65,6 +68,25 @@ pub(crate) fn socket() -> Volume {
     Volume {
         name: SOCKET.into(),
         empty_dir: Some(memory),
+        ..Volume::default()
+    }
+}
+
+/// Returns a volume with these keys of a Secret.
+pub(crate) fn secret(volume: &str, secret: &str, keys: &[&str]) -> Volume {
+    let item = |key: &&str| KeyToPath {
+        key: (*key).into(),
+        path: (*key).into(),
+        mode: None,
+    };
+    Volume {
+        name: volume.into(),
+        secret: Some(SecretVolumeSource {
+            secret_name: Some(secret.into()),
+            default_mode: Some(READABLE),
+            items: Some(keys.iter().map(item).collect()),
+            optional: None,
+        }),
         ..Volume::default()
     }
 }

@@ -1,10 +1,11 @@
 //! Tracks the pods that use Dapr. The pods decide which Configurations an app may read: an app may
 //! read a Configuration only if one of the app's pods references it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use trilby_model::{APP_ID, ENABLED, NamespacedName};
+use trilby_model::{APP_ID, ENABLED, NamespacedName, shared::BOUND_TO};
+use trilby_sidecar::NO_BUILT_IN_STORE;
 
 use crate::status::AppPod;
 use crate::watchdog::may_lack_sidecar;
@@ -18,6 +19,8 @@ pub struct PodSummary {
     name: NamespacedName,
     /// The value of the label `dapr.io/app-id`, which the injector sets.
     app_label: Option<Box<str>>,
+    /// True if the pod is bound to the shared instance of its app.
+    is_bound: bool,
     /// `None` unless the pod's annotations enable Dapr.
     annotations: Option<DaprAnnotations>,
     /// The UID of the pod, if the pod requests a sidecar and no label shows that it has one.
@@ -29,6 +32,7 @@ struct DaprAnnotations {
     /// The namespace and ID of the app. The ID defaults to the pod name.
     app: NamespacedName,
     configuration: Option<Box<str>>,
+    lacks_built_in_store: bool,
 }
 
 /// The pods that use Dapr, indexed by name and by app. Other pods are not stored.
@@ -40,6 +44,8 @@ pub struct PodIndex {
     /// During a rollout to a different Configuration, old and new sidecars coexist. A request does
     /// not identify its pod, so the app may read both Configurations.
     apps: HashMap<NamespacedName, BTreeMap<Option<Box<str>>, usize>>,
+    /// The names of the pods whose daprd lacks the secret store `kubernetes`, by app.
+    without_built_in_store: HashMap<NamespacedName, BTreeSet<NamespacedName>>,
 }
 
 // === impl PodSummary ===
@@ -56,12 +62,17 @@ impl PodSummary {
         let annotations = is_enabled.then(|| DaprAnnotations {
             app: NamespacedName::new(&name.namespace, annotation(APP_ID).unwrap_or(&name.name)),
             configuration: annotation(CONFIG).and_then(first_field).map(Box::from),
+            lacks_built_in_store: annotation(NO_BUILT_IN_STORE).is_some_and(trilby_config::truthy),
         });
         let label = metadata.labels.as_ref().and_then(|all| all.get(APP_ID));
         let uid = || metadata.uid.as_deref().unwrap_or_default().into();
         Some(Self {
             name,
             app_label: label.map(|label| label.as_str().into()),
+            is_bound: metadata
+                .labels
+                .as_ref()
+                .is_some_and(|all| all.contains_key(BOUND_TO)),
             annotations,
             unverified: may_lack_sidecar(metadata).then(uid),
         })
@@ -94,9 +105,13 @@ impl PodIndex {
     /// Adds or replaces a pod.
     pub fn apply(&mut self, pod: PodSummary) {
         self.delete(&pod);
-        if let Some(DaprAnnotations { app, configuration }) = pod.annotations.clone() {
-            let counts = self.apps.entry(app).or_default();
-            *counts.entry(configuration).or_default() += 1;
+        if let Some(annotations) = pod.annotations.clone() {
+            if annotations.lacks_built_in_store {
+                let pods = self.without_built_in_store.entry(annotations.app.clone());
+                pods.or_default().insert(pod.name.clone());
+            }
+            let counts = self.apps.entry(annotations.app).or_default();
+            *counts.entry(annotations.configuration).or_default() += 1;
         }
         if pod.uses_dapr() {
             self.pods.insert(pod.name.clone(), pod);
@@ -116,13 +131,37 @@ impl PodIndex {
             if counts.is_empty() {
                 self.apps.remove(&stored.app);
             }
+            if let Some(pods) = self.without_built_in_store.get_mut(&stored.app)
+                && pods.remove(&pod.name)
+                && pods.is_empty()
+            {
+                self.without_built_in_store.remove(&stored.app);
+            }
         }
+    }
+
+    /// Returns the IDs of the apps in `namespace` that have a pod which uses a shared instance.
+    pub fn bound_apps(&self, namespace: &str) -> BTreeSet<Box<str>> {
+        let pods = self.pods.values();
+        let bound = pods.filter(|pod| pod.is_bound && *pod.name.namespace == *namespace);
+        bound.filter_map(|pod| pod.app_label.clone()).collect()
     }
 
     /// Returns true if a pod of the app references the Configuration.
     pub fn refers_to(&self, app: &NamespacedName, configuration: &str) -> bool {
         let mut names = self.apps.get(app).into_iter().flat_map(BTreeMap::keys);
         names.any(|name| name.as_deref() == Some(configuration))
+    }
+
+    /// Returns true if a pod of the app references another Configuration than this one, or none.
+    pub fn refers_to_other(&self, app: &NamespacedName, configuration: &str) -> bool {
+        let mut names = self.apps.get(app).into_iter().flat_map(BTreeMap::keys);
+        names.any(|name| name.as_deref() != Some(configuration))
+    }
+
+    /// Returns true if a pod of the app disables daprd's secret store `kubernetes`.
+    pub fn lacks_built_in_store(&self, app: &NamespacedName) -> bool {
+        self.without_built_in_store.contains_key(app)
     }
 
     /// Returns the number of pods of an app.

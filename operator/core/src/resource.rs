@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use trilby_crds::status::{Condition, Status};
 use trilby_model::{Kind, ObjectKey, is_in_scope};
 
-use crate::secrets;
+use crate::{guards::Protection, secrets};
 
 /// A Dapr resource. Its JSON is forwarded to sidecars as received, so unknown fields are preserved.
 #[derive(Clone, PartialEq, Eq)]
@@ -31,6 +31,7 @@ pub struct Resource {
     generation: Option<i64>,
     status: Status,
     typed: bool,
+    protection: Protection,
     fingerprint: u64,
     json: Box<[u8]>,
 }
@@ -63,6 +64,7 @@ impl Resource {
             generation: object["metadata"]["generation"].as_i64(),
             status: status.unwrap_or_default(),
             typed: is_typed(kind, &object),
+            protection: Protection::of(kind, &object),
             fingerprint: fingerprint(&object),
             json: object.to_string().into_bytes().into_boxed_slice(),
             secrets: secrets::referenced(kind, &object),
@@ -130,6 +132,11 @@ impl Resource {
         self == earlier
             || secrets::referenced_keys(kind, &self.to_value())
                 .is_superset(&secrets::referenced_keys(kind, &earlier.to_value()))
+    }
+
+    /// Returns the part that the resource has in protecting an app.
+    pub fn protection(&self) -> &Protection {
+        &self.protection
     }
 
     /// Returns `metadata.generation`, if the API server set it.

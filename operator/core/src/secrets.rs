@@ -13,9 +13,17 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use trilby_model::Kind;
 
+use crate::guards::is_guard;
+
 /// Maximum total size of the secret values in one object, in MiB. gRPC clients reject larger
 /// messages by default.
 const MAX_MIB: usize = 4;
+
+/// Parts of the lowercase names of the Component settings for encryption, TLS and authentication.
+/// Many components turn the feature off if such a setting is empty.
+const SECURITY_SETTINGS: &str = "accesskey accountkey apikey auth capath cert clientkey \
+    connectionstring credential encrypt jwt masterkey passw privatekey private_key sasl secret secure \
+    seedkey ssl tls token";
 
 /// The data of a Kubernetes Secret. Clones share the data.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -96,6 +104,28 @@ pub fn referenced_keys(kind: Kind, object: &Value) -> BTreeSet<(&str, &str)> {
         .collect()
 }
 
+/// Returns the Secret name and the key of each reference without which daprd would run unprotected.
+pub fn required_keys(kind: Kind, object: &Value) -> BTreeSet<(&str, &str)> {
+    let slots = slots(kind, object).into_iter();
+    slots
+        .filter(|(path, _)| is_required(kind, object, path))
+        .map(|(_, reference)| (reference.secret, reference.key()))
+        .collect()
+}
+
+/// Returns true if the entry at `path` protects data or a connection. A header that is kept in a
+/// Secret counts as a credential.
+fn is_required(kind: Kind, object: &Value, path: &str) -> bool {
+    if kind != Kind::Component {
+        return matches!(kind, Kind::HttpEndpoint | Kind::McpServer);
+    }
+    let name = object
+        .pointer(path)
+        .and_then(|entry| entry["name"].as_str());
+    let name = name.unwrap_or_default().to_lowercase();
+    is_guard(&object["spec"]) || SECURITY_SETTINGS.split(' ').any(|part| name.contains(part))
+}
+
 /// Finds the first secret reference for which `has` returns false, and returns its Secret name and
 /// key. References are checked in sorted order.
 pub fn first_missing_key(
@@ -125,8 +155,9 @@ pub fn foreign_store(kind: Kind, object: &Value) -> Option<&str> {
 ///
 /// # Errors
 ///
-/// Returns an error if a Secret is missing or the values exceed 4 MiB in total. For a
-/// Configuration, each reference must also specify a key that exists and holds valid UTF-8.
+/// Returns an error if a Secret or a [required key](required_keys) is missing, or if the values
+/// exceed 4 MiB in total. For a Configuration, each reference must also specify a key that
+/// exists and holds valid UTF-8.
 pub fn resolve(
     kind: Kind,
     object: &mut Value,
@@ -136,6 +167,9 @@ pub fn resolve(
     let mut bytes = 0;
     for (path, reference) in slots(kind, object) {
         let value = value(kind, reference, reference.find(secrets)?)?;
+        if value.is_none() && is_required(kind, object, &path) {
+            return Err(Unresolved(reference.missing_key()));
+        }
         bytes += value.as_ref().and_then(Value::as_str).map_or(0, str::len);
         if bytes > MAX_MIB << 20 {
             return Err(Unresolved(format!("its secrets exceed {MAX_MIB} MiB")));
@@ -178,7 +212,7 @@ fn add_checksum(server: &mut Value, uid: &str, client_secret: Option<&[u8]>) {
     }
 }
 
-/// Returns the resolved value for a reference, or `None` if the existing value must be kept.
+/// Returns the resolved value for a reference, or `None` if the Secret lacks the key.
 fn value(
     kind: Kind,
     reference: Reference<'_>,
@@ -187,9 +221,7 @@ fn value(
     let bytes = secret.get(reference.key());
     match (kind, bytes) {
         (Kind::Configuration, _) => text(reference, bytes).map(Some),
-        (_, Some(bytes)) => Ok(Some(STANDARD.encode(bytes).into())),
-        (Kind::Component, None) => Ok(None),
-        (_, None) => Ok(Some(Value::Null)),
+        (_, bytes) => Ok(bytes.map(|bytes| STANDARD.encode(bytes).into())),
     }
 }
 
@@ -198,7 +230,7 @@ fn text(reference: Reference<'_>, bytes: Option<&[u8]>) -> Result<Value, Unresol
     let secret = reference.secret;
     let text = match (reference.key, bytes) {
         (None, _) => Err(format!("the reference to Secret {secret:?} names no key")),
-        (Some(key), None) => Err(format!("Secret {secret:?} has no key {key:?}")),
+        (Some(_), None) => Err(reference.missing_key()),
         (Some(key), Some(bytes)) => String::from_utf8(bytes.to_vec())
             .map_err(|_| format!("key {key:?} of Secret {secret:?} is not text")),
     };
@@ -227,6 +259,10 @@ impl<'a> Reference<'a> {
 
     fn key(self) -> &'a str {
         self.key.unwrap_or(self.secret)
+    }
+
+    fn missing_key(self) -> String {
+        format!("Secret {:?} has no key {:?}", self.secret, self.key())
     }
 
     fn find(self, secrets: &BTreeMap<Box<str>, Secret>) -> Result<&Secret, Unresolved> {

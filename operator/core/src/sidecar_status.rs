@@ -25,17 +25,22 @@ pub struct SidecarStatus {
 }
 
 /// Returns the note for a warning Event if a sidecar has exited because of the current version of
-/// `component`, and has not recovered.
+/// `component`, and has not recovered. The note never quotes daprd's log.
 pub fn crash(sidecars: &[SidecarStatus], component: &Resource) -> Option<String> {
     let written = component.written()?;
     sidecars.iter().find_map(|sidecar| {
-        let cause = sidecar.exit_since(written)?;
-        let is_named = component_names(cause).any(|name| name == component.name());
-        is_named.then(|| {
+        let failure = sidecar.exit_since(written)?;
+        let is_suspect = if failure.needs_log {
+            component.is_visible_to(&sidecar.app_id) && sidecar.unready >= Some(written)
+        } else {
+            component_names(&failure.cause).any(|name| name == component.name())
+        };
+        let pod = &sidecar.pod;
+        let code = failure.exit_code;
+        is_suspect.then(|| {
             format!(
-                "the sidecar of pod {} exited after this Component changed; correct the Component \
-                 or revert the change: {cause}",
-                sidecar.pod
+                "the sidecar of pod {pod} exited with code {code} after this Component changed; run \
+                 trilby check or kubectl logs {pod} --container daprd --previous to see the cause"
             )
         })
     })
@@ -74,11 +79,11 @@ impl SidecarStatus {
         })
     }
 
-    /// Returns the cause of the sidecar's last exit, if the sidecar exited at or after `time` and
+    /// Returns the sidecar's last failure, if the sidecar exited at or after `time` and
     /// is not ready.
-    pub(crate) fn exit_since(&self, time: Timestamp) -> Option<&str> {
+    pub(crate) fn exit_since(&self, time: Timestamp) -> Option<&Failure> {
         let failure = self.failure.as_ref()?;
-        (self.unready.is_some() && failure.at >= Some(time)).then_some(&failure.cause)
+        (self.unready.is_some() && failure.at >= Some(time)).then_some(failure)
     }
 }
 

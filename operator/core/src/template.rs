@@ -13,7 +13,7 @@ use serde_json::Value;
 use trilby_diagnostics::Reason;
 use trilby_model::shared::INSTANCE;
 use trilby_sidecar::{
-    Defaults, Injection, InjectionInputs, InjectionPlan, SidecarConfig, Warning, misplaced,
+    Defaults, Denial, Injection, InjectionInputs, InjectionPlan, SidecarConfig, Warning, misplaced,
     misspelt, preview, workload::pod_of,
 };
 
@@ -87,6 +87,8 @@ impl Template {
         Some(match plan {
             InjectionPlan::Skip(_, warnings) => Self::warned(warnings),
             InjectionPlan::Amend(injection) => Self::warned(injection.warnings),
+            // The controller of shared instances reports this, and knows the defaults and Components.
+            InjectionPlan::Deny(Denial::Unfit(_)) => Self::default(),
             InjectionPlan::Deny(denial) => {
                 let message = format!("the injector rejects the workload's pods: {denial}");
                 Self::warned(vec![Warning::new(message).fatal()])
@@ -173,7 +175,7 @@ impl Template {
 }
 
 /// Returns true for a Job that creates no more pods.
-fn is_finished_job(workload: &Value) -> bool {
+pub fn is_finished_job(workload: &Value) -> bool {
     let conditions = workload["status"]["conditions"].as_array();
     let is_final = |condition: &Value| {
         matches!(condition["type"].as_str(), Some("Complete" | "Failed"))

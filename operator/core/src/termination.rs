@@ -1,10 +1,10 @@
 //! Determines from a pod's status why a container is not running.
 //!
-//! The injector sets `terminationMessagePolicy: FallbackToLogsOnError`, so the kubelet copies the
-//! last log lines of a failed sidecar into the pod status. No access to the logs is needed.
+//! By default, the status has only the exit code of a sidecar, because daprd's log can contain
+//! passwords. A reader with access to the log adds it with [`Failure::explain`].
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, PodStatus};
+use k8s_openapi::api::core::v1::{ContainerStatus, PodStatus};
 use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
@@ -29,6 +29,20 @@ pub struct Failure {
     pub cause: String,
     /// When the container terminated.
     pub at: Option<Timestamp>,
+    /// The exit code of the container's process.
+    pub exit_code: i32,
+    /// True if the cause is in the container's log, and has not been read.
+    pub needs_log: bool,
+}
+
+impl Failure {
+    /// Takes the cause from the end of the container's log.
+    pub fn explain(&mut self, log: &str) {
+        self.needs_log = false;
+        if let Some(cause) = last_error(log) {
+            self.cause = cause;
+        }
+    }
 }
 
 /// Returns the status of the named container. Init containers are included, because a native
@@ -45,8 +59,14 @@ pub fn last_failure(status: &ContainerStatus) -> Option<Failure> {
         .into_iter()
         .filter_map(|state| state.as_ref()?.terminated.as_ref());
     let termination = terminations.find(|termination| termination.exit_code != 0)?;
+    let is_killed = termination.exit_code == KILLED;
+    let message = termination.message.as_deref().filter(|_| !is_killed);
+    let error = message.and_then(last_error);
+    let reason = termination.reason.as_deref().unwrap_or("Error");
     Some(Failure {
-        cause: cause(termination),
+        exit_code: termination.exit_code,
+        needs_log: error.is_none() && !is_killed,
+        cause: error.unwrap_or_else(|| format!("{reason} (exit code {})", termination.exit_code)),
         at: termination.finished_at.as_ref().map(|time| time.0),
     })
 }
@@ -71,22 +91,15 @@ pub fn component_names(cause: &str) -> impl Iterator<Item = &str> {
     parts.filter_map(|part| part.rsplit(' ').next())
 }
 
-fn cause(termination: &ContainerStateTerminated) -> String {
-    let message = match &termination.message {
-        Some(message) if termination.exit_code != KILLED => message.as_str(),
-        _ => "",
-    };
-    let lines = || message.lines().rev().filter(|line| !line.trim().is_empty());
+fn last_error(log: &str) -> Option<String> {
+    let lines = || log.lines().rev().filter(|line| !line.trim().is_empty());
     let is_error = |line: &&str| {
-        ["level=fatal", "level=error"]
+        ["level=fatal", "level=error", r#""level":"fatal""#]
             .iter()
             .any(|level| line.contains(level))
     };
-    if let Some(line) = lines().find(is_error).or_else(|| lines().next()) {
-        return truncate(&log_message(line));
-    }
-    let reason = termination.reason.as_deref().unwrap_or("Error");
-    format!("{reason} (exit code {})", termination.exit_code)
+    let line = lines().find(is_error).or_else(|| lines().next())?;
+    Some(truncate(&log_message(line)))
 }
 
 /// Extracts the message from a daprd log line in text (`level=fatal msg="..."`) or JSON format.

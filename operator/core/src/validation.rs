@@ -1,16 +1,22 @@
-//! Admission validation of Dapr resources. A resource that would prevent daprd from starting is
-//! rejected. All other problems produce warnings.
+//! Admission validation of Dapr resources. A resource that would prevent daprd from starting, or
+//! whose protection would have no effect, is rejected. All other problems produce warnings, as do
+//! workloads with an unusable mode or a misspelled annotation.
+
+mod sharing;
 
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 use trilby_diagnostics::lint::{Effect, Problem, problems};
 use trilby_model::Kind;
+use trilby_sidecar::{misspelt, workload::pod_of};
 
 use crate::access_policy::{REQUIRES_SINCE, first_requirement};
 use crate::concurrency::exceeded_limit;
 use crate::resource::Resource;
 use crate::status::{changed_store, missing_components, removed_store, second_store};
+
+pub use sharing::Sharing;
 
 /// Maximum length of a warning, in bytes. The API server may truncate longer warnings.
 const MAX_WARNING_BYTES: usize = 256;
@@ -23,6 +29,7 @@ const MAX_WARNING_BYTES: usize = 256;
 pub fn respond(
     mut review: Value,
     schedulers: u32,
+    sharing: &Sharing<'_>,
     components: impl Fn(&str) -> Vec<Arc<Resource>>,
 ) -> Option<Value> {
     let request = review
@@ -33,22 +40,42 @@ pub fn respond(
     let before = object_problems(&request, "oldObject");
     let (fatal, tolerated): (Vec<Problem>, Vec<Problem>) = found
         .into_iter()
-        .partition(|problem| problem.effect == Effect::Fails && !before.contains(problem));
+        .partition(|problem| problem.effect >= Effect::Fails && !before.contains(problem));
     let tolerated = tolerated.iter().map(ToString::to_string);
-    let warnings = tolerated.chain(contextual_warnings(&request, schedulers, components));
+    let warnings = tolerated
+        .chain(contextual_warnings(&request, schedulers, &components))
+        .chain(misspelled_annotations(&request))
+        .map(warning)
+        .chain(sharing::workload_warnings(
+            &request,
+            sharing.modes,
+            &components,
+        ))
+        .chain(sharing::component_warnings(&request, sharing));
     let mut response = json!({
         "uid": request["uid"],
         "allowed": fatal.is_empty(),
-        "warnings": warnings.map(warning).collect::<Vec<_>>(),
+        "warnings": warnings.collect::<Vec<_>>(),
     });
     if !fatal.is_empty() {
         let texts: Vec<String> = fatal.iter().map(ToString::to_string).collect();
         let texts = texts.join("; ");
-        let message = format!("daprd would fail to start with this resource: {texts}");
+        let effect = if fatal.iter().any(|problem| problem.effect == Effect::Fails) {
+            "fail to start"
+        } else {
+            "run unprotected"
+        };
+        let message = format!("daprd would {effect} with this resource: {texts}");
         response["status"] = json!({"code": 422, "reason": "Invalid", "message": message});
     }
     review["response"] = response;
     Some(review)
+}
+
+fn misspelled_annotations(request: &Value) -> impl Iterator<Item = String> {
+    let pod = pod_of(&request["object"], "").unwrap_or_default();
+    let warnings = misspelt(&pod["metadata"]["annotations"]).into_iter();
+    warnings.map(|warning| warning.to_string())
 }
 
 fn warning(mut text: String) -> String {
@@ -162,7 +189,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::fixtures::component_with;
+    use crate::fixtures::{component_with, no_sharing};
 
     /// Returns the admission response for `object`. The namespace `default` already contains the
     /// actor state store `a`.
@@ -182,7 +209,7 @@ mod tests {
             let is_same_namespace = namespace == store.namespace();
             Vec::from_iter(is_same_namespace.then(|| Arc::new(store)))
         };
-        let review = respond(review, 3, components).unwrap();
+        let review = respond(review, 3, &no_sharing(), components).unwrap();
         assert_eq!(review["kind"], "AdmissionReview");
         assert_eq!(review["response"]["uid"], "u");
         review["response"].clone()
@@ -236,6 +263,14 @@ mod tests {
         "apiVersion": "dapr.io/v1alpha1", "kind": "Subscription",
         "spec": {"pubsubname": "bus", "topic": "t", "route": ""},
     }), json!(null), Ok("spec.routes:"))]
+    #[case::plain_text("Component", json!({"spec": {"type": "state.redis",
+        "metadata": [{"name": "primaryEncryptionKey", "value": ""}]}}), json!(null), Err("would run unprotected"))]
+    #[case::misspelled_annotation("Deployment",
+        json!({"spec": {"template": {"metadata": {"annotations": {"trilby.dev/realy": "true"}}}}}),
+        json!(null), Ok("trilby.dev/realy has no effect; did you mean trilby.dev/relay?"))]
+    #[case::invalid_mode_without_shared_instances("Deployment",
+        json!({"spec": {"template": {"metadata": {"annotations": {"trilby.dev/mode": "Sidecar"}}}}}),
+        json!(null), Ok("trilby.dev/mode: \"Sidecar\" is not a valid mode"))]
     #[case::other_kind("Pod", component("stat.redis"), json!(null), Ok(""))]
     #[case::second_actor_store("Component", in_default("b", actor_store("old")), json!(null),
         Ok("spec.metadata: actorStateStore is true on both this Component and another one,"))]
@@ -305,6 +340,6 @@ mod tests {
     #[case(json!({"request": 1}))]
     #[case(json!([]))]
     fn review_without_request_has_no_response(#[case] review: Value) {
-        assert_eq!(respond(review, 1, |_| Vec::new()), None);
+        assert_eq!(respond(review, 1, &no_sharing(), |_| Vec::new()), None);
     }
 }

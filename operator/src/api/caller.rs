@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 
-use tonic::{Request, Status};
+use tonic::{Request, Status, codegen::http};
 use trilby_identity_core::Workload;
 use trilby_net::Peer;
+use trilby_sidecar::shared::ReplicaSize;
 
 /// The app that sent a request, and the connection that it used.
 pub(super) struct Caller {
@@ -13,6 +14,8 @@ pub(super) struct Caller {
     pub(super) address: SocketAddr,
     pub(super) peer: Peer,
     pub(super) stage: Stage,
+    /// The number of sidecars for which the caller stands in.
+    pub(super) size: ReplicaSize,
 }
 
 /// The stage of its life in which a sidecar requests resources.
@@ -37,6 +40,15 @@ impl Stage {
     }
 }
 
+/// Records the size that the address in a request announces. The caller can choose any size, which
+/// changes only its own limits.
+pub(super) fn with_size<B>(mut request: http::Request<B>) -> http::Request<B> {
+    let address = request.uri().authority();
+    let size = address.map(|address| ReplicaSize::of_address(address.as_str()));
+    request.extensions_mut().insert(size.unwrap_or_default());
+    request
+}
+
 /// Returns the caller if the request is for the caller's own namespace. The caller may be in any
 /// trust domain, as long as its certificate validates against the trust anchors.
 pub(super) fn authorize<T>(
@@ -44,7 +56,8 @@ pub(super) fn authorize<T>(
     namespace: impl FnOnce(&T) -> &str,
 ) -> Result<Caller, Status> {
     let peer = request.extensions().get::<Peer>();
-    let caller = peer.and_then(|peer| identify(peer, Stage::of(request)));
+    let size = request.extensions().get().copied().unwrap_or_default();
+    let caller = peer.and_then(|peer| identify(peer, Stage::of(request), size));
     let caller = caller.ok_or_else(|| {
         Status::permission_denied("the identity of the caller could not be determined")
     })?;
@@ -59,7 +72,7 @@ pub(super) fn authorize<T>(
     Ok(caller)
 }
 
-fn identify(peer: &Peer, stage: Stage) -> Option<Caller> {
+fn identify(peer: &Peer, stage: Stage, size: ReplicaSize) -> Option<Caller> {
     let app = Workload::try_from(peer.spiffe_id()?).ok()?;
     let is_named = !app.namespace.is_empty() && !app.app_id.is_empty();
     is_named.then(|| Caller {
@@ -67,5 +80,6 @@ fn identify(peer: &Peer, stage: Stage) -> Option<Caller> {
         address: peer.address(),
         peer: peer.clone(),
         stage,
+        size,
     })
 }

@@ -9,15 +9,11 @@ use tonic::{Response, Status};
 use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_net::{Share, holding};
-use trilby_operator_core::{
-    canary::ROLLOUT_TIME,
-    resource::Resource,
-    status::{is_actor_store, uses_middleware},
-};
+use trilby_operator_core::{canary::ROLLOUT_TIME, resource::Resource, status::is_actor_store};
 use trilby_runtime::chain;
 
 use super::caller::{Caller, Stage};
-use super::render::RenderError;
+use super::render::{RenderError, is_verbatim, scaled};
 use super::{Api, unread};
 use crate::resource_log::{log_resource, out_of_scope};
 
@@ -72,7 +68,13 @@ impl Api {
         }
         let mut shares = vec![self.share(&app.namespace, &resources).await?];
         let mut documents = Vec::with_capacity(resources.len());
-        let mut is_discarded = false;
+        if kind == Kind::Component {
+            documents.extend(
+                self.disconnect_if_slow(caller, self.protect_list(caller))
+                    .await?,
+            );
+        }
+        let mut is_discarded = !documents.is_empty();
         for resource in resources {
             match self.entry(caller, &resource).await? {
                 Entry::Complete(json) => {
@@ -81,7 +83,7 @@ impl Api {
                         shares.push(self.count(&app.namespace, secrets)?);
                     }
                     log_resource!(debug, resource, app_id = app.app_id, "listed resource");
-                    documents.push(json);
+                    documents.push(scaled(kind, json, caller.size));
                 }
                 Entry::Withheld(cause) => {
                     is_discarded = true;
@@ -109,7 +111,7 @@ impl Api {
         if is_running && self.awaits_canary(caller, resource).await {
             return Ok(Entry::Withheld(NOT_ROLLED_OUT.to_owned()));
         }
-        if resource.secrets().is_empty() {
+        if is_verbatim(resource) {
             return Ok(Entry::Complete(resource.typed_json()));
         }
         let reading = self.render_response(resource, &caller.app);
@@ -124,11 +126,13 @@ impl Api {
                 log_resource!(debug, resource, app_id, reason, "withheld resource");
                 return Ok(Entry::Withheld(reason));
             }
-            RenderError::Secret(_) | RenderError::Revoked => Status::new(error.code(), &reason),
-            RenderError::Unresolved(_) if self.is_essential(&caller.app, resource).await => {
+            RenderError::Secret(_) | RenderError::Revoked | RenderError::Pods(_) => {
+                Status::new(error.code(), &reason)
+            }
+            _ if self.is_essential(&caller.app, resource).await => {
                 Status::unavailable(format!("the app needs {resource:?} to start: {reason}"))
             }
-            RenderError::Unresolved(_) => {
+            RenderError::Unresolved(_) | RenderError::Unprotected(_) => {
                 log_resource!(warn, resource, app_id, reason, "skipped resource");
                 return Ok(Entry::Omitted);
             }
@@ -143,25 +147,8 @@ impl Api {
     /// 1.18.3, daprd loads an actor state store only while it starts, so it would never recover.
     /// Later versions stop their actors if a list lacks that store.
     async fn is_essential(&self, app: &Workload, resource: &Resource) -> bool {
-        if resource.kind() != Kind::Component {
-            return false;
-        }
-        let mut configurations = self.stores.of(Kind::Configuration).list(&app.namespace);
-        configurations.retain(|configuration| uses_middleware(configuration, resource));
-        for configuration in configurations {
-            match self.pods.refer_to(app, configuration.name()).await {
-                Ok(false) => {}
-                Ok(true) => return true,
-                Err(error) => {
-                    tracing::debug!(
-                        error = chain(&*error),
-                        "failed to list pods; assuming that the app uses the middleware"
-                    );
-                    return true;
-                }
-            }
-        }
-        is_actor_store(resource)
+        resource.kind() == Kind::Component
+            && (is_actor_store(resource) || self.uses_middleware(app, resource).await)
     }
 
     /// Returns true if the resource is a Component that another sidecar of the app must load first.

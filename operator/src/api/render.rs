@@ -1,17 +1,21 @@
 //! Renders a resource into the JSON that a sidecar receives.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde_json::Value;
 use tonic::Code;
 use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_operator_core::{
+    protection::Protection,
     resource::{Resource, typed},
     secrets::{Unresolved, resolve},
 };
+use trilby_sidecar::shared::{ReplicaSize, scale_component};
 
 use super::Api;
+use crate::app_pods::PodsError;
 use crate::resource_log;
 use crate::secrets::SecretError;
 
@@ -27,15 +31,21 @@ pub(super) enum RenderError {
     /// The resource or the app's pods changed during the request, and the app has lost a secret.
     #[error("the app lost its access to a secret during the request")]
     Revoked,
+    /// daprd would run without the protection that the resource asks for.
+    #[error("{0}")]
+    Unprotected(String),
+    /// The app's pods are unknown, and with them the settings of its sidecars.
+    #[error(transparent)]
+    Pods(#[from] Arc<PodsError>),
 }
 
 impl RenderError {
     /// Returns true if the error persists until the resource, its Secret or a permission changes.
     pub(super) fn is_permanent(&self) -> bool {
         match self {
-            Self::Unresolved(_) => true,
+            Self::Unresolved(_) | Self::Unprotected(_) => true,
             Self::Secret(error) => error.is_forbidden(),
-            Self::Revoked => false,
+            Self::Revoked | Self::Pods(_) => false,
         }
     }
 
@@ -50,6 +60,24 @@ impl RenderError {
     }
 }
 
+/// Returns true if every app gets the resource as it is stored.
+pub(super) fn is_verbatim(resource: &Resource) -> bool {
+    resource.secrets().is_empty()
+        && (resource.kind() != Kind::Component || *resource.protection() == Protection::None)
+}
+
+/// Multiplies the limits in a rendered Component for a replica of a shared instance.
+pub(super) fn scaled(kind: Kind, json: Vec<u8>, size: ReplicaSize) -> Vec<u8> {
+    if kind != Kind::Component || size == ReplicaSize::ONE {
+        return json;
+    }
+    let Ok(mut component) = serde_json::from_slice(&json) else {
+        return json;
+    };
+    scale_component(&mut component, size);
+    component.to_string().into_bytes()
+}
+
 impl Api {
     /// Renders a resource for a unary response, with secrets resolved and `apiVersion` and `kind`
     /// set.
@@ -58,7 +86,7 @@ impl Api {
         resource: &Resource,
         app: &Workload,
     ) -> Result<Vec<u8>, RenderError> {
-        let object = self.with_secrets(resource, app).await?;
+        let object = self.render(resource, app).await?;
         let typed = object.map(|object| typed(resource.kind(), object).to_string().into_bytes());
         Ok(typed.unwrap_or_else(|| resource.typed_json()))
     }
@@ -70,19 +98,26 @@ impl Api {
         resource: &Resource,
         app: &Workload,
     ) -> Result<Vec<u8>, RenderError> {
-        let object = self.with_secrets(resource, app).await?;
+        let object = self.render(resource, app).await?;
         let json = object.map(|object| object.to_string().into_bytes());
         Ok(json.unwrap_or_else(|| resource.json().to_vec()))
     }
 
-    /// Returns the resource with its secrets resolved, or `None` if it references no Secrets.
-    async fn with_secrets(
+    /// Returns the resource as the app must get it, or `None` if it needs no change.
+    async fn render(
         &self,
         resource: &Resource,
         app: &Workload,
     ) -> Result<Option<Value>, RenderError> {
-        if resource.secrets().is_empty() {
+        if is_verbatim(resource) {
             return Ok(None);
+        }
+        let mut object = resource.to_value();
+        if resource.kind() == Kind::Component {
+            Box::pin(self.enforce(app, resource, &mut object)).await?;
+        }
+        if resource.secrets().is_empty() {
+            return Ok(Some(object));
         }
         let mut known = BTreeMap::new();
         for name in resource.secrets() {
@@ -96,7 +131,6 @@ impl Api {
             return Err(RenderError::Revoked);
         }
         resource_log::missing_key(resource, &known);
-        let mut object = resource.to_value();
         resolve(resource.kind(), &mut object, &known)?;
         Ok(Some(object))
     }

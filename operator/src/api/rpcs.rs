@@ -56,6 +56,9 @@ impl Api {
             out_of_scope(&resource, &caller.app_id);
             return Err(not_found(kind, &caller.namespace, name));
         }
+        if kind == Kind::Configuration {
+            self.admit(caller, &resource).await?;
+        }
         let json = self.render_response(&resource, caller).await;
         let json = json.map_err(|error| {
             let place = format!("{}/{name}", caller.namespace);

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use tokio_util::sync::CancellationToken;
+use tower::util::MapRequestLayer;
 use trilby_identity::{Identity, Listener, TrustAnchors, tls::Clients};
 use trilby_net::{CallLimit, http2::Windows};
 use trilby_proto::operator::v1::operator_server::OperatorServer;
 use trilby_runtime::Target;
 
-use super::Api;
+use super::{Api, caller::with_size};
 
 /// Maximum number of in-flight calls per app and method. A sidecar has one stream for each of seven
 /// methods, so an app can have this many sidecars, with 140,000 streams.
@@ -48,6 +49,7 @@ pub(crate) async fn serve(
     ready.ready();
     tracing::info!("serving sidecars");
     let serving = trilby_net::grpc(CallLimit::new(MAX_CALLS_PER_APP, Duration::ZERO), WINDOWS)
+        .layer(MapRequestLayer::new(with_size::<tonic::body::Body>))
         .add_service(OperatorServer::new(api).max_decoding_message_size(MAX_REQUEST_BYTES))
         .serve_with_incoming_shutdown(listener.incoming(), stopping.clone().cancelled_owned());
     let drain_timeout = async {

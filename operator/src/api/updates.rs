@@ -20,9 +20,10 @@ use trilby_operator_core::{
 };
 use trilby_proto::operator::v1::ResourceEventType;
 use trilby_runtime::{chain, now};
+use trilby_sidecar::shared::ReplicaSize;
 
 use super::caller::Caller;
-use super::render::RenderError;
+use super::render::{RenderError, scaled};
 use super::rolling_restarts::Replica;
 use super::{Api, client_tls, stopping};
 use crate::resource_log::{log_resource, out_of_scope};
@@ -42,6 +43,7 @@ struct Subscriber {
     app: Workload,
     kind: Kind,
     address: SocketAddr,
+    size: ReplicaSize,
     /// Handle for coordinating the sidecar's restart with other replicas. Set only for resource
     /// kinds whose changes restart the sidecar.
     replica: Option<Replica>,
@@ -66,13 +68,18 @@ impl Api {
         let subscription = store.subscribe(&caller.app.namespace, caller.address, since);
         if let Some(replica) = &replica {
             let resources = store.list(&caller.app.namespace);
+            // The previous operator may have held back a Configuration whose middleware is missing.
+            let is_held = |resource: &Resource| {
+                kind == Kind::Configuration && self.exposure(&caller.app, resource).is_some()
+            };
             let missed = resources
                 .iter()
-                .filter(|resource| replica.may_lack(resource));
+                .filter(|resource| replica.may_lack(resource) || is_held(resource));
             missed.for_each(|resource| subscription.replay(resource));
         }
         let subscriber = Subscriber {
             app: caller.app,
+            size: caller.size,
             kind,
             address: caller.address,
             replica,
@@ -94,7 +101,7 @@ fn stream(
             let Some((event_type, resource)) = subscriber.visible(&change) else {
                 continue;
             };
-            if !subscriber.may_read(&resource).await {
+            if !subscriber.may_read(&resource).await || subscriber.keeps_guard(&resource, event_type).await {
                 continue;
             }
             if !subscriber.may_send(&change, event_type).await {
@@ -179,7 +186,7 @@ impl Subscriber {
         }
         let app_id = &self.app.app_id;
         let error = match self.api.render_event(resource, &self.app).await {
-            Ok(json) => return Ok(Some(json)),
+            Ok(json) => return Ok(Some(scaled(self.kind, json, self.size))),
             // A sidecar lists these kinds only when it restarts, and the stream may close before
             // the next event. The restart needs no secret values.
             Err(RenderError::Revoked) if self.kind.restarts_sidecars() => {
@@ -222,14 +229,7 @@ impl Subscriber {
             match self.unless_stopping(listing).await {
                 Some(Ok(true)) => return true,
                 Some(Ok(false)) => {
-                    let reason = "no pod of the app uses the Configuration";
-                    log_resource!(
-                        debug,
-                        resource,
-                        app_id = self.app.app_id,
-                        reason,
-                        "skipped resource"
-                    );
+                    self.log_skip(resource, "no pod of the app uses the Configuration");
                     return false;
                 }
                 Some(Err(error)) => {
@@ -245,6 +245,28 @@ impl Subscriber {
         }
     }
 
+    fn log_skip(&self, resource: &Resource, reason: &str) {
+        log_resource!(
+            debug,
+            resource,
+            app_id = self.app.app_id,
+            reason,
+            "skipped resource"
+        );
+    }
+
+    /// Returns true if the event must be dropped, so that the sidecar keeps checking requests.
+    async fn keeps_guard(&self, resource: &Resource, event: EventType) -> bool {
+        let keeps = Box::pin(self.api.removes_guard(&self.app, resource, event)).await;
+        if keeps {
+            self.log_skip(
+                resource,
+                "the sidecar would lose middleware that checks requests",
+            );
+        }
+        keeps
+    }
+
     /// Returns true if the change can be sent now.
     ///
     /// If a change can crash or restart the sidecar, the change may have to wait for the app's
@@ -252,7 +274,10 @@ impl Subscriber {
     async fn may_send(&self, change: &Change, event: EventType) -> bool {
         let is_harmless = !change.restarts_sidecars() || self.keeps_components().await;
         if !is_harmless {
-            self.log_delay(change, "after a restart, a Component would lack its Secret");
+            self.log_delay(
+                change,
+                "after a restart, a Component would lack its Secret, or the app its protection",
+            );
         }
         if change.is_rotation()
             && let Some((obstacle, reason)) = Box::pin(self.obstacle_to_rotation(change)).await
@@ -283,7 +308,7 @@ impl Subscriber {
         if let Some(left) = self.component_rollout() {
             self.unless_stopping(sleep(left)).await;
         }
-        !Box::pin(self.lacks_secret()).await
+        !Box::pin(self.lacks_secret()).await && !Box::pin(self.api.is_refused(&self.app)).await
     }
 
     /// Returns true if the canary rollout allows this sidecar to load the change. Returns false if
@@ -319,9 +344,13 @@ impl Subscriber {
     /// Returns true if a Secret is missing or unreadable for a Component that the app's sidecars may
     /// have loaded. After a restart, the sidecars would exit or run without that Component.
     async fn lacks_secret(&self) -> bool {
-        let has_any =
-            |component: &Arc<Resource>| !component.secrets().is_empty() && had_secrets(component);
-        for component in self.components().filter(has_any) {
+        for component in self
+            .components()
+            .filter(|component| !component.secrets().is_empty())
+        {
+            if !had_secrets(&component) && !self.api.uses_middleware(&self.app, &component).await {
+                continue;
+            }
             if let Err(error) = self.api.render_event(&component, &self.app).await {
                 log_resource!(
                     debug,

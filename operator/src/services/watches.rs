@@ -1,17 +1,21 @@
-//! Watches workloads, Services and namespaces.
+//! Watches workloads, Services, namespaces and Components.
 
+use std::sync::Arc;
+
+use async_stream::stream;
 use futures::stream::{BoxStream, StreamExt};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
 use kube::{Client, ResourceExt};
-use serde_json::Value;
-use trilby_crds::ResourceType;
-use trilby_k8s::{Event, Object, is_forbidden, scoped_api, watch_optional, watch_reduced};
-use trilby_model::shared::MODE;
+use tokio::sync::mpsc::unbounded_channel;
+use trilby_k8s::{Event, scoped_api, watch_reduced};
+use trilby_model::{Kind, NamespacedName, ObjectKey};
 use trilby_operator_core::service::{ServiceWorkload, WorkloadKind};
+use trilby_sidecar::{Defaults, shared::ComponentProfile};
 
 use super::Settings;
-use crate::object::api;
+use crate::namespaces;
+use crate::store::Store;
 use crate::workloads::Workloads;
 
 /// A watch event for the Service controller.
@@ -19,13 +23,14 @@ use crate::workloads::Workloads;
 pub(super) enum Observed {
     Workloads(WorkloadKind, Event<ServiceWorkload>),
     Services(Box<Event<Service>>),
-    /// An event for a namespace, with its name and its `trilby.dev/mode` annotation. The annotation
-    /// sets the default mode for the namespace's pods.
-    Namespaces(Event<(String, Option<String>)>),
+    /// An event for a namespace, with its name and its default annotations.
+    Namespaces(Event<(String, Defaults)>),
+    /// Changed Components. One that is deleted, or is no obstacle for any app, has no profile.
+    Components(Vec<(NamespacedName, Option<ComponentProfile>)>),
 }
 
-/// Returns one endless event stream for each kind that affects Services. Namespaces affect Services
-/// only if shared instances are enabled.
+/// Returns one endless event stream for each kind that affects Services. Namespaces and Components
+/// affect Services only if shared instances are enabled.
 pub(super) fn watch(
     client: &Client,
     settings: &Settings,
@@ -33,8 +38,10 @@ pub(super) fn watch(
 ) -> Vec<BoxStream<'static, Observed>> {
     let namespace = settings.namespace.as_deref();
     let mut all = vec![services(client.clone(), namespace)];
-    if settings.default_mode.is_some() {
-        all.push(namespaces(client.clone(), namespace));
+    if settings.modes.is_enabled() {
+        let namespaces = namespaces::watch(client.clone(), namespace);
+        all.push(namespaces.map(Observed::Namespaces).boxed());
+        all.push(components(Arc::clone(&settings.components)));
     }
     for &kind in &settings.kinds {
         let events = workloads.for_services(kind);
@@ -56,24 +63,22 @@ fn services(client: Client, namespace: Option<&str>) -> BoxStream<'static, Obser
     events.map(Box::new).map(Observed::Services).boxed()
 }
 
-/// Watches namespaces. If RBAC forbids reading namespaces, all namespaces are treated as having no
-/// `trilby.dev/mode` annotation.
-fn namespaces(client: Client, namespace: Option<&str>) -> BoxStream<'static, Observed> {
-    let resource = ResourceType::new("", "v1", "Namespace", "namespaces");
-    let params = namespace.map_or_else(ListParams::default, |namespace| {
-        ListParams::default().fields(&format!("metadata.name={namespace}"))
-    });
-    let api = api(client, resource, None);
-    let read = |namespace: Object| mode(&namespace.content);
-    let events = watch_optional(api, resource.kind, params, is_forbidden, read);
-    let events = events.map(|event| event.unwrap_or(Event::Reset(Vec::new())));
-    events.map(Observed::Namespaces).boxed()
-}
-
-/// Returns the name of a namespace and its `trilby.dev/mode` annotation.
-fn mode(namespace: &Value) -> Option<(String, Option<String>)> {
-    let metadata = &namespace["metadata"];
-    let mode = metadata["annotations"][MODE].as_str();
-    let name = metadata["name"].as_str()?;
-    Some((name.to_owned(), mode.map(str::to_owned)))
+/// Follows the store of Components. The first event has all of them.
+fn components(store: Arc<Store>) -> BoxStream<'static, Observed> {
+    let events = stream! {
+        let read = |key: ObjectKey<Kind>| {
+            let component = store.get(&key.namespace, &key.name);
+            let profile = component.and_then(|found| ComponentProfile::read(&found.to_value()));
+            (NamespacedName::new(&key.namespace, &key.name), profile)
+        };
+        store.available().await;
+        let (observer, mut changed) = unbounded_channel();
+        store.notify(observer);
+        let listed = std::iter::from_fn(|| changed.try_recv().ok()).map(read).collect();
+        yield Observed::Components(listed);
+        while let Some(key) = changed.recv().await {
+            yield Observed::Components(vec![read(key)]);
+        }
+    };
+    events.boxed()
 }

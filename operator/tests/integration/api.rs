@@ -26,6 +26,7 @@ use trilby_operator::{
 };
 use trilby_operator_core::{resource::Resource, secret_cache::FORBIDDEN_TIME};
 use trilby_proto::operator::v1::{self as v1, ResourceEventType, operator_server::Operator};
+use trilby_sidecar::shared::ReplicaSize;
 
 pub(crate) type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -56,6 +57,7 @@ macro_rules! call {
 }
 
 // Declared after the macro, which it uses.
+mod protection;
 mod rotation;
 
 impl Fixture {
@@ -799,4 +801,30 @@ async fn next_operator_sends_pending_update() {
     fixture.add(Kind::Resiliency, "r", written);
     let mut second = fixture.watch(Kind::Resiliency, 2).await.unwrap();
     assert_eq!(next(&mut second).await.1["metadata"]["name"], "r");
+}
+
+/// A list and an event must agree, or daprd would reload the Component every minute.
+#[tokio::test]
+async fn only_a_large_replica_gets_multiplied_limits() {
+    fn of_replica<T>(message: T) -> Request<T> {
+        let mut request = request(Some(APP), 2, message);
+        request.extensions_mut().insert(ReplicaSize::covering(4));
+        request
+    }
+    let fixture = Fixture::new(json!([]));
+    let namespace = || "shop".to_owned();
+    let watch = of_replica(v1::ComponentUpdateRequest {
+        namespace: namespace(),
+    });
+    let mut events = updates(fixture.api.component_update(watch).await.unwrap());
+    let spec = json!({"type": "pubsub.redis"});
+    fixture.add(Kind::Component, "bus", json!({"spec": spec}));
+    let list = of_replica(v1::ListComponentsRequest {
+        namespace: namespace(),
+    });
+    let listed = resources(fixture.api.list_components(list).await.unwrap().get_ref());
+    let expected = json!([{"name": "concurrency", "value": "40"}]);
+    assert_eq!(listed[0]["spec"]["metadata"], expected);
+    assert_eq!(next(&mut events).await.1["spec"]["metadata"], expected);
+    assert_eq!(fixture.components().await.unwrap()[0]["spec"], spec);
 }

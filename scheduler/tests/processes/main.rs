@@ -16,6 +16,7 @@ mod client_api;
 mod dapr_1_19;
 mod deaths;
 mod deployment;
+mod formats;
 mod kills;
 mod loading;
 mod migration;

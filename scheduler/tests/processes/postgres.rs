@@ -1,10 +1,11 @@
 //! Tests of schedulers that store their jobs in a real PostgreSQL server.
 
 mod backlog;
-mod backups;
+pub(crate) mod backups;
 mod connections;
 mod copies;
 mod failover;
+mod formats;
 mod installation;
 mod maintenance;
 mod outages;

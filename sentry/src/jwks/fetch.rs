@@ -99,6 +99,6 @@ async fn ca_certificate(option: &str) -> Result<Option<Vec<u8>>> {
     if option.is_empty() || option.contains("-----BEGIN") {
         return Ok((!option.is_empty()).then(|| option.into()));
     }
-    let read = tokio::fs::read(option).await.map(Some);
+    let read = trilby_files::read_pem(option).await.map(Some);
     read.with_context(|| format!("failed to read the CA certificate {option}"))
 }

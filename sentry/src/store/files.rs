@@ -9,7 +9,7 @@ use trilby_sentry_core::reconcile::{Entries, Names, Writes};
 pub(super) async fn read(paths: &Names) -> Result<Entries> {
     let mut entries = Entries::new();
     for path in paths.all() {
-        match trilby_runtime::monitored(tokio::fs::read(path)).await {
+        match trilby_runtime::monitored(trilby_files::read_pem(path)).await {
             Ok(text) => _ = entries.insert(path.clone(), text.into()),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(error).with_context(|| format!("failed to read {path}")),

@@ -142,6 +142,19 @@ async fn trusts_only_the_inline_key_set() {
 }
 
 #[tokio::test]
+async fn accepts_files_as_editors_save_them() {
+    let issuer = issuer();
+    let folder = TempDir::new().unwrap();
+    let file = folder.path().join("keys.json");
+    std::fs::write(&file, format!("\u{feff}{}\r\n", issuer.set)).unwrap();
+    let jwks = open(options(file.to_str().unwrap(), "")).await.unwrap();
+    let token = &issuer.token;
+    for saved in [format!("{token}\n"), format!("\u{feff}{token}\r\n")] {
+        authenticate(&jwks, &saved).unwrap();
+    }
+}
+
+#[tokio::test]
 async fn logs_why_a_token_is_rejected_but_tells_the_caller_less() {
     let log = CapturedLog::start();
     let folder = TempDir::new().unwrap();

@@ -4,10 +4,12 @@ use k8s_openapi::jiff::Timestamp;
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::SharedInstance;
 use trilby_model::NamespacedName;
-use trilby_model::shared::{Mode, ModeError, key::MAX_KEYS};
+use trilby_model::shared::{Mode, ModeError, Names, key::MAX_KEYS};
+use trilby_sidecar::shared::{Choice, Unfit, choose};
 
 use crate::registry::Registry;
 use crate::registry::binding::Binding;
+use crate::watched::WatchedKind;
 
 /// Snapshot of the workloads, API keys and `SharedInstance`s of one app.
 pub(crate) struct App<'a> {
@@ -17,7 +19,12 @@ pub(crate) struct App<'a> {
     pub(crate) now: Timestamp,
     /// Workloads that request a shared instance, oldest first, each with its mode.
     pub(crate) shared: Vec<(&'a Binding, Mode)>,
+    /// Workloads whose pods get sidecars. Includes the `fallbacks`, unless a workload is `shared`.
     pub(crate) sidecars: Vec<&'a Binding>,
+    /// Workloads that get sidecars, because they cannot use their default mode.
+    pub(crate) fallbacks: Vec<(&'a Binding, Unfit)>,
+    /// Workloads whose new pods are rejected, because they cannot use the mode that they name.
+    pub(crate) refused: Vec<(&'a Binding, Unfit)>,
     pub(crate) unknown_mode: Vec<(&'a Binding, ModeError)>,
     /// The app's `SharedInstance`s, oldest first.
     pub(crate) instances: Vec<&'a SharedInstance>,
@@ -35,18 +42,72 @@ impl<'a> App<'a> {
             now,
             shared: Vec::new(),
             sidecars: Vec::new(),
+            fallbacks: Vec::new(),
+            refused: Vec::new(),
             unknown_mode: Vec::new(),
             instances: registry.instances(name),
             keys: registry.keys(name),
         };
+        let defaults = registry.defaults(&name.namespace);
+        let choose = |workload: &Binding| {
+            let components = registry.components(&name.namespace);
+            let profiles = components.filter_map(|component| component.profile.as_ref());
+            choose(
+                &workload.profile,
+                &defaults,
+                &registry.settings.defaults,
+                profiles,
+            )
+        };
         for workload in registry.workloads(name) {
-            match registry.modes.of(&name.namespace, workload.mode.as_deref()) {
-                Ok(Mode::Sidecar) => app.sidecars.push(workload),
-                Ok(mode) => app.shared.push((workload, mode)),
-                Err(error) => app.unknown_mode.push((workload, error)),
+            match choose(workload) {
+                Choice::Sidecar => app.sidecars.push(workload),
+                Choice::Shared(mode) => app.shared.push((workload, mode)),
+                Choice::Fallback(unfit) => app.fallbacks.push((workload, unfit)),
+                Choice::Refused(unfit) => app.refused.push((workload, unfit)),
+                Choice::Unknown(error) => app.unknown_mode.push((workload, error)),
             }
         }
+        for owner in registry.owners(name, WatchedKind::FallbackPods) {
+            if let Choice::Fallback(unfit) = choose(owner) {
+                app.fallbacks.push((owner, unfit));
+            }
+        }
+        // A pod that joins the instance of a workload, such as a debug pod, must not reconfigure it.
+        if app.shared.is_empty() {
+            let bound = |owner: &'a Binding| match choose(owner) {
+                Choice::Shared(mode) => Some((owner, mode)),
+                // The pods are bound already, so they need the instance despite any obstacle.
+                Choice::Fallback(unfit) | Choice::Refused(unfit) => Some((owner, unfit.mode)),
+                Choice::Sidecar | Choice::Unknown(_) => None,
+            };
+            app.shared.extend(
+                registry
+                    .owners(name, WatchedKind::Pods)
+                    .into_iter()
+                    .filter_map(bound),
+            );
+        }
+        // A fallback is no conflict, because the user has not asked for two modes.
+        if app.shared.is_empty() {
+            app.sidecars
+                .extend(app.fallbacks.iter().map(|(workload, _)| *workload));
+        }
+        // The injector has given sidecars to pods that it could not reject, so the app has moved.
+        if app.shared.is_empty() && app.has_ready_sidecar() {
+            let refused = app.refused.iter().map(|(workload, _)| *workload);
+            let unknown = app.unknown_mode.iter().map(|(workload, _)| *workload);
+            app.sidecars.extend(refused.chain(unknown));
+        }
         app
+    }
+
+    fn has_ready_sidecar(&self) -> bool {
+        let service = Names::of(self.id()).map(|names| names.sidecar_service());
+        let pods = service
+            .ok()
+            .and_then(|service| self.registry.endpoints(self.name, &service));
+        pods.is_some_and(|pods| pods.ready > 0)
     }
 
     /// Returns the app ID.

@@ -4,9 +4,10 @@ pub(crate) mod action;
 mod conflict;
 mod restore;
 pub(crate) mod strategy;
+mod unfit;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube_core::Resource as _;
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::{SharedInstance, SharedInstanceSpec, Strategy};
@@ -17,6 +18,7 @@ use trilby_model::shared::{Mode, Names};
 use self::action::{Action, Decision};
 use self::conflict::{app_id_conflict, reject_duplicates, settings_conflict};
 use crate::app::App;
+use crate::derived::replicas_patch;
 use crate::instance::{CONFIGURATION, has_own_settings, idle_after, is_managed};
 use crate::keys::key_plans;
 use crate::kind::LocalObjectKey;
@@ -29,7 +31,7 @@ use crate::registry::Registry;
 use crate::registry::binding::Binding;
 use crate::status::Outcome;
 
-const FROZEN: &str = "the app ID is in conflict";
+const FROZEN: &str = "the app ID is in conflict, or a workload cannot use its mode";
 
 /// Decides how to reconcile the shared instance and the API keys of an app.
 pub fn decide(registry: &Registry, app: &NamespacedName, now: Timestamp) -> Decision {
@@ -38,6 +40,7 @@ pub fn decide(registry: &Registry, app: &NamespacedName, now: Timestamp) -> Deci
     for (workload, error) in &app.unknown_mode {
         decision.notice(workload.reference(), Reason::UnknownMode, error.to_string());
     }
+    unfit::report_fallbacks(&app, &mut decision);
     match Names::of(app.id()) {
         Ok(names) => {
             decision.reason = decide_instance(&app, &names, &mut decision);
@@ -45,7 +48,7 @@ pub fn decide(registry: &Registry, app: &NamespacedName, now: Timestamp) -> Deci
         }
         Err(error) => {
             decision.reason = "the app ID is not valid for a shared instance";
-            for workload in app.shared_workloads() {
+            for (workload, _) in &app.refused {
                 decision.notice(
                     workload.reference(),
                     Reason::InvalidAppId,
@@ -59,9 +62,10 @@ pub fn decide(registry: &Registry, app: &NamespacedName, now: Timestamp) -> Deci
 
 /// Adds the actions for the app's instance, and returns the reason for them.
 fn decide_instance(app: &App<'_>, names: &Names, decision: &mut Decision) -> &'static str {
-    let app_id_conflict = app_id_conflict(app, decision);
+    let refusal = unfit::refusal(app, decision);
+    let freeze = app_id_conflict(app, decision).or(refusal);
     let settings_conflict = settings_conflict(app, decision);
-    let is_frozen = app_id_conflict.is_some();
+    let is_frozen = freeze.is_some();
     match app.instances.as_slice() {
         [] if is_frozen => FROZEN,
         [] => match restore::remaining_wait(app, names) {
@@ -76,7 +80,7 @@ fn decide_instance(app: &App<'_>, names: &Names, decision: &mut Decision) -> &'s
             "a kind of workload could not be listed"
         }
         [instance, others @ ..] => {
-            let plan = Plan::new(app, instance, names, app_id_conflict.or(settings_conflict));
+            let plan = Plan::new(app, instance, names, freeze.or(settings_conflict));
             let reason = reconcile(app, instance, plan, is_frozen, decision);
             reject_duplicates(app, instance, others, decision);
             reason
@@ -142,6 +146,7 @@ fn reconcile(
     let is_orphaned = is_managed(instance) && !app.is_requested();
     if !is_frozen && !is_orphaned {
         report_accounts(app, &plan, decision);
+        scale(app, instance, &plan, decision);
         decision.inputs = TemplateInputs::new(app, &plan);
         decision.actions.push(Action::Apply(Box::new(plan)));
         return "the instance is requested";
@@ -163,6 +168,20 @@ fn reconcile(
         "the instance is idle, but is kept for its API keys or settings"
     } else {
         "no workload or API key requests the instance any longer"
+    }
+}
+
+/// Updates `spec.replicas`, and schedules the reconciliation in which the instance shrinks.
+fn scale(app: &App<'_>, instance: &SharedInstance, plan: &Plan, decision: &mut Decision) {
+    if let Some(replicas) = plan.scaling.change {
+        decision.actions.push(Action::Scale {
+            name: plan.name.clone(),
+            patch: replicas_patch(instance, replicas),
+        });
+    }
+    let delay = plan.scaling.remaining_delay(app.now);
+    if let Some(delay) = delay.filter(SignedDuration::is_positive) {
+        decision.requeue(delay);
     }
 }
 

@@ -104,7 +104,11 @@ pub(crate) fn instance(spec: &Value) -> SharedInstance {
     named("checkout", spec)
 }
 
+/// Returns a `SharedInstance` whose replicas the controller has already set, unless `spec` has them.
 pub(crate) fn named(name: &str, spec: &Value) -> SharedInstance {
+    let mut spec = spec.clone();
+    let fields = spec.as_object_mut().unwrap();
+    fields.entry("replicas").or_insert(1.into());
     let object = json!({
         "metadata": {
             "name": name, "namespace": "shop", "uid": format!("uid-{name}"), "generation": 3,

@@ -28,6 +28,8 @@ pub enum BoundKind {
     KnativeService,
     /// An `OpenFunction` Function (`core.openfunction.io/v1beta2`).
     Function,
+    /// A pod that has no controller, or a controller of another kind than the above.
+    Pod,
 }
 
 /// A kind of Kubernetes object that is created for a shared instance.
@@ -76,7 +78,7 @@ pub struct LocalObjectKey {
 // === impl BoundKind ===
 
 impl BoundKind {
-    /// All workload kinds that can use a shared instance.
+    /// The workload kinds that have their own watch.
     pub const ALL: [Self; 9] = [
         Self::Deployment,
         Self::StatefulSet,
@@ -105,6 +107,7 @@ impl BoundKind {
             Self::Function => {
                 ResourceType::new("core.openfunction.io", "v1beta2", "Function", "functions")
             }
+            Self::Pod => ResourceType::new("", "v1", "Pod", "pods"),
         }
     }
 
@@ -112,6 +115,7 @@ impl BoundKind {
     pub(crate) fn template(self, workload: &Value) -> &Value {
         match self {
             Self::CronJob => &workload["spec"]["jobTemplate"]["spec"]["template"],
+            Self::Pod => workload,
             _ => &workload["spec"]["template"],
         }
     }

@@ -12,7 +12,7 @@
 //! The modules form layers, and each layer imports only from the layers listed before it:
 //!
 //! 1. The basic types: `manager`, `kind`, `watched`, `settings`, `condition`, `instance`, `tokens`,
-//!    `ownership`.
+//!    `ownership`, `derived`.
 //! 2. `registry` caches the watched objects. `app` is the view of one app in that cache.
 //! 3. `plan` merges an app's workloads, API keys and `SharedInstance` into a [`Plan`].
 //! 4. `objects` builds the Kubernetes objects of a plan, and compares them with the observed ones.
@@ -23,6 +23,7 @@
 mod app;
 mod condition;
 mod decision;
+mod derived;
 #[cfg(test)]
 mod fixtures;
 mod instance;
@@ -33,6 +34,7 @@ mod objects;
 mod ownership;
 mod plan;
 mod registry;
+mod relay_keys;
 mod settings;
 mod status;
 mod tokens;
@@ -48,14 +50,16 @@ pub use objects::applied::{AppliedObjects, Step};
 pub use objects::desired::DesiredObject;
 pub use objects::handover::ServicePatch;
 pub use objects::inputs::{Certificate, TemplateInputs};
+pub use objects::network::Network;
 pub use objects::{objects, secret};
 pub use ownership::{Owner, Ownership};
 pub use plan::Plan;
 pub use registry::exclusive::ExclusiveBindings;
 pub use registry::observed::ObservedObject;
-pub use registry::quota::ResourceFields;
 pub use registry::{Apps, Registry};
+pub use relay_keys::RelayKeys;
 pub use settings::{Gateway, Peers, Settings};
 pub use status::Outcome;
 pub use tokens::{ENTROPY_BYTES, RotationInputs, Tokens};
+pub use trilby_sidecar::shared::ResourceRules;
 pub use watched::WatchedKind;

@@ -2,24 +2,28 @@
 
 mod access;
 pub(crate) mod applied;
+mod budget;
 pub(crate) mod desired;
 pub(crate) mod handover;
 pub(crate) mod inputs;
 mod lease;
 mod metadata;
-mod policy;
+pub(crate) mod network;
 mod route;
 mod services;
 mod workload;
 
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use trilby_model::shared::RELAY_KEYS;
 
 use self::desired::{DesiredObject, desired};
 use self::inputs::TemplateInputs;
 use self::metadata::metadata;
 use crate::kind::ObjectKind;
 use crate::plan::Plan;
+use crate::relay_keys::{ROTATED_ANNOTATION, RelayKeys};
 use crate::tokens::{TIMES_ANNOTATION, Tokens};
 
 /// Builds all objects of a shared instance except its Secret, in creation order. `template` is the
@@ -47,10 +51,10 @@ pub fn objects(
     for service in services::services(plan, inputs) {
         objects.push(desired(Kind::Service, &service)?);
     }
-    if let Some(peers) = &inputs.peers {
-        objects.push(desired(Kind::NetworkPolicy, &policy::network(plan, peers))?);
+    for policy in &inputs.network.policies {
+        objects.push(desired(Kind::NetworkPolicy, policy)?);
     }
-    if let Some(budget) = policy::disruption(plan) {
+    if let Some(budget) = budget::disruption(plan) {
         objects.push(desired(Kind::PodDisruptionBudget, &budget)?);
     }
     let template = workload::template(template, inputs);
@@ -83,18 +87,28 @@ fn usage(plan: &Plan) -> ConfigMap {
     }
 }
 
-/// Builds the Secret that holds the tokens of a shared instance.
+/// Builds the Secret that holds the tokens and the relay keys of a shared instance.
 ///
 /// # Errors
 ///
 /// Returns an error if the Secret cannot be serialized to JSON.
-pub fn secret(plan: &Plan, tokens: &Tokens) -> Result<DesiredObject, serde_json::Error> {
+pub fn secret(
+    plan: &Plan,
+    tokens: &Tokens,
+    keys: &RelayKeys,
+) -> Result<DesiredObject, serde_json::Error> {
+    let annotations = [
+        (TIMES_ANNOTATION.to_owned(), tokens.times()),
+        (ROTATED_ANNOTATION.to_owned(), keys.rotated().to_string()),
+    ];
+    let mut data = tokens.data();
+    data.insert(RELAY_KEYS.to_owned(), ByteString(keys.data().into()));
     let secret = Secret {
         metadata: ObjectMeta {
-            annotations: Some([(TIMES_ANNOTATION.to_owned(), tokens.times())].into()),
+            annotations: Some(annotations.into()),
             ..metadata(plan, plan.names.token_secret())
         },
-        data: Some(tokens.data()),
+        data: Some(data),
         type_: Some("Opaque".to_owned()),
         ..Secret::default()
     };

@@ -1,7 +1,9 @@
 //! The desired state of one shared instance.
 
+mod demand;
 pub(crate) mod exposure;
 mod key_inputs;
+mod scaling;
 mod status_inputs;
 pub(crate) mod usage;
 
@@ -15,6 +17,7 @@ use trilby_model::shared::{INSTANCE, Names};
 use trilby_sidecar::shared::{App as AppLocation, Instance};
 
 use self::key_inputs::KeyInputs;
+use self::scaling::Scaling;
 use self::status_inputs::StatusInputs;
 use crate::app::App;
 use crate::condition::Conflict;
@@ -58,12 +61,15 @@ pub struct Plan {
     knative: Option<KnativeService>,
     /// The app's pods that have a sidecar, or `None` until their Service has listed them.
     pub(crate) sidecars: Option<Endpoints>,
+    /// True if a workload that falls back to sidecars has an app port. `None` without such workloads.
+    pub(crate) fallback_has_port: Option<bool>,
     /// The pods of the instance that have an address.
     pub(crate) replicas: Option<Endpoints>,
     /// True if API keys are enabled. Only then does the chart let the controller list them.
     pub(crate) accepts_keys: bool,
     pub(crate) keys: KeyInputs,
     pub(crate) inputs: StatusInputs,
+    pub(crate) scaling: Scaling,
 }
 
 /// Returns true for a priority class that the chart's admission policy refuses.
@@ -106,12 +112,19 @@ impl Plan {
             pods: PodSettings::of(app.shared_workloads().map(|workload| &workload.pods)),
             knative: oldest.and_then(|workload| workload.knative.clone()),
             sidecars: app.registry.endpoints(app.name, &names.sidecar_service()),
+            fallback_has_port: app
+                .fallbacks
+                .iter()
+                .map(|(workload, _)| workload.has_app_port())
+                .max(),
             replicas: app.registry.endpoints(app.name, &names.instance()),
             accepts_keys: app.registry.is_installed(WatchedKind::ApiKeys),
             keys,
             inputs: StatusInputs::new(app, instance, names, conflict),
+            scaling: Scaling::default(),
         };
         plan.add_settings_for_keys();
+        plan.scaling = Scaling::new(app, instance, &plan);
         plan
     }
 
@@ -141,12 +154,12 @@ impl Plan {
             pod_labels: spec.pod_labels.clone().unwrap_or_default(),
             app: self.app(),
             proxy_image: proxy_image.to_owned(),
-            proxy_args: vec![format!("--api-keys={}", self.accepts_keys)],
+            proxy_args: self.proxy_args(),
             service_account: spec.service_account_name.clone(),
             resources: spec.resources.clone(),
             proxy_resources: spec.proxy_resources.clone(),
             pull_secrets: self.pull_secrets(),
-            secret_volumes: self.pods.secret_volumes.clone(),
+            volumes: self.pods.volumes.clone(),
             priority_class: spec.priority_class_name.clone().or_else(|| {
                 self.pods
                     .priority_class
@@ -161,6 +174,17 @@ impl Plan {
             affinity: spec.affinity.clone(),
             topology_spread_constraints: spec.topology_spread_constraints.clone(),
         }
+    }
+
+    fn proxy_args(&self) -> Vec<String> {
+        let mut args = vec![format!("--api-keys={}", self.accepts_keys)];
+        // A preference for nearby pods would leave the pods on all other nodes idle.
+        if self.strategy() == Strategy::Deployment {
+            args.push("--node-name=".to_owned());
+        }
+        let hold_timeout = self.spec.hold_timeout.as_ref();
+        args.extend(hold_timeout.map(|timeout| format!("--hold-timeout={timeout}")));
+        args
     }
 
     fn pod_annotations(&self) -> BTreeMap<String, String> {
@@ -362,7 +386,7 @@ impl Plan {
 
     /// Returns the port from the annotation named `setting`. Returns `None` if the annotation is
     /// missing or is not a number.
-    pub(crate) fn port(&self, setting: &str) -> Option<i32> {
+    fn port(&self, setting: &str) -> Option<i32> {
         self.settings
             .get(setting)
             .and_then(|value| value.trim().parse().ok())

@@ -6,25 +6,25 @@ mod function;
 pub(crate) mod gateway;
 pub(crate) mod item;
 pub(crate) mod knative;
+pub(crate) mod network;
+pub(crate) mod network_policy;
 pub(crate) mod observed;
+mod owners;
 mod per_pod;
 pub(crate) mod pods;
-pub(crate) mod quota;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::SharedInstance;
-use trilby_model::shared::Modes;
 use trilby_model::{NamespacedName, ObjectKey};
-use trilby_sidecar::Defaults;
+use trilby_sidecar::{Defaults, shared::ResourceRules};
 
 use self::binding::Binding;
 use self::exclusive::Component;
 use self::item::{BoundPod, Endpoints, Item, read};
 use self::observed::ObservedObject;
-use self::quota::ResourceFields;
 use crate::kind::{LocalObjectKey, ObjectKind};
 use crate::settings::Settings;
 use crate::watched::WatchedKind;
@@ -34,7 +34,6 @@ use crate::watched::WatchedKind;
 #[derive(Debug, Default)]
 pub struct Registry {
     pub(crate) settings: Settings,
-    pub(crate) modes: Modes,
     objects: BTreeMap<ObjectKey<WatchedKind>, Item>,
     apps: BTreeMap<NamespacedName, BTreeSet<ObjectKey<WatchedKind>>>,
     /// The objects received so far, for each kind that is currently being listed.
@@ -58,7 +57,6 @@ impl Registry {
     /// only because its workloads have not been listed yet.
     pub fn new(settings: Settings) -> Self {
         Self {
-            modes: Modes::new(settings.mode.clone()),
             settings,
             unlisted: WatchedKind::all().collect(),
             ..Self::default()
@@ -127,6 +125,7 @@ impl Registry {
         match read(watched, object) {
             Some(mut item) => {
                 item.inherit(self.objects.get(&key));
+                self.share_owner(&key, &mut item);
                 self.insert(key, item)
             }
             // The object is not, or is no longer, relevant to shared instances.
@@ -148,7 +147,7 @@ impl Registry {
     /// Returns the default daprd settings from the annotations of a namespace.
     pub fn defaults(&self, namespace: &str) -> Defaults {
         match self.get(WatchedKind::Namespaces, "", namespace) {
-            Some(Item::Namespace { defaults, .. }) => defaults.clone(),
+            Some(Item::Namespace(defaults, _)) => defaults.clone(),
             _ => Defaults::default(),
         }
     }
@@ -171,6 +170,28 @@ impl Registry {
         match self.get(WatchedKind::Configurations, namespace, name)? {
             Item::Configuration { digest, .. } => Some(digest),
             _ => None,
+        }
+    }
+
+    /// Returns true if a Configuration enables [`item::CLUSTERED_WORKFLOWS`].
+    pub(crate) fn has_clustered_workflows(&self, namespace: &str, name: &str) -> bool {
+        let configuration = self.get(WatchedKind::Configurations, namespace, name);
+        matches!(
+            configuration,
+            Some(Item::Configuration {
+                has_clustered_workflows: true,
+                ..
+            })
+        )
+    }
+
+    /// Returns the limits of a Configuration on the workflows and activities of each daprd.
+    pub(crate) fn workflow_limits(&self, namespace: &str, name: &str) -> &[(&'static str, u64)] {
+        match self.get(WatchedKind::Configurations, namespace, name) {
+            Some(Item::Configuration {
+                workflow_limits, ..
+            }) => workflow_limits,
+            _ => &[],
         }
     }
 
@@ -293,25 +314,31 @@ impl Registry {
         })
     }
 
-    /// Returns the binding Components of a namespace.
+    /// Returns the Components of a namespace that concern shared instances.
     pub(crate) fn components(&self, namespace: &str) -> impl Iterator<Item = &Component> {
         let items = self.in_namespace(WatchedKind::Components, namespace);
         items.filter_map(|item| match item {
-            Item::Component(component) => Some(component),
+            Item::Component(component) => Some(&**component),
             _ => None,
         })
     }
 
-    /// Returns the requests and limits without which a namespace rejects a container.
-    pub(crate) fn required_resources(&self, namespace: &str) -> ResourceFields {
-        let fields = |watched| {
-            self.in_namespace(watched, namespace)
-                .filter_map(Item::resources)
-        };
-        ResourceFields::missing(
-            fields(WatchedKind::Quotas),
-            fields(WatchedKind::LimitRanges),
-        )
+    /// Returns the constraints of a namespace on the requests and limits of a container.
+    pub(crate) fn resource_rules(&self, namespace: &str) -> ResourceRules {
+        let kinds = [WatchedKind::Quotas, WatchedKind::LimitRanges].into_iter();
+        let items = kinds.flat_map(|watched| self.in_namespace(watched, namespace));
+        ResourceRules::all(items.filter_map(Item::resources))
+    }
+
+    /// Returns the labels of each bound pod that is not terminating.
+    pub(crate) fn live_pod_labels(
+        &self,
+        app: &NamespacedName,
+    ) -> impl Iterator<Item = &network_policy::Labels> {
+        self.items(app).filter_map(|(_, item)| match item {
+            Item::Pod { pod, labels, .. } if !pod.is_terminating => Some(labels),
+            _ => None,
+        })
     }
 
     fn in_namespace(&self, watched: WatchedKind, namespace: &str) -> impl Iterator<Item = &Item> {
@@ -355,9 +382,6 @@ impl Registry {
             return Apps::new();
         }
         let mut affected = self.remove(&key);
-        if let Item::Namespace { mode, .. } = &item {
-            self.modes.set(&key.name, mode.clone());
-        }
         if let Some(app) = item.app(&key) {
             self.apps.entry(app).or_default().insert(key.clone());
         }
@@ -370,9 +394,6 @@ impl Registry {
         let Some(item) = self.objects.remove(key) else {
             return Apps::new();
         };
-        if let Item::Namespace { .. } = item {
-            self.modes.set(&key.name, None);
-        }
         let affected = self.affected(key, &item);
         if let Some(app) = item.app(key)
             && let Some(keys) = self.apps.get_mut(&app)
@@ -396,9 +417,9 @@ impl Registry {
             WatchedKind::Namespaces => &key.name,
             _ => &key.namespace,
         };
-        match item.app(key) {
+        let mut affected = match item.app(key) {
             Some(app) => [app].into(),
-            None if is_system => self.apps(),
+            None if is_system || key.kind == WatchedKind::ApiServers => self.apps(),
             None => {
                 let apps = self.apps.keys().filter(|app| app.namespace == *namespace);
                 let is_affected = |app: &&NamespacedName| {
@@ -409,7 +430,9 @@ impl Registry {
                 };
                 apps.filter(is_affected).cloned().collect()
             }
-        }
+        };
+        affected.extend(self.callers(item, &affected));
+        affected
     }
 }
 

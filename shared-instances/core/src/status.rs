@@ -29,7 +29,7 @@ pub struct Outcome {
     pub rejected_pod: Option<String>,
     /// Warnings about settings that could not be used.
     pub warnings: Vec<String>,
-    /// The result of [`Plan::network_restrictions`]. Empty if the instance has no `NetworkPolicy`.
+    /// The traffic that the instance's `NetworkPolicy` blocks, although a sidecar would receive it.
     pub network_restrictions: Vec<String>,
     /// The cluster's DNS domain, such as `cluster.local`.
     pub domain: String,
@@ -62,7 +62,8 @@ impl Plan {
         let values = values
             .into_iter()
             .chain(exposed)
-            .chain(self.isolated(outcome));
+            .chain(self.isolated(outcome))
+            .chain(self.limited());
         let count = |number: usize| Some(i32::try_from(number).unwrap_or(i32::MAX));
         SharedInstanceStatus {
             observed_generation: self.generation,
@@ -89,6 +90,7 @@ impl Plan {
             workload_configuration: self.workload_configuration.clone(),
             clients: self.keys.clients.clone(),
             idle_since: inputs.idle_since.map(Time),
+            surplus_since: self.scaling.surplus_since.map(Time),
         }
     }
 
@@ -106,18 +108,23 @@ impl Plan {
                 condition("False", Reason::NameTaken, message.to_owned())
             }
             (None, None) if self.inputs.idle_since.is_some() && self.is_managed => {
-                let message = "no workload or valid API key uses the instance, so it has no pods; it \
+                let message = "no workload or valid API key uses the instance, so it has no replicas; it \
                      keeps its settings for a later key until you delete it";
                 condition("False", Reason::Idle, message.to_owned())
             }
             (None, None) => condition(
                 "False",
                 Reason::Starting,
-                "the pods of the shared instance are being created".to_owned(),
+                "the replicas of the shared instance are being created".to_owned(),
             ),
             (None, Some(counts)) => {
-                let status = if counts.ready > 0 { "True" } else { "False" };
-                let (reason, problem) = self.pods_state(counts, outcome);
+                let (reason, problem) = self.replicas_state(counts, outcome);
+                let fails_calls = self.inputs.problems.iter().any(|one| one.fails_calls());
+                let (status, reason) = match counts.ready {
+                    1.. if fails_calls => ("False", Reason::CallsFailing),
+                    1.. => ("True", reason),
+                    _ => ("False", reason),
+                };
                 let warnings = outcome.warnings.iter().cloned();
                 let reported = self.inputs.problems.iter().map(ToString::to_string);
                 let lines: Vec<_> = warnings.chain(reported).chain(problem).collect();
@@ -126,25 +133,34 @@ impl Plan {
         }
     }
 
-    /// Returns the reason for the readiness of the instance's pods, and their problem if any.
-    fn pods_state(&self, counts: Counts, outcome: &Outcome) -> (Reason, Option<String>) {
+    /// Returns the reason for the readiness of the replicas, and their problem if any.
+    fn replicas_state(&self, counts: Counts, outcome: &Outcome) -> (Reason, Option<String>) {
         let rejection = match &self.inputs.missing_pods {
             Some(MissingPods::Rejected(message)) => Some(&**message),
             _ => outcome.rejected_pod.as_deref(),
         };
         let rejection = rejection
-            .map(|cause| format!("failed to create a pod of the shared instance: {cause}"));
+            .map(|cause| format!("failed to create a replica of the shared instance: {cause}"));
         match (counts.ready, rejection) {
+            (1.., None) if counts.updated < counts.current => {
+                let remedy = format!(
+                    "old replicas serve until the new ones are ready; if that takes long, run `kubectl \
+                     get pods -l {}`, and read the log of the newest pod's container daprd",
+                    self.selector(),
+                );
+                let stalled = counts.is_stalled.then_some(Reason::UpdateStalled);
+                (stalled.unwrap_or(Reason::Updating), Some(remedy))
+            }
             (1.., None) => (Reason::InstancesReady, None),
             (1.., rejection) => (Reason::SomePodsRejected, rejection),
             _ if counts.desired == 0 => {
-                let remedy = "the desired number of pods is 0; set replicas to 1 or more, or select \
+                let remedy = "the desired number of replicas is 0; set spec.replicas to 1 or more, or select \
                      nodes that exist";
                 (Reason::NoInstances, Some(remedy.to_owned()))
             }
             (_, None) => {
                 let remedy = format!(
-                    "no pod of the shared instance is ready yet; run `kubectl get pods -l {}` to \
+                    "no replica of the shared instance is ready yet; run `kubectl get pods -l {}` to \
                      check their status, and read the log of the container daprd if it restarts",
                     self.selector(),
                 );
@@ -200,8 +216,7 @@ impl Plan {
                 let message = format!(
                     "none of the app's pods is ready, so requests to the app wait for a limited \
                      time and then fail; start the app, or check that it listens on port {port} \
-                     and is ready; if it listens only on 127.0.0.1, set trilby.dev/relay to \"true\" \
-                     on its pod template"
+                     and is ready; the log of its container trilby-relay names the cause"
                 );
                 condition("False", Reason::NoReadyPod, message)
             }
@@ -239,8 +254,7 @@ impl Plan {
         let message = format!(
             "if the cluster enforces NetworkPolicies, the policy {} blocks {}; to allow this traffic, \
              add a NetworkPolicy for the pods with the label {}, or list its sources in the Helm \
-             value dapr_shared.networkPolicy; the policy can also block a new bound pod for a few \
-             seconds, so the app must wait for Dapr at startup or use the annotation trilby.dev/relay",
+             value dapr_shared.networkPolicy",
             self.names.instance(),
             outcome.network_restrictions.join(" and "),
             self.selector(),

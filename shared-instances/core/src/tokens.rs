@@ -1,5 +1,5 @@
-//! Generates and rotates the tokens that authenticate requests between a shared instance and its
-//! app.
+//! Generates and rotates the tokens that authenticate requests between a shared instance and the
+//! pods that have no relay.
 //!
 //! ```text
 //!            added to `accepted`      becomes `token`     no pod can still hold the old token
@@ -18,7 +18,7 @@
 //!
 //! Only the token that apps send to daprd is rotated. The token that the app requires is
 //! never rotated, because the proxy and the app each read a single value at startup
-//! (`docs/concepts/shared-instances.md`).
+//! (`docs/guides/without-relay.md`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,10 +35,6 @@ use trilby_model::shared::{ACCEPTED, APP_TOKEN, DAPRD_TOKEN, TOKEN, key::TokenDi
 /// The value is a comma-separated list of timestamps in the same order as `accepted`. A token that
 /// has not been issued yet is written as `-` followed by the time it was added.
 pub(crate) const TIMES_ANNOTATION: &str = "trilby.dev/token-times";
-
-/// Key that holds the token for new pods while these pods must not start. A pod waits for the key
-/// [`TOKEN`], because its containers refer to it.
-const WITHHELD_TOKEN: &str = "token-withheld-until-instance-is-ready";
 
 /// Assumed upper limit on how long a changed Secret takes to reach kubelets, pods and proxies.
 pub(crate) const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(5);
@@ -58,8 +54,6 @@ pub struct Tokens {
     app: String,
     /// The token that daprd requires from the proxy.
     daprd: String,
-    /// True if the Secret does not offer the token to new pods.
-    is_withheld: bool,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -102,18 +96,14 @@ impl Tokens {
             }],
             app,
             daprd,
-            is_withheld: false,
         }
     }
 
-    /// Reads the tokens from a Secret. Returns `None` if the Secret has no token to issue to pods.
+    /// Reads the tokens from a Secret. Returns `None` if the Secret has no API token at all.
     ///
     /// Manual edits of the Secret never cause an accepted token to be dropped. Missing or invalid
     /// timestamps are treated as `now`.
     pub fn read(secret: &Secret, now: Timestamp) -> Option<Self> {
-        let offered = text(secret, TOKEN);
-        let is_withheld = offered.is_none();
-        let issued = offered.or_else(|| text(secret, WITHHELD_TOKEN))?;
         let accepted = text(secret, ACCEPTED).unwrap_or_default();
         let annotations = secret.metadata.annotations.as_ref();
         let times = annotations
@@ -129,15 +119,13 @@ impl Tokens {
             .collect();
         let app = text(secret, APP_TOKEN).unwrap_or_default();
         let daprd = text(secret, DAPRD_TOKEN).unwrap_or_default();
-        Some(
-            Self {
-                api: tokens,
-                app,
-                daprd,
-                is_withheld,
-            }
-            .reconciled(issued, now),
-        )
+        let read = Self {
+            api: tokens,
+            app,
+            daprd,
+        };
+        let issued = text(secret, TOKEN).unwrap_or_else(|| read.issued().to_owned());
+        (!issued.is_empty()).then(|| read.reconciled(issued, now))
     }
 
     /// Advances the token rotation by one step. A step adds, issues or drops at most one API token.
@@ -170,15 +158,6 @@ impl Tokens {
         self
     }
 
-    /// Sets whether the token is withheld, which keeps bound pods from starting.
-    #[must_use]
-    pub fn withheld(self, is_withheld: bool) -> Self {
-        Self {
-            is_withheld,
-            ..self
-        }
-    }
-
     /// Returns the time at which the next token is due to be added or issued. Returns the maximum
     /// timestamp while rotation is paused at the token limit. The result does not cover the removal
     /// of old tokens, which depends on the app's pods.
@@ -198,13 +177,8 @@ impl Tokens {
             .iter()
             .flat_map(|token| [token.text.as_str(), "\n"]);
         let accepted = accepted.collect::<String>();
-        let key = if self.is_withheld {
-            WITHHELD_TOKEN
-        } else {
-            TOKEN
-        };
         [
-            (key, self.issued()),
+            (TOKEN, self.issued()),
             (ACCEPTED, &accepted),
             (APP_TOKEN, &self.app),
             (DAPRD_TOKEN, &self.daprd),
@@ -290,7 +264,7 @@ impl fmt::Debug for Tokens {
     }
 }
 
-fn text(secret: &Secret, key: &str) -> Option<String> {
+pub(crate) fn text(secret: &Secret, key: &str) -> Option<String> {
     let bytes = secret.data.as_ref()?.get(key)?;
     let text = String::from_utf8(bytes.0.clone()).ok()?;
     (!text.is_empty()).then_some(text)
@@ -304,7 +278,7 @@ fn state(text: &str, now: Timestamp) -> State {
 }
 
 /// Adds a duration to a timestamp, saturating at the maximum timestamp.
-fn later(time: Timestamp, by: SignedDuration) -> Timestamp {
+pub(crate) fn later(time: Timestamp, by: SignedDuration) -> Timestamp {
     time.checked_add(by).unwrap_or(Timestamp::MAX)
 }
 

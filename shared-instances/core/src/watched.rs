@@ -1,7 +1,7 @@
 //! The kinds of Kubernetes objects that the controller watches.
 
 use trilby_crds::ResourceType;
-use trilby_model::shared::{BOUND_TO, INSTANCE};
+use trilby_model::shared::{BOUND_TO, INSTANCE, SIDECAR_FALLBACK};
 
 use crate::kind::{BoundKind, ObjectKind};
 
@@ -18,8 +18,12 @@ pub enum WatchedKind {
     Workloads(BoundKind),
     /// Pods that are bound to a shared instance.
     Pods,
+    /// Pods that have a sidecar because they cannot use their default mode.
+    FallbackPods,
     /// `EndpointSlice`s, which show how many of an app's pods are ready.
     EndpointSlices,
+    /// The `EndpointSlice` `kubernetes` in the namespace `default`, which lists the API servers.
+    ApiServers,
     /// Objects that the controller creates for shared instances.
     Objects(ObjectKind),
     /// Dapr Configurations.
@@ -28,15 +32,17 @@ pub enum WatchedKind {
     Components,
     /// `ResourceQuota`s, which can require requests and limits of the proxy.
     Quotas,
-    /// `LimitRange`s, which can provide these requests and limits.
+    /// `LimitRange`s, which can bound these requests and limits.
     LimitRanges,
+    /// The `NetworkPolicies` of users, which decide who can reach an app.
+    NetworkPolicies,
 }
 
 // === impl WatchedKind ===
 
 impl WatchedKind {
-    /// Returns all watched kinds. Secrets are not watched. The controller fetches each Secret by
-    /// name, so it needs no permission to list Secrets.
+    /// Returns all watched kinds. Secrets are not among them. The controller fetches each Secret by
+    /// name, and watches only for deletions.
     pub fn all() -> impl Iterator<Item = Self> {
         let objects = ObjectKind::ALL.into_iter();
         let objects = objects.filter(|kind| *kind != ObjectKind::Secret);
@@ -45,11 +51,14 @@ impl WatchedKind {
             Self::ApiKeys,
             Self::Namespaces,
             Self::Pods,
+            Self::FallbackPods,
             Self::EndpointSlices,
+            Self::ApiServers,
             Self::Configurations,
             Self::Components,
             Self::Quotas,
             Self::LimitRanges,
+            Self::NetworkPolicies,
         ];
         let workloads = BoundKind::ALL.into_iter().map(Self::Workloads);
         let others = others.into_iter().chain(workloads);
@@ -68,8 +77,8 @@ impl WatchedKind {
             Self::ApiKeys => ResourceType::new("trilby.dev", "v1alpha1", "ApiKey", "apikeys"),
             Self::Namespaces => ResourceType::new("", "v1", "Namespace", "namespaces"),
             Self::Workloads(kind) => kind.resource_type(),
-            Self::Pods => ResourceType::new("", "v1", "Pod", "pods"),
-            Self::EndpointSlices => {
+            Self::Pods | Self::FallbackPods => ResourceType::new("", "v1", "Pod", "pods"),
+            Self::EndpointSlices | Self::ApiServers => {
                 ResourceType::new("discovery.k8s.io", "v1", "EndpointSlice", "endpointslices")
             }
             Self::Objects(kind) => kind.resource_type(),
@@ -79,6 +88,7 @@ impl WatchedKind {
             Self::Components => ResourceType::new("dapr.io", "v1alpha1", "Component", "components"),
             Self::Quotas => ResourceType::new("", "v1", "ResourceQuota", "resourcequotas"),
             Self::LimitRanges => ResourceType::new("", "v1", "LimitRange", "limitranges"),
+            Self::NetworkPolicies => ObjectKind::NetworkPolicy.resource_type(),
         }
     }
 
@@ -87,6 +97,7 @@ impl WatchedKind {
     pub const fn label(self) -> Option<&'static str> {
         match self {
             Self::Pods => Some(BOUND_TO),
+            Self::FallbackPods => Some(SIDECAR_FALLBACK),
             Self::EndpointSlices | Self::Objects(_) => Some(INSTANCE),
             _ => None,
         }

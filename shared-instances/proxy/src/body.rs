@@ -1,5 +1,7 @@
 //! Request bodies that can be sent again, and response bodies that keep a drop guard alive.
 
+mod recording;
+
 use std::{
     collections::VecDeque,
     future::poll_fn,
@@ -13,6 +15,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
+pub(crate) use recording::Recording;
 use trilby_runtime::{BoxError, chain};
 
 /// Maximum size of a response that the proxy reads itself, in bytes. Such responses hold the app's
@@ -90,6 +93,40 @@ impl ReplayBody {
         has_data
     }
 
+    /// Reads until the buffer has `bytes`, or the body ends. Returns the size of the buffer.
+    ///
+    /// # Errors
+    /// Fails if the body is cut off.
+    pub(crate) async fn read_ahead(&self, bytes: usize) -> Result<usize, axum::Error> {
+        let Self::Received(received) = self else {
+            return Ok(0);
+        };
+        let mut size: usize = received.lock().buffer.iter().map(Bytes::len).sum();
+        while size < bytes {
+            let frame =
+                poll_fn(|context| Pin::new(&mut received.lock().body).poll_frame(context)).await;
+            let Some(frame) = frame.transpose()? else {
+                break;
+            };
+            let data = frame.into_data().unwrap_or_default();
+            size += data.len();
+            received.lock().buffer.push_back(data);
+        }
+        Ok(size)
+    }
+
+    /// Copies the first bytes that have been read but not yet sent.
+    pub(crate) fn peek(&self, start: &mut [u8]) {
+        if let Self::Received(received) = self {
+            for (to, byte) in start
+                .iter_mut()
+                .zip(received.lock().buffer.iter().flatten())
+            {
+                *to = *byte;
+            }
+        }
+    }
+
     /// Returns a body that can also be sent again after it was read, or `None` if this body has more
     /// than `limit` bytes. In that case, this body still has all its data.
     ///
@@ -105,20 +142,12 @@ impl ReplayBody {
             Self::Received(received) => received,
             Self::Own(body) => return Ok(Some(body.clone().into_inner().unwrap_or_default())),
         };
-        let mut size: usize = received.lock().buffer.iter().map(Bytes::len).sum();
-        while size <= limit {
-            let frame =
-                poll_fn(|context| Pin::new(&mut received.lock().body).poll_frame(context)).await;
-            let Some(frame) = frame.transpose()? else {
-                let whole = self.buffered().into();
-                received.lock().buffer.clear();
-                return Ok(Some(whole));
-            };
-            let data = frame.into_data().unwrap_or_default();
-            size += data.len();
-            received.lock().buffer.push_back(data);
+        if self.read_ahead(limit.saturating_add(1)).await? > limit {
+            return Ok(None);
         }
-        Ok(None)
+        let whole = self.buffered().into();
+        received.lock().buffer.clear();
+        Ok(Some(whole))
     }
 
     pub(crate) fn empty() -> Self {

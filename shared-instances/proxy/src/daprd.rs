@@ -1,18 +1,53 @@
-//! The steps that all listeners take when they forward a request to daprd.
+//! The proxy's own requests to daprd, and the steps that all listeners take when they forward one.
 
-use http::{HeaderValue, Response, request::Parts};
+use std::{net::SocketAddr, time::Duration};
+
+use http::{HeaderValue, Method, Response, request::Parts};
+use tokio::time::timeout;
 use trilby_proxy_core::route::{self, TOKEN};
 use trilby_runtime::chain;
 
 use crate::{
+    body::ReplayBody,
     headers,
     response::{GRPC_STATUS, Rejection},
-    upstream::SendError,
+    upstream::{SendError, Upstream, own_request},
 };
+
+/// Timeout for the request that asks daprd to exit.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The daprd of this replica.
+#[derive(Clone, Debug)]
+pub struct Daprd {
+    /// Address of daprd's HTTP API.
+    pub http: SocketAddr,
+    /// The token that daprd requires.
+    pub token: DaprdToken,
+}
 
 /// The API token that daprd requires, if any.
 #[derive(Clone, Debug, Default)]
 pub struct DaprdToken(Option<HeaderValue>);
+
+// === impl Daprd ===
+
+impl Daprd {
+    /// Asks daprd to finish its calls and exit. Returns true if daprd has accepted the request.
+    pub(crate) async fn stop(self) -> bool {
+        let upstream = Upstream::for_daprd(STOP_TIMEOUT).with_token(self.token.0);
+        let request = own_request(Method::POST, "/v1.0/shutdown");
+        let sent = upstream.send(self.http.into(), &request, ReplayBody::empty());
+        let response = timeout(STOP_TIMEOUT, sent).await;
+        let is_accepted = matches!(response, Ok(Ok(response)) if response.status().is_success());
+        if !is_accepted {
+            tracing::warn!("failed to stop daprd");
+        }
+        is_accepted
+    }
+}
+
+// === impl DaprdToken ===
 
 impl DaprdToken {
     /// Wraps a token. No token is sent if `token` is empty or is not a valid header value.

@@ -3,5 +3,5 @@
 mod fixed;
 mod kubernetes;
 
-pub use fixed::{Host, HostError, follow as follow_host};
+pub use fixed::{Host, HostError, host_endpoints};
 pub use kubernetes::service_endpoints;

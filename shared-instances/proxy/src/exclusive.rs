@@ -1,53 +1,28 @@
-//! Coordinates the instances of an app through their Lease.
+//! Decides which replica delivers an event of an exclusive binding.
 //!
-//! Every instance receives a copy of each event from an exclusive binding. The Lease determines
-//! which instance delivers the event. The Lease also signals when daprd must restart to read the
-//! app's configuration.
-//!
-//! The leader delivers its copy of an event. The other instances acknowledge their copies once they
-//! know that the leader has received the event too.
+//! Every replica receives a copy of each such event, and the replicas elect a leader with their
+//! Lease. The leader delivers its copy of an event. The other replicas acknowledge their copies
+//! once they know that the leader has received the event too.
 
-mod follow;
-
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Instant};
 
 use http::request::Parts;
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};
 use trilby_proxy_core::{
-    app_config_drift::Drift,
     exclusive::{self, BindingName, Bindings},
+    hold_queue::Bounds,
     leader::{Decision, Leadership},
 };
 
 use crate::{body::ReplayBody, metrics::Metrics};
 
-pub use follow::follow;
-
-/// Limits for events that wait while the leader is unknown.
-#[derive(Clone, Copy, Debug)]
-pub struct Bounds {
-    /// Maximum number of waiting events.
-    pub events: usize,
-    /// Maximum time that an event waits.
-    pub event: Duration,
-}
-
-/// This instance's view of the exclusive bindings and the leader election.
+/// This replica's view of the exclusive bindings and the leader election.
 #[derive(Debug)]
 pub struct Exclusive {
-    /// Identity of this instance in the leader election. It is unique among all instances.
-    name: String,
     state: Mutex<State>,
     changes: watch::Sender<()>,
-    /// The revision of the app's configuration at the time when this instance started.
-    revision: String,
-    /// The app's current configuration, if it differs from the configuration that daprd read.
-    /// Otherwise `None`.
-    drift: watch::Sender<Option<Drift>>,
+    /// Limits for events that wait while the leader is unknown.
     bounds: Bounds,
     metrics: Metrics,
 }
@@ -62,9 +37,9 @@ struct State {
 /// The outcome for an event of an exclusive binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Delivery {
-    /// This instance delivers the event.
+    /// This replica delivers the event.
     Deliver,
-    /// This instance drops the event, because the leader delivers its own copy.
+    /// This replica drops the event, because the leader delivers its own copy.
     Drop,
     /// The leader is unknown. The event fails, and daprd may retry it.
     Unknown,
@@ -76,26 +51,22 @@ struct PendingEvent<'a>(&'a Exclusive);
 // === impl Exclusive ===
 
 impl Exclusive {
-    /// Creates the state, initially without exclusive bindings. `name` must be unique among all
-    /// instances. `revision` is the app revision that this instance started with.
-    pub fn new(name: &str, revision: String, bounds: Bounds, metrics: Metrics) -> Arc<Self> {
+    /// Creates the state, initially without exclusive bindings.
+    pub(crate) fn new(bounds: Bounds, metrics: Metrics) -> Arc<Self> {
         let state = State {
             leadership: Leadership::default(),
             bindings: Bindings::default(),
             pending: 0,
         };
         Arc::new(Self {
-            name: name.to_owned(),
             state: Mutex::new(state),
             changes: watch::Sender::new(()),
-            revision,
-            drift: watch::Sender::new(None),
             bounds,
             metrics,
         })
     }
 
-    /// Returns true if this instance was the leader when it last observed the Lease.
+    /// Returns true if this replica was the leader when it last observed the Lease.
     pub fn leads(&self) -> bool {
         self.state.lock().leadership.leads()
     }
@@ -105,15 +76,14 @@ impl Exclusive {
         self.state.lock().bindings.clone()
     }
 
-    /// Requests a restart of daprd, because the app's configuration has changed.
-    pub(crate) fn request_restart(&self, responses: Drift) {
-        self.drift
-            .send_if_modified(|drift| drift.replace(responses) != Some(responses));
-    }
-
-    /// Records the current state of the Lease: the exclusive bindings, whether this instance is the
+    /// Records the current state of the Lease: the exclusive bindings, whether this replica is the
     /// leader, and the time of another leader's last renewal.
-    fn observe(&self, bindings: Bindings, leads: bool, other_alive: Option<tokio::time::Instant>) {
+    pub(crate) fn observe(
+        &self,
+        bindings: Bindings,
+        leads: bool,
+        other_alive: Option<tokio::time::Instant>,
+    ) {
         let mut state = self.state.lock();
         state.bindings = bindings;
         let was_leading = state.leadership.leads();
@@ -121,7 +91,7 @@ impl Exclusive {
         state.leadership.observe(leads, other_alive, Instant::now());
         drop(state);
         if was_leading != leads {
-            tracing::info!(leads, "leadership of this instance changed");
+            tracing::info!(leads, "leadership of this replica changed");
             self.metrics.leading.set(leads.into());
         }
         self.changes.send_replace(());
@@ -158,7 +128,7 @@ impl Exclusive {
         let mut changes = self.changes.subscribe();
         let Some(_pending) = PendingEvent::new(self) else {
             tracing::debug!(
-                limit = self.bounds.events,
+                limit = self.bounds.calls,
                 "too many events are waiting for a leader"
             );
             return Delivery::Unknown;
@@ -174,7 +144,7 @@ impl Exclusive {
                 }
             }
         };
-        let delivery = timeout(self.bounds.event, decided).await;
+        let delivery = timeout(self.bounds.call, decided).await;
         let delivery = delivery.unwrap_or(Delivery::Unknown);
         if delivery == Delivery::Drop {
             self.metrics.deferred_to_leader.inc();
@@ -188,7 +158,7 @@ impl Exclusive {
 impl<'a> PendingEvent<'a> {
     fn new(exclusive: &'a Exclusive) -> Option<Self> {
         let mut state = exclusive.state.lock();
-        let fits = state.pending < exclusive.bounds.events;
+        let fits = state.pending < exclusive.bounds.calls;
         fits.then(|| {
             state.pending += 1;
             Self(exclusive)

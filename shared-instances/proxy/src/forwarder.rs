@@ -1,24 +1,26 @@
 //! The listener that daprd uses as its app port. It forwards each call to one of the app's
 //! endpoints.
 //!
-//! [`Forwarder`] classifies each call, and applies the rules for the [kind of app](AppKind). The
-//! modules below it have one concern each:
+//! [`Forwarder`] classifies each call, and applies the rules for the [app's location](AppLocation).
+//! The modules below it have one concern each:
 //!
 //! - `dispatcher` sends a call, and retries it if that is safe.
-//! - `balancer` tracks the endpoints and their load, and `call_permit` reserves an endpoint.
+//! - `balancer` tracks the endpoints and their load, and reserves an endpoint for each call.
 //! - `health` checks the endpoints, and `app_config_drift` detects changes in their configuration.
+//! - `lanes` finds the limit that a Component sets for an event.
 //! - `subscriptions` finds the pod that must get an update of a configuration store.
-//! - `unready` lets daprd start before a pod is ready.
+//! - `startup` keeps daprd waiting until the app responds, and `unready` asks pods that are not
+//!   ready.
 //! - `knative` and `tunnels` handle the endpoints that are not pods.
 
 mod app_config_drift;
 mod balancer;
-mod call_permit;
 mod dispatcher;
 mod failure;
 mod health;
-mod kind;
 mod knative;
+mod lanes;
+mod startup;
 mod subscriptions;
 mod tunnels;
 mod unready;
@@ -29,9 +31,10 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderValue, Method, Request, Response, StatusCode, request::Parts, uri::Authority};
+use http::{HeaderValue, Method, Request, Response, StatusCode, request::Parts};
 use hyper::body::Incoming;
-use tokio::{sync::watch, time::Instant};
+use parking_lot::Mutex;
+use tokio::{sync::broadcast, time::Instant};
 use tokio_util::sync::CancellationToken;
 use trilby_crds::shared_instance::Client;
 use trilby_net::Listener;
@@ -40,35 +43,44 @@ use trilby_proxy_core::{
     actors::Presence,
     endpoint::Endpoint,
     hold_queue::{Bounds, HoldError},
+    lanes::{EventLimits, HEADER as LANE_HEADER},
+    lifecycle::Input,
     pool::{Counts, Locality, Pool},
     route::{self, AppCall, Route},
-    tunnels::{TooManyTunnels, is_tunnel},
+    routing::Routing,
+    tunnels::TooManyTunnels,
 };
 use trilby_runtime::chain;
 
 use crate::{
     body::{Body, ReplayBody},
+    concurrency::ConcurrencyLimit,
+    endpoints::Host,
     exclusive::{Delivery, Exclusive},
+    location::AppLocation,
     metrics::{GaugeGuard, Metrics, Side},
-    problems::Problems,
+    report::Report,
     request_protocol::RequestProtocol,
     response,
-    server::{App, ConnectionLifetime, IDLE_TIMEOUT, Server},
+    server::{ConnectionLifetime, Handler, IDLE_TIMEOUT, Server},
+    tls::RelayKeys,
     upstream::{self, Upstream},
 };
 use app_config_drift::AppConfig;
 use balancer::Balancer;
-use dispatcher::{Delivered, Dispatcher};
+use dispatcher::Dispatcher;
 use failure::Failure;
 use subscriptions::Subscriptions;
 
 pub use health::{Checks, Protocol};
-pub use kind::AppKind;
 pub(crate) use tunnels::TunnelEndpoint;
 
 /// Maximum number of concurrent HTTP/2 streams per connection from daprd. daprd opens one
 /// connection per 100 concurrent gRPC calls. Calls that wait for an endpoint also occupy streams.
 const MAX_STREAMS: u32 = 1_024;
+
+/// Number of observations that are buffered for daprd's life cycle. Only the latest ones matter.
+const MAX_OBSERVATIONS: usize = 16;
 
 /// The forwarder's settings.
 #[derive(Clone, Debug)]
@@ -79,64 +91,101 @@ pub struct Settings {
     pub hold: Bounds,
     /// Timeout for connecting to an endpoint.
     pub connect: Duration,
-    /// The name under which requests address the app. An ingress routes requests by this name.
-    /// `None` keeps the `Host` header that daprd sent.
-    pub authority: Option<Authority>,
     /// IP address of this pod, if it is known. It identifies this replica to the others.
     pub own: Option<IpAddr>,
     /// Where the app runs.
-    pub kind: AppKind,
+    pub location: AppLocation,
+    /// How long daprd's startup requests wait for an expected client.
+    pub client_wait: Duration,
     /// The token with which the proxy authenticates to the app. daprd does not hold it, because daprd
     /// would send it to every URL that it invokes.
     pub app_token: Option<HeaderValue>,
+    /// How the app's pods are called.
+    pub pods: PodChannel,
     /// Health check settings. `None` disables health checks.
     pub checks: Option<Checks>,
-    /// Coordination with the other instances. `None` if no Lease is configured.
-    pub exclusive: Option<Arc<Exclusive>>,
+}
+
+/// How the forwarder calls the app's pods.
+#[derive(Clone, Debug, Default)]
+pub struct PodChannel {
+    /// The keys for the pods with a relay, and the app's port.
+    pub relays: Option<(RelayKeys, u16)>,
+    /// True if the pods without a relay require TLS.
+    pub tls: bool,
+    /// The limit that the endpoints without a relay share. A relay enforces the limit for its own pod.
+    pub limit: ConcurrencyLimit,
 }
 
 /// Delivers daprd's calls to the app's endpoints.
 #[derive(Debug)]
 pub struct Forwarder {
-    own: Option<IpAddr>,
-    kind: AppKind,
+    settings: Settings,
     balancer: Arc<Balancer>,
     subscriptions: Subscriptions,
     dispatcher: Dispatcher,
     config: AppConfig,
-    checks: Option<Checks>,
-    exclusive: Option<Arc<Exclusive>>,
+    exclusive: Arc<Exclusive>,
+    event_limits: Mutex<Arc<EventLimits>>,
+    observations: broadcast::Sender<Input>,
     first_startup_request: OnceLock<Instant>,
+    metrics: Metrics,
+    report: Report,
+}
+
+// === impl Settings ===
+
+impl Settings {
+    fn upstream(&self) -> Upstream {
+        let authority = self.location.host().map(Host::authority);
+        let mut upstream =
+            Upstream::new(self.connect, authority).with_token(self.app_token.clone());
+        if self.pods.tls {
+            upstream = upstream.with_app_tls();
+        }
+        if let Some((keys, app_port)) = self.pods.relays.clone() {
+            upstream = upstream.with_relays(keys, app_port);
+        }
+        upstream
+    }
 }
 
 // === impl Forwarder ===
 
 impl Forwarder {
     /// Creates a forwarder without endpoints.
-    pub fn new(settings: Settings, metrics: Metrics) -> Arc<Self> {
-        let pool = Pool::new(settings.locality, settings.checks.is_some());
-        let balancer = Balancer::new(pool, settings.hold, metrics);
-        let upstream =
-            Upstream::new(settings.connect, settings.authority).with_token(settings.app_token);
-        let may_host_actors = !matches!(settings.kind, AppKind::Knative { .. });
+    pub fn new(settings: Settings, metrics: Metrics, report: Report) -> Arc<Self> {
+        let observations = broadcast::Sender::new(MAX_OBSERVATIONS);
+        let pool = Pool::new(settings.locality.clone(), settings.checks.is_some());
+        let routing = Routing::new(pool, settings.hold);
+        let balancer = Balancer::new(
+            routing,
+            observations.clone(),
+            metrics.clone(),
+            report.clone(),
+        );
+        let upstream = settings.upstream();
+        let limit = settings.pods.limit.clone();
+        let may_host_actors = !settings.location.is_knative();
         Arc::new(Self {
-            own: settings.own,
-            kind: settings.kind,
-            subscriptions: Subscriptions::new(balancer.clone()),
-            dispatcher: Dispatcher::new(balancer.clone(), upstream.clone()),
-            config: AppConfig::new(balancer.clone(), upstream, may_host_actors),
+            subscriptions: Subscriptions::new(balancer.clone(), report.clone()),
+            dispatcher: Dispatcher::new(balancer.clone(), upstream.clone(), limit, metrics.clone()),
+            config: AppConfig::new(balancer.clone(), upstream, report.clone(), may_host_actors),
+            exclusive: Exclusive::new(settings.hold, metrics.clone()),
+            event_limits: Mutex::default(),
+            settings,
             balancer,
-            checks: settings.checks,
-            exclusive: settings.exclusive,
+            observations,
             first_startup_request: OnceLock::new(),
+            metrics,
+            report,
         })
     }
 
     /// Serves daprd's calls on `listener` until shutdown.
     pub async fn serve(self: Arc<Self>, listener: Listener, lifetime: ConnectionLifetime) {
         let server = Server {
-            app: self,
-            tls: None,
+            handler: self,
             windows: upstream::windows(MAX_STREAMS),
             // Only daprd can reach this port, so unused connections need no short timeout.
             first_call: IDLE_TIMEOUT,
@@ -147,7 +196,7 @@ impl Forwarder {
 
     /// Checks the health of the endpoints until `stopping` is canceled.
     pub async fn check(self: Arc<Self>, stopping: CancellationToken) {
-        match &self.checks {
+        match &self.settings.checks {
             Some(checks) => {
                 checks
                     .run(&self.balancer, self.dispatcher.upstream(), stopping)
@@ -160,12 +209,11 @@ impl Forwarder {
     /// Requests a restart of daprd whenever the app's configuration changes, until `stopping` is
     /// canceled.
     pub async fn watch_config(self: Arc<Self>, stopping: CancellationToken) {
-        match (self.kind, &self.exclusive) {
-            // The revisions of a Knative Service share one address, so polling cannot distinguish
-            // them.
-            (AppKind::Knative { .. }, _) | (_, None) => stopping.cancelled().await,
-            (_, Some(exclusive)) => self.config.watch(exclusive, stopping).await,
+        // The revisions of a Knative Service share one address, so polling cannot distinguish them.
+        if self.settings.location.is_knative() {
+            return stopping.cancelled().await;
         }
+        self.config.watch(stopping).await;
     }
 
     /// Replaces the app's endpoints, other than its tunnels.
@@ -175,38 +223,32 @@ impl Forwarder {
 
     /// Returns the number of endpoints in each state.
     pub fn counts(&self) -> Counts {
-        self.balancer.lock().pool.counts()
+        self.balancer.read(|routing| routing.pool().counts())
     }
 
     /// Returns the number of calls that are waiting for an endpoint.
     pub fn pending(&self) -> usize {
-        self.balancer.lock().hold_queue.held()
+        self.balancer.read(Routing::held)
     }
 
-    /// Returns true while daprd takes events that the app cannot receive, because no pod listens. The
-    /// value becomes false when a new daprd sends its startup requests.
-    pub(crate) fn is_stranded(&self) -> watch::Receiver<bool> {
-        self.balancer.is_stranded.subscribe()
+    /// Subscribes to what daprd's calls reveal about its life cycle.
+    pub(crate) fn observations(&self) -> broadcast::Receiver<Input> {
+        self.observations.subscribe()
     }
 
-    /// Returns the connected clients, oldest first.
-    pub fn clients(&self) -> watch::Receiver<Vec<Client>> {
-        self.balancer.clients()
+    /// Returns the state that decides which replica delivers the events of exclusive bindings.
+    pub fn exclusive(&self) -> &Arc<Exclusive> {
+        &self.exclusive
     }
 
-    /// Returns the state shared with the other instances, or `None` if no Lease is configured.
-    pub fn exclusive(&self) -> Option<&Arc<Exclusive>> {
-        self.exclusive.as_ref()
-    }
-
-    /// Returns the problems that this replica has seen.
-    pub fn problems(&self) -> &Problems {
-        &self.balancer.problems
+    /// Returns what this replica reports to the controller.
+    pub fn report(&self) -> &Report {
+        &self.report
     }
 
     /// Returns what this replica knows about the actor with this key.
     pub(crate) fn presence(&self, actor: u64) -> Presence {
-        self.balancer.lock().actors.presence(actor)
+        self.balancer.read(|routing| routing.presence(actor))
     }
 
     pub(crate) fn subscriptions(&self) -> &Subscriptions {
@@ -231,7 +273,7 @@ impl Forwarder {
     ) -> Result<Response<Body>, Failure> {
         let (mut parts, body) = request.into_parts();
         let body = ReplayBody::new(body);
-        let health = self.checks.as_ref().map(|checks| &*checks.path);
+        let health = self.settings.checks.as_ref().map(|checks| &*checks.path);
         let call = route::app_call(
             parts.method.as_str(),
             parts.uri.path(),
@@ -239,13 +281,10 @@ impl Forwarder {
             health,
         );
         parts.headers.remove(route::INVOKED);
+        parts.headers.remove(LANE_HEADER);
         match call {
             AppCall::Health => Ok(self.health(grpc)),
-            AppCall::Startup(route) => {
-                self.balancer.is_stranded.send_replace(false);
-                let delivered = self.deliver_startup_request(&parts, &body, &route).await;
-                self.config.record(&parts, delivered).await
-            }
+            AppCall::Startup(route) => self.respond_to_startup_request(&parts, &body, &route).await,
             AppCall::Event => match self.delivery(&parts, &body).await {
                 Delivery::Deliver => self.forward_event(&parts, &body).await,
                 Delivery::Drop => {
@@ -260,7 +299,7 @@ impl Forwarder {
                 Ok(delivered.into_response())
             }
             AppCall::Locate => {
-                let own = self.own.map(|ip| ip.to_string());
+                let own = self.settings.own.map(|ip| ip.to_string());
                 Ok(Response::new(own.unwrap_or_default().into()))
             }
             AppCall::Other(route) => match self.dispatcher.deliver(&parts, &body, &route).await {
@@ -276,7 +315,10 @@ impl Forwarder {
     /// Responds to daprd's health check. The app counts as healthy if it has a healthy endpoint or
     /// is scaled to zero.
     fn health(&self, grpc: bool) -> Response<Body> {
-        if self.balancer.lock().pool.app_is_healthy() {
+        if self
+            .balancer
+            .read(|routing| routing.pool().app_is_healthy())
+        {
             return response::done(grpc);
         }
         let reason = "no endpoint of the app is healthy";
@@ -284,49 +326,13 @@ impl Forwarder {
         response::Rejection::Unavailable.response(grpc, reason)
     }
 
-    async fn deliver_startup_request(
-        &self,
-        parts: &Parts,
-        body: &ReplayBody,
-        route: &Route<'_>,
-    ) -> Result<Delivered, Failure> {
-        match self.kind {
-            AppKind::Pods => {}
-            AppKind::PodsWithClient { wait } => self.wait_for_client(wait).await,
-            AppKind::Clients { wait } => {
-                self.wait_for_client(wait).await;
-                // daprd runs no workflows until its startup requests complete, so they must not wait
-                // any longer for a client that may never connect.
-                if self.counts().ready == 0 {
-                    return Err(HoldError::NoEndpoint.into());
-                }
-            }
-            AppKind::Knative { startup_timeout } => {
-                return knative::deliver_startup_request(&self.dispatcher, parts, startup_timeout)
-                    .await;
-            }
-        }
-        tokio::select! {
-            delivered = self.dispatcher.deliver(parts, body, route) => delivered,
-            delivered = unready::ask(&self.balancer, &self.dispatcher, parts) => Ok(delivered),
-        }
-    }
-
-    /// Waits until a client is ready. `wait` counts from daprd's first request, because clients
-    /// cannot reach this pod before daprd has loaded its Components.
-    async fn wait_for_client(&self, wait: Duration) {
-        let deadline = *self.first_startup_request.get_or_init(Instant::now) + wait;
-        self.balancer.wait_for_client(deadline).await;
-    }
-
-    /// Decides whether this instance delivers an event. Only the leader delivers the events of an
+    /// Decides whether this replica delivers an event. Only the leader delivers the events of an
     /// exclusive binding.
     async fn delivery(&self, parts: &Parts, body: &ReplayBody) -> Delivery {
-        match &self.exclusive {
-            Some(exclusive) if exclusive.is_exclusive(parts, body).await => {
-                exclusive.delivery().await
-            }
-            _ => Delivery::Deliver,
+        if self.exclusive.is_exclusive(parts, body).await {
+            self.exclusive.delivery().await
+        } else {
+            Delivery::Deliver
         }
     }
 
@@ -335,16 +341,23 @@ impl Forwarder {
         parts: &Parts,
         body: &ReplayBody,
     ) -> Result<Response<Body>, Failure> {
-        let delivered = if self.kind.expects_client() || self.balancer.has_clients() {
-            self.dispatcher.deliver_repeatedly(parts, body).await?
+        let (lane, body) = self.lane(parts, body).await?;
+        let route = Route::Event(lane);
+        let location = &self.settings.location;
+        let has_clients = |routing: &Routing| routing.tunnels().clients().next().is_some();
+        let delivered = if location.expects_client() || self.balancer.read(has_clients) {
+            self.dispatcher
+                .deliver_repeatedly(parts, &body, &route)
+                .await?
         } else {
-            self.dispatcher.deliver(parts, body, &Route::Event).await?
+            self.dispatcher.deliver(parts, &body, &route).await?
         };
         // daprd discards an event after status 404 (Dapr: `pkg/runtime/subscription/postman`). The
         // event must be delivered again if the endpoint may lack a route that another one has, or that
         // it has once it is ready.
-        let may_lack_route = self.kind != AppKind::Pods
-            || is_tunnel(delivered.permit.address)
+        let may_lack_route = location.expects_client()
+            || location.is_knative()
+            || delivered.permit.destination().is_tunnel()
             || self.counts().ready == 0;
         if may_lack_route && delivered.is_not_found() {
             return Err(Failure::NotFound);
@@ -353,13 +366,13 @@ impl Forwarder {
     }
 }
 
-impl App for Arc<Forwarder> {
+impl Handler for Arc<Forwarder> {
     type Connection = GaugeGuard;
 
+    const SIDE: Side = Side::App;
+
     fn accept(&self, _client: IpAddr) -> Option<GaugeGuard> {
-        Some(GaugeGuard::new(
-            self.balancer.metrics.connections(Side::App),
-        ))
+        Some(GaugeGuard::new(self.metrics.connections(Side::App)))
     }
 
     async fn call(
@@ -367,7 +380,7 @@ impl App for Arc<Forwarder> {
         _connection: Arc<GaugeGuard>,
         request: Request<Incoming>,
     ) -> Response<Body> {
-        let metrics = &self.balancer.metrics;
+        let metrics = &self.metrics;
         let protocol = RequestProtocol::of(&request);
         let grpc = protocol.expects_grpc_status();
         let response = self.respond(request, grpc).await.unwrap_or_else(|failure| {

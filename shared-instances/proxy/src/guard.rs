@@ -1,7 +1,11 @@
 //! The listeners through which apps reach daprd's API. These listeners authenticate clients and
 //! enforce per-client limits.
 
+mod budget;
+mod fair_share;
+mod sizes;
 mod tokens;
+mod workers;
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -9,36 +13,44 @@ use std::{
     time::Instant,
 };
 
-use futures::future::Either;
-use http::{HeaderMap, Request, Response};
+use futures::future::{Either, OptionFuture};
+use http::{HeaderMap, HeaderValue, Request, Response};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
 use trilby_model::shared::Problem;
 use trilby_net::{Listener, Quota, Share};
 use trilby_proxy_core::{
+    envelope, heartbeat,
     limits::{Bounds, LimitExceeded, Limits},
+    resume::Kind,
     route::{self, ApiCall, TOKEN},
 };
 
 use crate::{
     body::{Body, GuardedBody, ReplayBody},
     daprd,
+    heartbeats::Heartbeats,
     metrics::{GaugeGuard, Metrics, Side},
     replicas::{Caller, Replicas, Sent},
     request_protocol::RequestProtocol,
     response::{self, Rejection},
-    server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
-    upstream::{self, Upstream},
+    server::{CloseConnection, ConnectionLifetime, FIRST_CALL_TIMEOUT, Handler, Server},
+    tls::RelayKeys,
+    upstream::{self, SendError, Upstream},
 };
 
+use fair_share::{FairShare, Overload};
 pub use tokens::TokenFile;
 
 /// Settings that control access to daprd's API.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Settings {
     /// Limits for each client.
     pub bounds: Bounds,
+    /// The memory limit of daprd, in bytes.
+    pub memory_limit: Option<u64>,
     /// The valid API tokens. If `None`, no token is required.
     pub tokens: Option<TokenFile>,
 }
@@ -50,15 +62,29 @@ pub struct Guard {
     limits: Mutex<Limits>,
     /// The calls of workflow workers that are in flight, by client.
     worker_calls: Quota<IpAddr>,
+    fair_share: FairShare,
     metrics: Metrics,
     replicas: Arc<Replicas>,
 }
 
-/// A listener that accepts requests from apps and forwards them to one of daprd's ports.
-#[derive(Clone, Debug)]
+/// A listener that accepts requests from apps and forwards them to daprd.
+#[derive(Clone)]
 struct GuardedPort {
     guard: Arc<Guard>,
-    to: SocketAddr,
+    clients: Clients,
+}
+
+/// The clients of a listener.
+#[derive(Clone)]
+enum Clients {
+    /// Programs that send an API token, and call the API of daprd at `daprd`.
+    WithToken {
+        tls: Option<TlsAcceptor>,
+        daprd: SocketAddr,
+        draining: CancellationToken,
+    },
+    /// Relays, which the TLS handshake authenticates. They call both of daprd's APIs.
+    Relays(RelayKeys, Arc<Heartbeats>),
 }
 
 /// A client's connection. It counts toward the client's limit until it is dropped.
@@ -87,6 +113,7 @@ impl Guard {
         Arc::new(Self {
             limits: Mutex::new(Limits::new(settings.bounds)),
             worker_calls: Quota::new(settings.bounds.requests as usize),
+            fair_share: FairShare::new(settings.memory_limit, replicas.clone(), metrics.clone()),
             settings,
             metrics,
             replicas,
@@ -101,62 +128,127 @@ impl Guard {
         to: SocketAddr,
         lifetime: ConnectionLifetime,
     ) {
-        let windows = upstream::windows(self.settings.bounds.requests);
-        let app = GuardedPort { guard: self, to };
-        Server {
-            app,
+        let clients = Clients::WithToken {
             tls,
-            windows,
+            daprd: to,
+            draining: lifetime.draining.clone(),
+        };
+        self.serve_clients(listener, clients, lifetime).await;
+    }
+
+    /// Serves relays on `listener` until shutdown.
+    pub async fn serve_relays(
+        self: Arc<Self>,
+        listener: Listener,
+        keys: RelayKeys,
+        heartbeats: Arc<Heartbeats>,
+        lifetime: ConnectionLifetime,
+    ) {
+        // The heartbeats move a relay. A GOAWAY frame would only race with its calls.
+        let lifetime = ConnectionLifetime::until_stopped(lifetime.stopping, lifetime.drain_timeout);
+        self.serve_clients(listener, Clients::Relays(keys, heartbeats), lifetime)
+            .await;
+    }
+
+    async fn serve_clients(
+        self: Arc<Self>,
+        listener: Listener,
+        clients: Clients,
+        lifetime: ConnectionLifetime,
+    ) {
+        let server = Server {
+            windows: upstream::windows(self.settings.bounds.requests),
+            handler: GuardedPort {
+                guard: self,
+                clients,
+            },
             first_call: FIRST_CALL_TIMEOUT,
             lifetime,
-        }
-        .run(listener)
-        .await;
+        };
+        server.run(listener).await;
     }
 
     async fn respond(
         self: &Arc<Self>,
         client: &Client,
-        to: SocketAddr,
+        clients: &Clients,
         request: Request<Incoming>,
-        grpc: bool,
+        protocol: RequestProtocol,
     ) -> Response<Body> {
+        let grpc = protocol.expects_grpc_status();
         let reject = |rejection: Rejection, reason: &'static str, message: &str| {
             rejection.log(message);
+            if rejection == Rejection::Exhausted {
+                self.report(Problem::PodAtLimit);
+            }
             self.metrics.rejected(Side::Api, reason);
             rejection.response(grpc, message)
         };
         let call = route::api_call(request.method().as_str(), request.uri().path());
-        if call != ApiCall::Health && !self.is_authenticated(request.headers()) {
-            return self.refuse_token(request.headers(), grpc);
-        }
+        let to = match clients {
+            Clients::Relays(..) => self.replicas.daprd_port(protocol),
+            Clients::WithToken { daprd, .. }
+                if call == ApiCall::Health || self.is_authenticated(request.headers()) =>
+            {
+                *daprd
+            }
+            Clients::WithToken { .. } => return self.refuse_token(&request, grpc),
+        };
         if call == ApiCall::Shutdown {
             tracing::info!(client = %client.ip, "ignored a request to shut down the shared daprd");
             self.metrics.rejected(Side::Api, "shutdown");
             return response::done(grpc);
         }
-        let Ok(slot) = self.admit(client.ip, request.uri().path()).await else {
+        // A pod at its limit must stay ready.
+        let is_probe = call == ApiCall::Health && matches!(clients, Clients::Relays(..));
+        let admitted =
+            OptionFuture::from((!is_probe).then(|| self.admit(client.ip, request.uri().path())));
+        let Ok(slot) = admitted.await.transpose() else {
+            let version = request.version();
+            let body = ReplayBody::new(request.into_body());
+            Box::pin(fair_share::discard(version, body)).await;
             let message = "too many concurrent requests from this client";
             return reject(Rejection::Exhausted, "requests", message);
         };
         let in_flight = GaugeGuard::new(self.metrics.in_flight(Side::Api));
-        match self.forward(client, to, request).await {
-            Ok(response) => response.map(|body| GuardedBody::boxed(body, (slot, in_flight))),
+        let sent = match self.forward(client, clients, to, request).await {
+            Ok(sent) => sent,
+            Err(overload) => return reject(Rejection::Exhausted, "share", overload.message()),
+        };
+        match sent {
+            Ok(mut response) => {
+                // An invoked app must not be able to make a relay repeat the call.
+                response.headers_mut().remove(envelope::HEADER);
+                response.map(|body| GuardedBody::boxed(body, (slot, in_flight)))
+            }
             Err(error) => {
                 let (rejection, message) = daprd::rejection(&error);
-                reject(rejection, rejection.reason(), message)
+                let mut response = reject(rejection, rejection.reason(), message);
+                if matches!(error, SendError::NotSent) {
+                    clients.send_elsewhere(&mut response);
+                }
+                response
             }
         }
     }
 
-    fn refuse_token(&self, headers: &HeaderMap, grpc: bool) -> Response<Body> {
+    fn report(&self, problem: Problem) {
+        self.replicas.forwarder().report().add(problem);
+    }
+
+    fn refuse_token(&self, request: &Request<Incoming>, grpc: bool) -> Response<Body> {
         let rejection = Rejection::Unauthenticated;
-        if headers.contains_key(TOKEN) {
+        let problem = if request.headers().contains_key(TOKEN) {
             rejection.log("the request's token is not an API token of this instance");
+            Problem::InvalidToken
         } else {
             rejection.log("the request has no dapr-api-token header");
-            let problems = self.replicas.forwarder().problems();
-            problems.add(Problem::MissingToken);
+            Problem::MissingToken
+        };
+        // A scanner or a load balancer's health check must not make the instance unready.
+        let path = request.uri().path();
+        if grpc || path.starts_with("/v1.0") || route::is_invocation(path, request.headers()) {
+            self.report(problem);
         }
         self.metrics.rejected(Side::Api, "token");
         rejection.response(grpc, "the API token is missing or invalid")
@@ -173,7 +265,13 @@ impl Guard {
         Ok(Either::Left(Running { guard, ip }))
     }
 
-    async fn forward(&self, client: &Client, to: SocketAddr, request: Request<Incoming>) -> Sent {
+    async fn forward(
+        &self,
+        client: &Client,
+        clients: &Clients,
+        to: SocketAddr,
+        request: Request<Incoming>,
+    ) -> Result<Sent, Overload> {
         let (mut parts, body) = request.into_parts();
         if self.settings.tokens.is_some() {
             // Without a token of its own, daprd would pass the client's on to the apps that it calls.
@@ -184,9 +282,26 @@ impl Guard {
             upstream: client.upstream(),
             daprd: to,
         };
-        self.replicas
-            .send(caller, parts, ReplayBody::new(body))
-            .await
+        let is_worker = Kind::of(parts.uri.path(), &parts.headers) == Some(Kind::Worker);
+        let send = |parts, body| async move {
+            let sent = self.replicas.send(caller, parts, body);
+            match clients {
+                Clients::WithToken { draining, .. } if is_worker => {
+                    let replicas = self.replicas.clone();
+                    Box::pin(workers::until_drained(sent, draining.clone(), replicas)).await
+                }
+                _ => sent.await,
+            }
+        };
+        let body = ReplayBody::new(body);
+        self.fair_share.send(client.ip, parts, body, send).await
+    }
+
+    /// Returns true if the client has dialed this pod, and not the Service. Only HTTP/2 shows that.
+    fn is_called_by_address(&self, request: &Request<Incoming>) -> bool {
+        let host = request.uri().host().unwrap_or_default();
+        let dialed = host.trim_matches(['[', ']']).parse();
+        dialed.is_ok_and(|dialed| Some(dialed) == self.replicas.settings().own)
     }
 
     fn is_authenticated(&self, headers: &HeaderMap) -> bool {
@@ -200,10 +315,33 @@ impl Guard {
     }
 }
 
+// === impl Clients ===
+
+impl Clients {
+    /// Makes the client of a call that daprd has not received use another replica.
+    fn send_elsewhere(&self, response: &mut Response<Body>) {
+        match self {
+            Self::WithToken { .. } => drop(response.extensions_mut().insert(CloseConnection)),
+            Self::Relays(_, heartbeats) => {
+                heartbeats.check_now();
+                let verdict = HeaderValue::from_static(envelope::NOT_DELIVERED);
+                response.headers_mut().insert(envelope::HEADER, verdict);
+            }
+        }
+    }
+}
+
 // === impl GuardedPort ===
 
-impl App for GuardedPort {
+impl Handler for GuardedPort {
     type Connection = Client;
+
+    fn tls(&self) -> Option<TlsAcceptor> {
+        match &self.clients {
+            Clients::WithToken { tls, .. } => tls.clone(),
+            Clients::Relays(keys, _) => Some(keys.acceptor()),
+        }
+    }
 
     fn accept(&self, ip: IpAddr) -> Option<Client> {
         let guard = &self.guard;
@@ -222,9 +360,24 @@ impl App for GuardedPort {
     }
 
     async fn call(&self, client: Arc<Client>, request: Request<Incoming>) -> Response<Body> {
+        if let Clients::Relays(_, heartbeats) = &self.clients
+            && request.uri().path() == heartbeat::PATH
+        {
+            return heartbeats.response();
+        }
         let protocol = RequestProtocol::of(&request);
-        let grpc = protocol.expects_grpc_status();
-        let response = self.guard.respond(&client, self.to, request, grpc).await;
+        let may_close = !self.guard.is_called_by_address(&request);
+        let mut response = self
+            .guard
+            .respond(&client, &self.clients, request, protocol)
+            .await;
+        // Behind a service mesh, a relay calls the Service, and only a new connection moves it.
+        if let Clients::Relays(_, heartbeats) = &self.clients
+            && may_close
+            && (heartbeats.is_draining() || response.headers().contains_key(envelope::HEADER))
+        {
+            response.extensions_mut().insert(CloseConnection);
+        }
         let status = response.status();
         self.guard.metrics.responded(Side::Api, protocol, status);
         response

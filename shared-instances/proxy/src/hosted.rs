@@ -26,10 +26,8 @@ mod service;
 mod settings;
 mod stack;
 mod state;
-mod usage;
 
 pub use keys::Keys;
 pub use peers::Peers;
-pub use settings::{Authorization, HostedApp, Settings};
+pub use settings::{Authorization, Settings};
 pub use state::Hosted;
-pub use usage::report_usage;

@@ -2,14 +2,22 @@
 
 use std::process::ExitCode;
 
-use trilby_proxy::{Flags, Proxy};
+use trilby_proxy::{Flags, Proxy, flags::Command, relay};
 
 fn main() -> ExitCode {
     trilby_identity::install_crypto_provider();
     let flags = trilby_config::args::parse::<Flags>();
+    if let Some(Command::Relay(flags)) = &flags.command {
+        return relay::run(flags);
+    }
     if let Some(process) = flags.drain {
         return trilby_proxy::start::signal_drain(process);
     }
-    let proxy = Proxy::new(flags);
-    trilby_runtime::run(proxy.service(), |process| proxy.start(process))
+    match Proxy::new(flags) {
+        Ok(proxy) => trilby_runtime::run(proxy.service(), |process| proxy.start(process)),
+        Err(error) => {
+            eprintln!("proxy: {}", trilby_runtime::chain(&error));
+            ExitCode::FAILURE
+        }
+    }
 }

@@ -30,8 +30,11 @@ pub struct Metrics {
     connections: Family<SideLabels, Gauge>,
     endpoints: Family<StateLabels, Gauge>,
     pub(crate) keys: KeyMetrics,
+    /// The sum of `requests`, which is not exported.
+    pub(crate) calls: Counter,
     pub(crate) pending: Gauge,
     pub(crate) held: Counter,
+    pub(crate) delayed: Counter,
     pub(crate) retries: Counter,
     pub(crate) actor_moves: Counter,
     pub(crate) leading: Gauge,
@@ -86,11 +89,13 @@ impl Metrics {
         registry.register(name("pending"), help, self.pending.clone());
         let help = "Number of calls that had to wait for an app endpoint";
         registry.register(name("held"), help, self.held.clone());
+        let help = "Number of API calls that had to wait for their pod's share of daprd";
+        registry.register(name("delayed"), help, self.delayed.clone());
         let help = "Number of calls retried because the connection to an app endpoint failed";
         registry.register(name("retries"), help, self.retries.clone());
         let help = "Number of actors moved from one app endpoint to another";
         registry.register(name("actor_moves"), help, self.actor_moves.clone());
-        let help = "1 if this instance is the leader that delivers events of exclusive bindings, \
+        let help = "1 if this replica is the leader that delivers events of exclusive bindings, \
              otherwise 0";
         registry.register(name("is_leader"), help, self.leading.clone());
         let help =
@@ -118,6 +123,7 @@ impl Metrics {
             status: status_class(status),
         };
         self.requests.get_or_create(&labels).inc();
+        self.calls.inc();
     }
 
     pub(crate) fn rejected(&self, side: Side, reason: &'static str) {

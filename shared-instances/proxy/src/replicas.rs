@@ -9,7 +9,6 @@ mod broadcast;
 mod peer_client;
 mod peer_port;
 mod subscriptions;
-mod tls;
 
 use std::{
     collections::HashMap,
@@ -18,28 +17,35 @@ use std::{
     time::Duration,
 };
 
-use http::{Method, Response, Version, request::Parts};
+use http::{Response, Version, request::Parts};
 use parking_lot::Mutex;
-use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use trilby_model::shared::Problem;
-use trilby_proxy_core::{affinity, api::table::Affinity, endpoint::Endpoint};
+use trilby_proxy_core::{
+    affinity,
+    api::table::Affinity,
+    endpoint::{Endpoint, State},
+    resume::RESUMED,
+};
 
 use crate::{
     body::{Body, ReplayBody},
     daprd::{self, DaprdToken},
     forwarder::Forwarder,
     headers,
+    request_protocol::RequestProtocol,
     server::KeepConnection,
-    upstream::{SendError, Upstream, own_request},
+    tls::{Derivation, TlsError},
+    upstream::{SendError, Upstream},
 };
 use broadcast::has_succeeded;
 use peer_client::PeerClient;
 
-pub use tls::TlsError;
-
 /// Timeout for a request that asks another replica, or that is also sent to this replica's daprd.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The name in the certificate of each replica.
+const TLS_NAME: &str = "replica.trilby.dev";
 
 /// The addresses and the token of this replica.
 #[derive(Clone, Debug)]
@@ -48,6 +54,8 @@ pub struct Settings {
     pub daprd_http: SocketAddr,
     /// Address of daprd's gRPC API.
     pub daprd_grpc: SocketAddr,
+    /// Address of daprd's health checks, to which no middleware applies.
+    pub daprd_public: SocketAddr,
     /// The token that daprd requires. All replicas have the same one, and derive their TLS key from it.
     pub daprd_token: DaprdToken,
     /// IP address of this pod, if it is known.
@@ -63,13 +71,21 @@ pub struct Replicas {
     settings: Settings,
     forwarder: Arc<Forwarder>,
     /// The pods of the instance, including this one.
-    pods: Mutex<Vec<Endpoint>>,
+    pods: Mutex<Vec<Peer>>,
     /// The replica that last had each actor, by the actor's key.
     last_hosts: Mutex<HashMap<u64, SocketAddr>>,
     /// Clients for the requests to daprd that do not come directly from the app.
     upstream: Upstream,
     peer_client: PeerClient,
     acceptor: TlsAcceptor,
+}
+
+/// A replica of the instance.
+#[derive(Clone, Copy, Debug)]
+struct Peer {
+    /// Address of the replica's port for other replicas.
+    address: SocketAddr,
+    state: State,
 }
 
 /// The sender of a call.
@@ -91,11 +107,20 @@ impl Replicas {
     /// # Errors
     /// Fails if the TLS configuration cannot be built.
     pub fn new(settings: Settings, forwarder: Arc<Forwarder>) -> Result<Arc<Self>, TlsError> {
-        let (server, client) = tls::configurations(&settings.daprd_token)?;
+        // Only the replicas have this token. The pods' annotations publish its plain digest.
+        let token = settings.daprd_token.as_bytes();
+        let derivation = Derivation {
+            purpose: TLS_NAME,
+            own: token,
+            trusted: &[token],
+            own_name: TLS_NAME,
+            peer_name: TLS_NAME,
+        };
+        let tls = derivation.derive()?;
         Ok(Arc::new(Self {
-            upstream: Upstream::new(settings.connect, None),
-            peer_client: PeerClient::new(client, settings.connect),
-            acceptor: Arc::new(server).into(),
+            upstream: Upstream::for_daprd(settings.connect),
+            acceptor: tls.acceptor(),
+            peer_client: PeerClient::new(tls.client, settings.connect),
             pods: Mutex::default(),
             last_hosts: Mutex::default(),
             settings,
@@ -105,9 +130,14 @@ impl Replicas {
 
     /// Replaces the pods of the instance. Each address must have the port for replicas.
     pub fn set_pods(&self, pods: Vec<Endpoint>) {
-        *self.pods.lock() = pods;
-        let problems = self.forwarder.problems();
-        problems.remove(Problem::ReplicaUnreachable);
+        let peer = |pod: Endpoint| {
+            Some(Peer {
+                address: pod.destination.address()?,
+                state: pod.state,
+            })
+        };
+        *self.pods.lock() = pods.into_iter().filter_map(peer).collect();
+        self.forwarder.report().remove(Problem::ReplicaUnreachable);
     }
 
     /// Returns the shared clients for requests to this replica's daprd.
@@ -117,6 +147,15 @@ impl Replicas {
 
     pub(crate) const fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// Returns the address of the API of this replica's daprd that speaks `protocol`.
+    pub(crate) fn daprd_port(&self, protocol: RequestProtocol) -> SocketAddr {
+        if protocol == RequestProtocol::Grpc {
+            self.settings.daprd_grpc
+        } else {
+            self.settings.daprd_http
+        }
     }
 
     pub(crate) const fn forwarder(&self) -> &Arc<Forwarder> {
@@ -134,8 +173,11 @@ impl Replicas {
             // Another replica would get this request over HTTP/2, and take it for a gRPC call.
             (true, _) => (Affinity::Any, None),
         };
-        if let Some(problem) = problem {
-            self.forwarder.problems().add(problem);
+        let is_resumed = parts.headers.contains_key(RESUMED);
+        if let Some(problem) =
+            problem.filter(|problem| !is_resumed || *problem != Problem::ConfigurationStream)
+        {
+            self.forwarder.report().add(problem);
         }
         match (affinity, caller.ip) {
             (Affinity::Any, _) | (Affinity::Subscriber, None) => {}
@@ -149,20 +191,14 @@ impl Replicas {
             (Affinity::Subscriber, Some(ip)) => {
                 return Box::pin(self.subscribe_in_any_replica(parts, ip)).await;
             }
+            // A relay that moves a subscription cancels it only on the old replica.
+            (Affinity::AllReplicas, _) if is_resumed => {
+                return self.handle_locally(parts, body).await;
+            }
             (Affinity::AllReplicas, _) => return Box::pin(self.broadcast(parts, body)).await,
         }
         self.send_to_daprd(caller.upstream, caller.daprd, parts, body)
             .await
-    }
-
-    /// Asks this replica's daprd to finish its calls and exit.
-    pub(crate) async fn stop_daprd(&self) {
-        let request = own_request(Method::POST, "/v1.0/shutdown");
-        let sent = self.handle_locally(request, ReplayBody::empty());
-        if !matches!(timeout(PEER_TIMEOUT, sent).await, Ok(Ok(response)) if has_succeeded(&response))
-        {
-            tracing::warn!("failed to stop daprd");
-        }
     }
 
     /// Sends a call to this replica's daprd, on the port and with the HTTP version of its API.
@@ -184,13 +220,20 @@ impl Replicas {
         body: ReplayBody,
     ) -> Sent {
         daprd::prepare(&mut parts, &self.settings.daprd_token);
-        let response = upstream.send(to, &parts, body).await?;
+        let response = upstream.send(to.into(), &parts, body).await?;
         daprd::log_error(&response);
         Ok(response.map(Body::new))
     }
 
+    /// Returns the addresses of the other replicas that are ready.
+    pub(crate) fn ready_peers(&self) -> Vec<IpAddr> {
+        let peers = self.peers().into_iter();
+        let ready = peers.filter(|peer| peer.state == State::Ready);
+        ready.map(|peer| peer.address.ip()).collect()
+    }
+
     /// Returns the other replicas. A replica that is starting or terminating can host actors too.
-    fn peers(&self) -> Vec<Endpoint> {
+    fn peers(&self) -> Vec<Peer> {
         let mut pods = self.pods.lock().clone();
         pods.retain(|pod| Some(pod.address.ip()) != self.settings.own);
         pods

@@ -2,13 +2,13 @@
 
 use std::{convert::Infallible, error::Error, iter::successors};
 
-use bytes::Bytes;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Response, StatusCode,
     header::{CONTENT_TYPE, RETRY_AFTER},
 };
 use http_body_util::{Full, StreamBody};
 use hyper::body::Frame;
+use trilby_proxy_core::resume::framing::framed;
 
 use crate::body::Body;
 
@@ -125,10 +125,8 @@ impl Rejection {
     }
 
     fn grpc_response(self, message: &str) -> Response<Body> {
-        let mut response = empty(StatusCode::OK);
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        headers.extend(self.grpc_status(message));
+        let mut response = grpc(Body::empty());
+        response.headers_mut().extend(self.grpc_status(message));
         response
     }
 
@@ -155,11 +153,27 @@ pub(crate) fn done(grpc: bool) -> Response<Body> {
     if !grpc {
         return empty(StatusCode::NO_CONTENT);
     }
-    let ok = HeaderMap::from_iter([(GRPC_STATUS, HeaderValue::from_static("0"))]);
-    // An empty gRPC message: uncompressed, with length zero.
-    let message = Frame::data(Bytes::from_static(&[0; 5]));
-    let frames = futures::stream::iter([Ok::<_, Infallible>(message), Ok(Frame::trailers(ok))]);
-    let mut response = Response::new(Body::new(StreamBody::new(frames)));
+    grpc_message(&[])
+}
+
+/// Returns the successful response to a unary gRPC call.
+pub(crate) fn grpc_message(message: &[u8]) -> Response<Body> {
+    let frames = [
+        Frame::data(framed(message)),
+        Frame::trailers(grpc_success()),
+    ];
+    let frames = futures::stream::iter(frames.map(Ok::<_, Infallible>));
+    grpc(Body::new(StreamBody::new(frames)))
+}
+
+/// Returns the trailers of a successful gRPC call.
+pub(crate) fn grpc_success() -> HeaderMap {
+    HeaderMap::from_iter([(GRPC_STATUS, HeaderValue::from_static("0"))])
+}
+
+/// Returns a gRPC response with this body.
+pub(crate) fn grpc(body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response

@@ -36,7 +36,11 @@ use trilby_proxy_core::age;
 
 use crate::{
     body::{Body, GuardedBody},
-    headers, random,
+    header_limits, headers,
+    metrics::Side,
+    random,
+    short_reads::ShortReads,
+    upstream::SEND_BUFFER_BYTES,
 };
 
 /// Timeout for a preface, and for a TLS handshake.
@@ -54,22 +58,27 @@ pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_hours(24 * 30);
 
 /// Maximum age of connections that are opened while the proxy drains. This is enough time for one
 /// request.
-const DRAIN_MAX_AGE: Duration = Duration::from_secs(1);
+pub(crate) const DRAIN_MAX_AGE: Duration = Duration::from_secs(1);
 
 /// Interval of TCP and HTTP/2 keepalive probes. Dead clients are detected after about twice this
 /// time.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Maximum number of streams of a shared connection that may be reset before they are accepted.
-const MULTIPLEXED_PENDING_RESETS: usize = 10_000;
+/// Maximum number of streams of a connection that may be reset before they are accepted.
+const MAX_PENDING_RESETS: usize = 10_000;
 
 /// Handles the connections and requests of a listener.
-pub(crate) trait App: Clone + Send + Sync + 'static {
+pub(crate) trait Handler: Clone + Send + Sync + 'static {
     /// The state of a connection.
     type Connection: Send + Sync + 'static;
 
-    /// True if one HTTP/2 connection can carry the requests of unrelated clients, as from a Gateway.
-    const IS_MULTIPLEXED: bool = false;
+    /// Whether the requests are calls to the Dapr API or to the app.
+    const SIDE: Side = Side::Api;
+
+    /// Returns the TLS configuration for a new connection, or `None` to serve it without TLS.
+    fn tls(&self) -> Option<TlsAcceptor> {
+        None
+    }
 
     /// Accepts a client, or returns `None` to close the connection.
     fn accept(&self, client: IpAddr) -> Option<Self::Connection>;
@@ -106,9 +115,8 @@ pub struct ConnectionLifetime {
 }
 
 /// HTTP server for one listener.
-pub(crate) struct Server<A> {
-    pub(crate) app: A,
-    pub(crate) tls: Option<TlsAcceptor>,
+pub(crate) struct Server<H> {
+    pub(crate) handler: H,
     pub(crate) windows: Windows,
     /// Timeout for the first request on a connection. When it expires, the client is asked to close
     /// the connection. After twice this time, the connection is aborted.
@@ -118,7 +126,7 @@ pub(crate) struct Server<A> {
 
 // === impl Server ===
 
-impl<A: App> Server<A> {
+impl<H: Handler> Server<H> {
     /// Serves until `stopping` is canceled, then waits up to the drain timeout for connections to
     /// close.
     pub(crate) async fn run(self, listener: Listener) {
@@ -152,7 +160,7 @@ impl<A: App> Server<A> {
     fn handle_socket(self: &Arc<Self>, socket: Socket, connections: &TaskTracker) {
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
         let ip = socket.client().address().ip().to_canonical();
-        let Some(connection) = self.app.accept(ip) else {
+        let Some(connection) = self.handler.accept(ip) else {
             return;
         };
         // Without keepalive, it only takes longer to detect a dead client.
@@ -166,23 +174,25 @@ impl<A: App> Server<A> {
         connections.spawn(async move { server.serve(socket, connection).await }.instrument(span));
     }
 
-    async fn serve(&self, mut socket: Socket, mut connection: A::Connection) {
-        let preface = self.app.read_preface(&mut connection, &mut socket);
+    async fn serve(&self, mut socket: Socket, mut connection: H::Connection) {
+        let preface = self.handler.read_preface(&mut connection, &mut socket);
         if timeout(HANDSHAKE_TIMEOUT, preface).await != Ok(true) {
             return tracing::debug!("the connection has no preface");
         }
         let client = socket.client().clone();
-        let Some(tls) = &self.tls else {
+        let Some(tls) = self.handler.tls() else {
             return self.serve_http(socket, &client, connection).await;
         };
-        match timeout(HANDSHAKE_TIMEOUT, tls.accept(socket)).await {
+        let accepting =
+            tls.accept_with(socket, |tls| tls.set_buffer_limit(Some(SEND_BUFFER_BYTES)));
+        match timeout(HANDSHAKE_TIMEOUT, accepting).await {
             Ok(Ok(stream)) => self.serve_http(stream, &client, connection).await,
             Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
             Err(_) => tracing::debug!("TLS handshake timed out"),
         }
     }
 
-    async fn serve_http<I>(&self, stream: I, client: &trilby_net::Client, connection: A::Connection)
+    async fn serve_http<I>(&self, stream: I, client: &trilby_net::Client, connection: H::Connection)
     where
         I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
@@ -193,10 +203,10 @@ impl<A: App> Server<A> {
             let response = self.respond(&connection, &state, request);
             async { Ok::<_, Infallible>(response.await.map(|body| GuardedBody::boxed(body, call))) }
         });
-        let builder = self.builder();
+        let builder = self.builder(client.address().ip());
         let mut served =
-            pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
-        let mut expired = pin!(self.expired(&state));
+            pin!(builder.serve_connection_with_upgrades(TokioIo::new(ShortReads(stream)), service));
+        let mut expired = pin!(state.dismissed.run_until_cancelled(self.expired(&state)));
         let mut stopping = pin!(self.lifetime.stopping.cancelled());
         let mut is_expired = false;
         let mut is_stopping = false;
@@ -205,7 +215,7 @@ impl<A: App> Server<A> {
                 result = &mut served => {
                     return result.unwrap_or_else(|error| tracing::debug!(error, "failed to serve connection"));
                 }
-                () = &mut expired, if !is_expired => {
+                _ = &mut expired, if !is_expired => {
                     is_expired = true;
                     if state.expire() {
                         served.as_mut().graceful_shutdown();
@@ -236,35 +246,37 @@ impl<A: App> Server<A> {
     }
 
     /// Returns a connection builder that adds no headers to responses, not even `date`.
-    fn builder(&self) -> Builder<TokioExecutor> {
+    fn builder(&self, client: IpAddr) -> Builder<TokioExecutor> {
         let mut builder = self.windows.server();
+        header_limits::apply_to_server(&mut builder, H::SIDE);
         builder
             .http1()
             .timer(TokioTimer::new())
+            // daprd writes names in this form, and some apps read them only in this form.
+            .title_case_headers(true)
             .auto_date_header(false)
             // This timeout would also close idle connections, while a request may be in transit.
             .header_read_timeout(None);
+        // A client in the same pod cannot vanish, and would be disconnected while its event loop is busy.
+        let pings = (!client.to_canonical().is_loopback()).then_some(KEEP_ALIVE_INTERVAL);
         builder
             .http2()
             .auto_date_header(false)
-            .keep_alive_interval(KEEP_ALIVE_INTERVAL);
-        if A::IS_MULTIPLEXED {
-            // The abuse limits of HTTP/2 close the whole connection. Behind a Gateway, an anonymous
-            // client could thereby end the streams of all keys.
-            builder
-                .http2()
-                .max_local_error_reset_streams(None)
-                .max_pending_accept_reset_streams(MULTIPLEXED_PENDING_RESETS);
-        }
+            .max_send_buf_size(SEND_BUFFER_BYTES)
+            .keep_alive_interval(pings)
+            // The abuse limits of HTTP/2 close the whole connection, with the streams of other callers.
+            // An honest client reaches them when the deadlines of many calls expire at once.
+            .max_local_error_reset_streams(None)
+            .max_pending_accept_reset_streams(MAX_PENDING_RESETS);
         builder
     }
 
     fn respond(
         &self,
-        connection: &Arc<A::Connection>,
+        connection: &Arc<H::Connection>,
         state: &Arc<ConnectionState>,
         mut request: Request<Incoming>,
-    ) -> impl Future<Output = Response<Body>> + Send + use<A> {
+    ) -> impl Future<Output = Response<Body>> + Send + use<H> {
         // Strip first, so that a client cannot remove the proxy's headers by listing them in
         // `connection`.
         headers::strip(request.headers_mut());
@@ -282,11 +294,14 @@ impl<A: App> Server<A> {
             key_name = Empty,
             api = Empty
         );
-        let app = self.app.clone();
+        let handler = self.handler.clone();
         let connection = connection.clone();
         let state = state.clone();
         async move {
-            let mut response = app.call(connection, request).await;
+            let mut response = handler.call(connection, request).await;
+            if response.extensions().get::<CloseConnection>().is_some() {
+                state.dismiss();
+            }
             let is_upgrade = response.status() == StatusCode::SWITCHING_PROTOCOLS;
             if http1 && state.is_expired() && !is_upgrade {
                 let close = HeaderValue::from_static("close");
@@ -297,6 +312,10 @@ impl<A: App> Server<A> {
         .instrument(span)
     }
 }
+
+/// An extension of a response, which asks the client to use a new connection for its next request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CloseConnection;
 
 // === impl KeepConnection ===
 
@@ -317,7 +336,11 @@ impl KeepConnection {
 /// its maximum age. An expired HTTP/1.1 connection stays open until its next response, because a
 /// request may already be in transit.
 #[derive(Debug, Default)]
-struct ConnectionState(AtomicU8);
+struct ConnectionState {
+    flags: AtomicU8,
+    /// Canceled when a response has made the connection expire.
+    dismissed: CancellationToken,
+}
 
 const HTTP1: u8 = 1;
 const HTTP2: u8 = 2;
@@ -329,29 +352,34 @@ const KEPT: u8 = 8;
 impl ConnectionState {
     fn set_version(&self, http1: bool) {
         let version = if http1 { HTTP1 } else { HTTP2 };
-        self.0.fetch_or(version, Ordering::Relaxed);
+        self.flags.fetch_or(version, Ordering::Relaxed);
     }
 
     fn keep(&self) {
-        self.0.fetch_or(KEPT, Ordering::Relaxed);
+        self.flags.fetch_or(KEPT, Ordering::Relaxed);
     }
 
     fn is_kept(&self) -> bool {
-        self.0.load(Ordering::Relaxed) & KEPT != 0
+        self.flags.load(Ordering::Relaxed) & KEPT != 0
     }
 
     fn has_called(&self) -> bool {
-        self.0.load(Ordering::Relaxed) & (HTTP1 | HTTP2) != 0
+        self.flags.load(Ordering::Relaxed) & (HTTP1 | HTTP2) != 0
     }
 
     /// Marks the connection as expired. Returns true if it can be shut down now, without waiting
     /// for another HTTP/1.1 response.
     fn expire(&self) -> bool {
-        self.0.fetch_or(EXPIRED, Ordering::Relaxed) & HTTP1 == 0
+        self.flags.fetch_or(EXPIRED, Ordering::Relaxed) & HTTP1 == 0
+    }
+
+    fn dismiss(&self) {
+        self.expire();
+        self.dismissed.cancel();
     }
 
     fn is_expired(&self) -> bool {
-        self.0.load(Ordering::Relaxed) & EXPIRED != 0
+        self.flags.load(Ordering::Relaxed) & EXPIRED != 0
     }
 }
 

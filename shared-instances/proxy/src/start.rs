@@ -1,62 +1,47 @@
-//! Starts the proxy's tasks according to its flags.
+//! Starts the proxy's tasks according to its configuration.
 
+mod app;
 mod hosted;
-mod relay;
+mod replicas;
 
-use std::{convert::Infallible, io, net::SocketAddr, process::ExitCode, sync::Arc, time::Duration};
+use std::{future::pending, io, process::ExitCode, sync::Arc};
 
 use axum::{Json, Router, routing::get};
-use futures::{StreamExt, stream};
+use futures::{FutureExt, future::OptionFuture};
 use kube::{Api, Client};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    time::timeout,
-};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-use trilby_config::listen::{ListenAddressError, addresses};
 use trilby_identity::{FileCertificate, FileCertificateError};
 use trilby_k8s::client;
-use trilby_net::Listener;
+use trilby_model::shared::Names;
 use trilby_runtime::{Process, Service};
 
 use crate::{
-    endpoints, exclusive,
+    config::Config,
     flags::Flags,
     forwarder::Forwarder,
     guard::Guard,
-    handover,
+    header_limits,
+    heartbeats::Heartbeats,
+    location::AppLocation,
     metrics::{Metrics, Side},
-    replicas::{Replicas, TlsError},
-    server::{ConnectionLifetime, MAX_IDLE_CONNECTIONS},
-    settings::positive,
+    replicas::Replicas,
+    report::Report,
+    reserved_ports,
+    server::ConnectionLifetime,
+    tasks::{ListenError, listen, spawn},
+    tls::{KeysError, TlsError},
 };
-
-/// Maximum time for which daprd waits until its pod is among the endpoints of the instance.
-const LISTING_TIMEOUT: Duration = Duration::from_secs(15);
-/// Maximum time for which daprd then waits until the other replicas know its pod. It exceeds the
-/// longest backoff of their watches.
-const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// An error that prevents the proxy from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A listen address is invalid.
-    #[error(transparent)]
-    Address(#[from] ListenAddressError),
     /// A listener cannot be opened.
-    #[error("failed to open the {port} listener on {addresses:?}")]
-    Listen {
-        /// Name of the listener.
-        port: &'static str,
-        /// The addresses that were tried.
-        addresses: Vec<SocketAddr>,
-        /// The underlying I/O error.
-        #[source]
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Listen(#[from] ListenError),
     /// The Kubernetes client cannot be created. The proxy needs this client to watch the
     /// `EndpointSlice`s and the Lease.
     #[error("failed to create the Kubernetes client")]
@@ -75,12 +60,17 @@ pub enum StartError {
 /// A configured proxy that has not started yet.
 #[derive(Debug)]
 pub struct Proxy {
-    flags: Flags,
+    config: Config,
     metrics: Metrics,
     forwarder: Arc<Forwarder>,
     draining: CancellationToken,
-    /// Canceled when this pod is among the endpoints of the instance.
-    listed: CancellationToken,
+}
+
+/// The `SharedInstance` of which this pod is a replica.
+#[derive(Clone, Copy)]
+struct Instance<'a> {
+    names: &'a Names,
+    client: &'a Client,
 }
 
 /// Tells the proxy with the given process ID to drain its clients. A preStop hook calls this
@@ -105,16 +95,21 @@ pub fn signal_drain(process: i32) -> ExitCode {
 
 impl Proxy {
     /// Creates a proxy from its flags.
-    pub fn new(flags: Flags) -> Self {
+    ///
+    /// # Errors
+    /// Fails if the keys for the relays cannot be loaded.
+    pub fn new(flags: Flags) -> Result<Self, KeysError> {
+        let config = Config::new(flags)?;
+        header_limits::allow(config.read_buffer.unwrap_or_default());
         let metrics = Metrics::default();
-        let settings = flags.app.settings(flags.own_address(), &metrics);
-        Self {
-            forwarder: Forwarder::new(settings, metrics.clone()),
-            draining: CancellationToken::new(),
-            listed: CancellationToken::new(),
+        let draining = CancellationToken::new();
+        let report = Report::new(&config.revision, draining.clone());
+        Ok(Self {
+            forwarder: Forwarder::new(config.forwarder.clone(), metrics.clone(), report),
+            config,
             metrics,
-            flags,
-        }
+            draining,
+        })
     }
 
     /// Returns the service description for [`trilby_runtime::run`]. The description adds a `/scale`
@@ -134,7 +129,7 @@ impl Proxy {
         };
         Service {
             name: "proxy",
-            flags: self.flags.process.clone(),
+            flags: self.config.process.clone(),
             routes: Router::new().route("/scale", get(scale)),
         }
     }
@@ -144,15 +139,13 @@ impl Proxy {
     /// # Errors
     /// Fails if the Kubernetes client cannot be created, or [`Self::start_with`] fails.
     pub async fn start(self, process: Process) -> Result<(), StartError> {
-        if let Some(host) = &self.flags.relay_to {
-            return self.start_relay(host, &process);
-        }
-        let app = &self.flags.app;
-        let watches = app.app_service.is_some()
-            || app.lease.is_some()
-            || self.flags.hosted.instance.is_some();
-        let client = if watches {
-            Some(client(app.kubeconfig.as_deref()).await?)
+        let reserved = reserved_ports::reserve(&self.config.reserved_ports);
+        process.spawn_until_stopping("reserved-ports", async move {
+            let _reserved = reserved;
+            pending::<()>().await;
+        });
+        let client = if self.config.uses_kubernetes() {
+            Some(client(self.config.kubeconfig.as_deref()).await?)
         } else {
             None
         };
@@ -172,112 +165,30 @@ impl Proxy {
     ) -> Result<(), StartError> {
         process.metrics(|registry| self.metrics.register(registry));
         self.handle_drain_signal(&process)?;
-        let replicas = Replicas::new(self.flags.replica_settings(), self.forwarder.clone())?;
-        if self.flags.app.is_configured() {
-            let may_start = self.follow_app(client.clone(), replicas.clone(), &process);
-            self.start_forwarder(replicas.clone(), may_start, &process);
-            self.follow_lease(client.clone(), &process);
-        }
+        let replicas = Replicas::new(self.config.replicas.clone(), self.forwarder.clone())?;
         let tls = self.tls(&process).await?;
-        self.start_hosted(client, &replicas, tls.clone(), &process)?;
+        let mut introduction = None;
+        if let Some((names, client)) = self.config.instance.as_ref().zip(client.as_ref()) {
+            let instance = Instance { names, client };
+            self.publish_report(instance, &process);
+            self.serve_replicas(replicas.clone(), &process)?;
+            let peers = self.start_hosted(instance, replicas.clone(), tls.clone(), &process)?;
+            introduction = Some(self.follow_replicas(instance, replicas.clone(), peers, &process));
+        }
+        if *self.config.location() != AppLocation::None {
+            let introduction = OptionFuture::from(introduction).map(drop);
+            self.start_app(client.as_ref(), introduction, &process);
+        }
         self.start_guard(replicas, tls, &process).await
     }
 
-    /// daprd takes no jobs, messages or actors until the forwarder's port is open (Dapr:
-    /// `pkg/runtime/runtime.go`, `blockUntilAppIsReady`). An actor can save its state only if the other
-    /// replicas know its host, so the port also waits until they know this pod.
-    fn start_forwarder(
-        &self,
-        replicas: Arc<Replicas>,
-        may_start: CancellationToken,
-        process: &Process,
-    ) {
-        let address = self.flags.app.forwarder_listen_address.clone();
-        let port = self.flags.app.forwarder_port;
-        let stopping = process.stopping();
-        let lifetime = self.until_stopped(process);
-        let forwarder = self.forwarder.clone();
-        let listed = self.listed.clone();
-        let may_open = async move {
-            if timeout(LISTING_TIMEOUT, listed.cancelled()).await.is_err() {
-                tracing::warn!("failed to find this pod among the endpoints of the instance");
-            }
-            if timeout(INTRODUCTION_TIMEOUT, replicas.wait_until_known())
-                .await
-                .is_err()
-            {
-                tracing::warn!(
-                    "another replica does not know this pod; its actors may fail to save their state"
-                );
-            }
-            may_start.cancelled().await;
-        };
-        process.spawn("forwarder", async move {
-            let waited = lifetime.stopping.run_until_cancelled(may_open);
-            if waited.await.is_some() {
-                let listener = listen("forwarder", &address, port)?;
-                forwarder.serve(listener, lifetime).await;
-            }
-            Ok::<(), StartError>(())
-        });
-        let checking = self.forwarder.clone().check(stopping.clone());
-        spawn(process, "app-health", checking);
-        let watching = self.forwarder.clone().watch_config(stopping);
-        spawn(process, "app-config", watching);
-    }
-
-    fn follow_lease(&self, client: Option<Client>, process: &Process) {
-        let app = &self.flags.app;
-        let (Some(client), Some(name), Some(exclusive)) =
-            (client, &app.lease, self.forwarder.exclusive())
-        else {
-            return;
-        };
-        let following = exclusive::follow(
-            exclusive.clone(),
-            Api::namespaced(client, &app.namespace),
-            name.clone(),
-            process.health().clone(),
-            self.draining.clone(),
-            process.stopping(),
-        );
-        spawn(process, "lease", following);
-    }
-
-    /// Returns a token that is canceled when daprd may reach the app.
-    fn follow_app(
-        &self,
-        client: Option<Client>,
-        replicas: Arc<Replicas>,
-        process: &Process,
-    ) -> CancellationToken {
-        let app = &self.flags.app;
-        let may_start = CancellationToken::new();
-        if let (Some(client), Some(service)) = (client, &app.app_service) {
-            let watch = |service: &str, port| {
-                endpoints::service_endpoints(client.clone(), &app.namespace, service, port)
-            };
-            let bound = watch(service, app.port());
-            let names = self.flags.hosted.instance.as_ref();
-            let sidecars = names.map(|names| watch(&names.sidecar_service(), None));
-            let none = || stream::iter([Vec::new()]).right_stream();
-            let sidecars = sidecars.map_or_else(none, StreamExt::left_stream);
-            let token = may_start.clone();
-            let delay = positive(app.handover_delay);
-            process.spawn_until_stopping("endpoints", async move {
-                Box::pin(handover::follow(&replicas, bound, sidecars, token, delay)).await;
-            });
-            return may_start;
-        }
-        if let Some(host) = app.app_address.clone() {
-            let forwarder = self.forwarder.clone();
-            let stopping = process.stopping();
-            let interval = positive(app.app_resolve_interval);
-            let following = endpoints::follow_host(forwarder, host, interval, stopping);
-            spawn(process, "endpoints", following);
-        }
-        may_start.cancel();
-        may_start
+    fn publish_report(&self, instance: Instance<'_>, process: &Process) {
+        let api = Api::namespaced(instance.client.clone(), &self.config.namespace);
+        let report = self.forwarder.report().clone();
+        process.spawn_until_stopping("load", report.clone().measure(self.metrics.clone()));
+        process.spawn_until_stopping("problems", report.clone().expire_problems());
+        let publishing = report.publish(api, instance.names.usage(), self.config.pod.clone());
+        process.spawn_until_stopping("usage", publishing);
     }
 
     async fn start_guard(
@@ -286,32 +197,53 @@ impl Proxy {
         tls: Option<TlsAcceptor>,
         process: &Process,
     ) -> Result<(), StartError> {
-        let flags = &self.flags.guard;
-        let settings = flags.settings();
-        if let Some(tokens) = settings.tokens.clone() {
+        let config = &self.config;
+        if let Some(tokens) = config.guard.tokens.clone() {
             tokens.read().await;
             spawn(process, "api-tokens", tokens.follow(process.stopping()));
         }
-        let guard = Guard::new(settings, replicas, self.metrics.clone());
+        let guard = Guard::new(config.guard.clone(), replicas.clone(), self.metrics.clone());
+        if let Some((keys, path)) = config.relay_keys.clone() {
+            process.spawn_until_stopping("relay-keys", keys.clone().follow(path));
+            let listeners = &config.listeners;
+            let listener = listen("relays", &listeners.address, listeners.relay_port)?;
+            let heartbeats = Heartbeats::new(replicas, self.lifetime(process));
+            let daprd = &config.replicas;
+            let checking = heartbeats
+                .clone()
+                .check(daprd.daprd_public, daprd.daprd_grpc);
+            process.spawn_until_stopping("heartbeats", checking);
+            let serving =
+                guard
+                    .clone()
+                    .serve_relays(listener, keys, heartbeats, self.lifetime(process));
+            spawn(process, "relays", serving);
+        }
         let ports = [
-            ("http-guard", flags.http_port, flags.daprd_http_port),
-            ("grpc-guard", flags.grpc_port, flags.daprd_grpc_port),
+            (
+                "http-guard",
+                config.listeners.http_port,
+                config.replicas.daprd_http,
+            ),
+            (
+                "grpc-guard",
+                config.listeners.grpc_port,
+                config.replicas.daprd_grpc,
+            ),
         ];
-        for (name, port, daprd) in ports.into_iter().filter(|(_, port, _)| *port != 0) {
-            let listener = listen(name, &flags.guard_listen_address, port)?;
-            let to = SocketAddr::new(flags.daprd_address, daprd);
+        for (name, port, daprd) in ports {
+            let Some(port) = port else { continue };
+            let listener = listen(name, &config.listeners.address, port)?;
             let serving = guard
                 .clone()
-                .serve(listener, tls.clone(), to, self.lifetime(process));
+                .serve(listener, tls.clone(), daprd, self.lifetime(process));
             spawn(process, name, serving);
         }
         Ok(())
     }
 
     async fn tls(&self, process: &Process) -> Result<Option<TlsAcceptor>, FileCertificateError> {
-        let flags = &self.flags.guard;
-        let (Some(chain), Some(key)) = (flags.tls_cert_file.clone(), flags.tls_key_file.clone())
-        else {
+        let Some((chain, key)) = self.config.listeners.tls.clone() else {
             return Ok(None);
         };
         let certificate = FileCertificate::read(chain, key).await?;
@@ -321,15 +253,15 @@ impl Proxy {
     }
 
     fn until_stopped(&self, process: &Process) -> ConnectionLifetime {
-        ConnectionLifetime::until_stopped(process.stopping(), positive(self.flags.drain_timeout))
+        ConnectionLifetime::until_stopped(process.stopping(), self.config.listeners.drain_timeout)
     }
 
     fn lifetime(&self, process: &Process) -> ConnectionLifetime {
         ConnectionLifetime {
             draining: self.draining.clone(),
             stopping: process.stopping(),
-            drain_timeout: positive(self.flags.drain_timeout),
-            max_age: positive(self.flags.guard.max_connection_age),
+            drain_timeout: self.config.listeners.drain_timeout,
+            max_age: self.config.listeners.max_connection_age,
         }
     }
 
@@ -341,26 +273,10 @@ impl Proxy {
         let draining = self.draining.clone();
         process.spawn_until_stopping("drain", async move {
             while drain.recv().await.is_some() {
-                tracing::info!("draining: asking clients to reconnect to another instance");
+                tracing::info!("draining: asking clients to reconnect to another replica");
                 draining.cancel();
             }
         });
         Ok(())
     }
-}
-
-fn spawn(process: &Process, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-    process.spawn(name, async move {
-        task.await;
-        Ok::<(), Infallible>(())
-    });
-}
-
-fn listen(name: &'static str, address: &str, port: u16) -> Result<Listener, StartError> {
-    let addresses = addresses(address, port)?;
-    Listener::bind(&addresses, MAX_IDLE_CONNECTIONS).map_err(|source| StartError::Listen {
-        port: name,
-        addresses,
-        source,
-    })
 }

@@ -1,73 +1,54 @@
-//! Pooled connections to endpoints and daprd, and the connections inside tunnels.
+//! The clients with which the proxy and the relay send requests.
+//!
+//! A [`Pool`] has the connections to one kind of server. An [`Upstream`] reaches any [`Destination`]:
+//! directly, through a relay, or through a tunnel.
 
-use std::{
-    collections::HashMap,
-    error::Error,
-    net::SocketAddr,
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
+mod connector;
+mod losses;
+mod pool;
+mod relays;
 
+use std::{collections::HashMap, error::Error, sync::Arc, time::Duration};
+
+use h2::Reason;
 use http::{
-    HeaderValue, Method, Request, Response, Uri, Version,
-    header::{ACCEPT_ENCODING, HOST, TRANSFER_ENCODING},
+    HeaderValue, Method, Request, Response, Version,
+    header::{ACCEPT_ENCODING, HOST},
     request::Parts,
-    uri::{Authority, PathAndQuery, Scheme},
+    uri::{Authority, Scheme},
 };
-use hyper::{
-    body::{Body as _, Incoming},
-    client::conn::http2::SendRequest,
-};
-use hyper_util::client::legacy::{self, Client, ResponseFuture, connect::HttpConnector};
+use hyper::{body::Incoming, client::conn::http2::SendRequest};
 use parking_lot::Mutex;
-use tower::Service;
 use trilby_net::http2::Windows;
 use trilby_proxy_core::{
+    endpoint::{Destination, TunnelId},
     route::{CONFIG, TOKEN},
-    streams::MAX_STREAMS,
-    tunnels::is_tunnel,
 };
-use trilby_runtime::{BoxError, chain};
+use trilby_runtime::BoxError;
 
-use crate::{body::ReplayBody, headers};
+use crate::{body::ReplayBody, tls::RelayKeys};
+use relays::Relays;
 
-/// Timeout for idle connections. It is below 2 s, the shortest keep-alive timeout among common
-/// servers. The proxy therefore closes an idle connection first, and never sends a call just as the
-/// server closes the connection.
-const IDLE_TIMEOUT: Duration = Duration::from_millis(1500);
+pub(crate) use connector::Security;
+pub(crate) use losses::Losses;
+pub(crate) use pool::{Pool, Timeouts};
 
-/// Maximum number of idle connections per address.
-const MAX_IDLE_CONNECTIONS: usize = 64;
+/// Maximum data that an HTTP/2 stream holds for a reader that has stalled, in bytes.
+pub(crate) const SEND_BUFFER_BYTES: usize = 32 << 10;
 
-/// Maximum number of clients for each HTTP version. The addresses of a host can change indefinitely.
-const MAX_CLIENTS: usize = 256;
+/// The flow control window of an HTTP/2 stream, in bytes. With the send buffer, it bounds the memory of
+/// a stalled call. All calls of a pod must fit into the memory limit of its relay.
+pub(crate) const WINDOW_BYTES: u32 = 96 << 10;
 
-/// TCP timeout for an unresponsive peer. HTTP/2 pings are not used, because gRPC servers close
-/// connections that ping frequently.
-const TCP_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// TCP timeout for an HTTP/2 connection to a replica of the instance. If the replica's node fails, all
-/// calls on the connection are stuck for this long. A shorter timeout would fail them during a brief
-/// outage of the network, or while a stalled replica has a full receive buffer.
-pub(crate) const REPLICA_TCP_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Clients for HTTP/1.1 and HTTP/2. Clones share their connections.
+/// Clients for daprd or for the app's endpoints. Clones share their connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Upstream {
-    connect_timeout: Duration,
-    /// TCP timeout for HTTP/2 connections.
-    http2_tcp_timeout: Duration,
-    /// The authority of all requests. `None` uses the destination's address, and keeps the `Host`
-    /// header.
-    authority: Option<Authority>,
-    /// The token that all requests carry, except those in a tunnel.
+    direct: Pool,
+    /// The token that direct requests carry. A relay needs none, and with the app's token, the client
+    /// of a tunnel could forge calls to the app's pods.
     token: Option<HeaderValue>,
-    /// Timeout for idle HTTP/2 connections. `None` keeps them until the server closes them.
-    http2_idle_timeout: Option<Duration>,
-    http1: Clients,
-    http2: Clients,
-    tunnels: Arc<Mutex<HashMap<SocketAddr, TunnelSender>>>,
+    relays: Option<Relays>,
+    tunnels: Arc<Mutex<HashMap<TunnelId, TunnelSender>>>,
 }
 
 /// The HTTP/2 connection inside a tunnel.
@@ -76,7 +57,7 @@ pub(crate) type TunnelSender = SendRequest<ReplayBody>;
 /// The reason why a request received no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
-    /// No connection could be established, so the request can safely be sent again.
+    /// The server has not received the request, so it can safely be sent again.
     #[error("failed to connect")]
     NotSent,
     /// The request was sent, so the server may have processed it.
@@ -84,33 +65,30 @@ pub(crate) enum SendError {
     Broken(#[source] BoxError),
 }
 
-/// The clients for one HTTP version.
-///
-/// A client pools its connections by the request's authority. If all requests have the same
-/// authority, each destination needs its own client, which is keyed by the destination's address.
-/// Otherwise, the only client has the key `None`.
-type Clients = Arc<Mutex<HashMap<Option<SocketAddr>, Client<Connector, ReplayBody>>>>;
-
-/// Connects to `address` if it is set, and otherwise to the request's authority.
-#[derive(Clone, Debug)]
-struct Connector {
-    tcp: HttpConnector,
-    address: Option<SocketAddr>,
-}
-
 // === impl Upstream ===
 
 impl Upstream {
-    /// Creates the clients, with `connect_timeout` for new connections.
+    /// Creates the clients, with `connect_timeout` for new connections. If `authority` is set, all
+    /// direct requests have it.
     pub(crate) fn new(connect_timeout: Duration, authority: Option<Authority>) -> Self {
-        Self {
+        let direct = Pool::new(Security::Plain, connect_timeout, Timeouts::ANY_SERVER);
+        Self::with_pool(direct.with_authority(authority))
+    }
+
+    /// Creates the clients for the daprd in this pod.
+    pub(crate) fn for_daprd(connect_timeout: Duration) -> Self {
+        Self::with_pool(Pool::new(
+            Security::Plain,
             connect_timeout,
-            http2_tcp_timeout: TCP_TIMEOUT,
-            authority,
+            Timeouts::OWN_POD,
+        ))
+    }
+
+    fn with_pool(direct: Pool) -> Self {
+        Self {
+            direct,
             token: None,
-            http2_idle_timeout: Some(IDLE_TIMEOUT),
-            http1: Clients::default(),
-            http2: Clients::default(),
+            relays: None,
             tunnels: Arc::default(),
         }
     }
@@ -120,20 +98,24 @@ impl Upstream {
         Self { token, ..self }
     }
 
-    /// Returns clients for the replicas of an instance, which give up an unreachable replica sooner.
-    pub(crate) fn for_replicas(self) -> Self {
-        Self {
-            http2_tcp_timeout: REPLICA_TCP_TIMEOUT,
-            ..self
-        }
+    /// Returns clients that use TLS for direct requests.
+    pub(crate) fn with_app_tls(self) -> Self {
+        let direct = self.direct.with_security(Security::App);
+        Self { direct, ..self }
     }
 
-    /// Adds or removes the connection of the tunnel with this address.
-    pub(crate) fn set_tunnel(&self, address: SocketAddr, sender: Option<TunnelSender>) {
+    /// Returns clients that can also reach the relays of an app that listens on `app_port`.
+    pub(crate) fn with_relays(self, keys: RelayKeys, app_port: u16) -> Self {
+        let relays = Some(Relays::new(keys, app_port, self.direct.connect_timeout()));
+        Self { relays, ..self }
+    }
+
+    /// Adds or removes the connection of a tunnel.
+    pub(crate) fn set_tunnel(&self, id: TunnelId, sender: Option<TunnelSender>) {
         let mut tunnels = self.tunnels.lock();
         match sender {
-            Some(sender) => tunnels.insert(address, sender),
-            None => tunnels.remove(&address),
+            Some(sender) => tunnels.insert(id, sender),
+            None => tunnels.remove(&id),
         };
     }
 
@@ -141,152 +123,116 @@ impl Upstream {
     /// cannot block the streams of other clients.
     pub(crate) fn with_own_http2(&self) -> Self {
         Self {
-            http2: Clients::default(),
+            direct: self.direct.with_own_http2(),
             ..self.clone()
         }
     }
 
-    /// Like [`Self::with_own_http2`], but keeps using a connection until the server closes it. The pool
-    /// counts a connection as idle even while it has an open stream.
-    pub(crate) fn with_lasting_http2(&self) -> Self {
+    /// Like [`Self::with_own_http2`], for the calls that daprd makes to the app. Unlike the proxy's own
+    /// requests, they count toward the limit of a relay.
+    pub(crate) fn for_daprds_calls(&self) -> Self {
         Self {
-            http2_idle_timeout: None,
+            relays: self.relays.as_ref().map(Relays::for_daprds_calls),
             ..self.with_own_http2()
         }
     }
 
-    /// Sends a request, using the same HTTP version as when the proxy received the request. A
-    /// tunnel always uses HTTP/2.
+    /// Returns true if the server at `to` accepts connections.
+    pub(crate) async fn listens(&self, to: Destination) -> bool {
+        match (to, &self.relays) {
+            (Destination::Direct(address), _) => self.direct.listens(address).await,
+            (Destination::Relay(address), Some(relays)) => relays.listens(address).await,
+            (Destination::Relay(_), None) => false,
+            (Destination::Tunnel(id), _) => self.tunnels.lock().contains_key(&id),
+        }
+    }
+
+    /// Sends a request. The server gets the HTTP version that `parts` names, except in a tunnel.
     ///
     /// # Errors
     /// Fails if no response was received.
     pub(crate) async fn send(
         &self,
-        to: SocketAddr,
+        to: Destination,
         parts: &Parts,
         body: ReplayBody,
     ) -> Result<Response<Incoming>, SendError> {
-        if is_tunnel(to) {
-            return self.send_through_tunnel(to, parts, body).await;
+        let mut parts = parts.clone();
+        match to {
+            Destination::Direct(address) => {
+                if let Some(token) = &self.token {
+                    parts.headers.insert(TOKEN, token.clone());
+                }
+                self.direct.send(address, parts, body).await
+            }
+            Destination::Relay(address) => {
+                let relays = self.relays.as_ref().ok_or(SendError::NotSent)?;
+                relays.send(address, parts, body).await
+            }
+            Destination::Tunnel(id) => self.send_through_tunnel(id, parts, body).await,
         }
-        let http2 = parts.version == Version::HTTP_2;
-        let authority = self.authority.clone().or_else(|| authority(to));
-        let mut request = request(authority, parts, body, http2);
-        if self.authority.is_some() {
-            // The client derives the header from the authority.
-            request.headers_mut().remove(HOST);
-        }
-        if let Some(token) = &self.token {
-            request.headers_mut().insert(TOKEN, token.clone());
-        }
-        let sent = self.start(to, request, http2).await;
-        let mut response = sent.map_err(|error| SendError::new(to, error))?;
-        headers::strip(response.headers_mut());
-        Ok(response)
     }
 
     async fn send_through_tunnel(
         &self,
-        to: SocketAddr,
-        parts: &Parts,
+        to: TunnelId,
+        mut parts: Parts,
         body: ReplayBody,
     ) -> Result<Response<Incoming>, SendError> {
         let sender = self.tunnels.lock().get(&to).cloned();
-        let mut request = request(Some(Authority::from_static("localhost")), parts, body, true);
-        request.headers_mut().remove(HOST);
-        // With the app's token, a client could forge calls to the app's pods.
-        request.headers_mut().remove(TOKEN);
+        parts.version = Version::HTTP_2;
+        parts.headers.remove(HOST);
+        parts.headers.remove(TOKEN);
         if parts.uri.path() == CONFIG {
             // The proxy must be able to read the actor types in the response.
-            request.headers_mut().remove(ACCEPT_ENCODING);
+            parts.headers.remove(ACCEPT_ENCODING);
         }
+        let authority = Authority::from_static("localhost");
+        let request = pool::request(Scheme::HTTP, authority, parts, body)?;
         let sent = sender.ok_or(SendError::NotSent)?.try_send_request(request);
         sent.await.map_err(|error| match error.message() {
             Some(_) => SendError::NotSent,
             None => SendError::Broken(error.into_error().into()),
         })
     }
-
-    fn start(&self, to: SocketAddr, request: Request<ReplayBody>, http2: bool) -> ResponseFuture {
-        let address = self.authority.is_some().then_some(to);
-        let mut clients = if http2 { &self.http2 } else { &self.http1 }.lock();
-        if clients.len() >= MAX_CLIENTS && !clients.contains_key(&address) {
-            // Requests in flight keep their connections.
-            clients.clear();
-        }
-        let client = clients.entry(address).or_insert_with(|| {
-            let (idle_timeout, tcp_timeout) = if http2 {
-                (self.http2_idle_timeout, self.http2_tcp_timeout)
-            } else {
-                (Some(IDLE_TIMEOUT), TCP_TIMEOUT)
-            };
-            let tcp = connector(self.connect_timeout, tcp_timeout);
-            windows(MAX_STREAMS)
-                .client()
-                .pool_idle_timeout(idle_timeout)
-                .pool_max_idle_per_host(MAX_IDLE_CONNECTIONS)
-                .http2_only(http2)
-                .build(Connector { tcp, address })
-        });
-        client.request(request)
-    }
 }
 
 // === impl SendError ===
 
 impl SendError {
-    pub(crate) fn new(endpoint: SocketAddr, error: legacy::Error) -> Self {
-        if !error.is_connect() {
-            return Self::Broken(error.into());
-        }
-        tracing::debug!(%endpoint, error = chain(&error), "failed to connect");
-        Self::NotSent
+    /// Returns the error for a request that cannot be built. Another attempt would fail too.
+    fn invalid(error: impl Into<BoxError>) -> Self {
+        Self::Broken(error.into())
+    }
+
+    /// Returns true if the server is closing an HTTP/2 connection, and has declined the request (RFC 9113,
+    /// section 8.7), or if the request has not left the client.
+    fn is_declined(&self) -> bool {
+        self.causes().any(|cause| {
+            if let Some(error) = cause.downcast_ref::<hyper::Error>() {
+                return error.is_canceled() || error.is_closed();
+            }
+            cause.downcast_ref::<h2::Error>().is_some_and(|error| {
+                let is_graceful = error.is_go_away() && error.reason() == Some(Reason::NO_ERROR);
+                error.is_remote() && (is_graceful || error.reason() == Some(Reason::REFUSED_STREAM))
+            })
+        })
+    }
+
+    fn causes(&self) -> impl Iterator<Item = &(dyn Error + 'static)> {
+        std::iter::successors(self.source(), |cause| (*cause).source())
     }
 
     /// Returns true if an error of type `E` is among the causes.
     pub(crate) fn is_caused_by<E: Error + 'static>(&self) -> bool {
-        let mut causes = std::iter::successors(self.source(), |cause| (*cause).source());
-        causes.any(<dyn Error>::is::<E>)
+        self.causes().any(<dyn Error>::is::<E>)
     }
 }
 
-// === impl Connector ===
-
-impl Service<Uri> for Connector {
-    type Response = <HttpConnector as Service<Uri>>::Response;
-    type Error = <HttpConnector as Service<Uri>>::Error;
-    type Future = <HttpConnector as Service<Uri>>::Future;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.tcp.poll_ready(context)
-    }
-
-    fn call(&mut self, requested: Uri) -> Self::Future {
-        let fixed = self
-            .address
-            .map(|address| uri(Scheme::HTTP, authority(address), &requested));
-        self.tcp.call(fixed.unwrap_or(requested))
-    }
-}
-
-/// Returns the windows of a connection to or from daprd or a pod. With this stream window, 100 streams
+/// Returns the windows of a connection to or from daprd or a pod. With this stream window, 200 streams
 /// can pause at once while their senders fill them with empty messages.
 pub(crate) const fn windows(streams: u32) -> Windows {
-    Windows::streaming(192 << 10, streams)
-}
-
-/// Returns a connector whose connections fail if the peer is unreachable for `tcp_timeout`, even
-/// while they are idle.
-pub(crate) fn connector(connect_timeout: Duration, tcp_timeout: Duration) -> HttpConnector {
-    let mut tcp = HttpConnector::new();
-    tcp.set_nodelay(true);
-    tcp.set_connect_timeout(Some(connect_timeout));
-    // For an idle connection, Linux counts the timeout from the last packet, and checks it only when a
-    // probe is due.
-    tcp.set_keepalive(Some(tcp_timeout / 5));
-    tcp.set_keepalive_interval(Some(tcp_timeout / 10));
-    tcp.set_tcp_user_timeout(Some(tcp_timeout));
-    tcp
+    Windows::streaming(WINDOW_BYTES, streams)
 }
 
 /// Returns the head of a request that the proxy itself makes. An invalid `path` becomes `/`.
@@ -295,42 +241,4 @@ pub(crate) fn own_request(method: Method, path: &str) -> Parts {
     request.method = method;
     request.uri = path.parse().unwrap_or_default();
     request
-}
-
-/// Converts an address to an authority. The conversion succeeds for every address.
-pub(crate) fn authority(address: SocketAddr) -> Option<Authority> {
-    Authority::from_maybe_shared(address.to_string()).ok()
-}
-
-pub(crate) fn request(
-    authority: Option<Authority>,
-    parts: &Parts,
-    body: ReplayBody,
-    http2: bool,
-) -> Request<ReplayBody> {
-    let mut request = Request::new(body);
-    *request.method_mut() = parts.method.clone();
-    *request.uri_mut() = uri(Scheme::HTTP, authority, &parts.uri);
-    *request.version_mut() = if http2 {
-        Version::HTTP_2
-    } else {
-        Version::HTTP_11
-    };
-    *request.headers_mut() = parts.headers.clone();
-    if !http2 && request.body().size_hint().exact().is_none() {
-        // Without this header, hyper drops the body of a GET request, and sends a `content-length`
-        // that contradicts the chunks.
-        let chunked = HeaderValue::from_static("chunked");
-        request.headers_mut().append(TRANSFER_ENCODING, chunked);
-    }
-    request
-}
-
-pub(crate) fn uri(scheme: Scheme, authority: Option<Authority>, original: &Uri) -> Uri {
-    let mut parts = http::uri::Parts::default();
-    parts.scheme = Some(scheme);
-    parts.authority = authority;
-    let path = original.path_and_query().cloned();
-    parts.path_and_query = path.or(Some(PathAndQuery::from_static("/")));
-    Uri::from_parts(parts).unwrap_or_default()
 }

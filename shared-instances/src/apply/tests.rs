@@ -176,3 +176,22 @@ async fn reports_api_rejection_in_status_and_returns_it() {
     );
     assert!(message.contains("affinity makes no sense"), "{message}");
 }
+
+#[tokio::test]
+async fn restores_a_deleted_secret() {
+    let registry = with_instance(&json!({}), &json!({}));
+    let mut state = State::default();
+    let mut secrets = Vec::new();
+    for _ in 0..2 {
+        let script = scripted_api(|method, _| match method {
+            "GET" => not_found(),
+            _ => (200, object("i")),
+        });
+        let context = context_with_anchors(&script);
+        state = reconcile(context, app(), job(&registry), state).await.state;
+        let bodies = script.bodies().into_iter();
+        secrets.extend(bodies.filter(|body| body["kind"] == "Secret"));
+    }
+    assert_eq!(secrets.len(), 2);
+    assert_eq!(secrets[0], secrets[1]);
+}

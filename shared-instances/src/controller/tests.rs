@@ -1,10 +1,12 @@
 use serde_json::{Value, json};
+use tokio::time::sleep;
+use trilby_fake_kube::ApiServer;
 use trilby_k8s::testing::scripted_api;
 use trilby_shared_instances_core::{ObjectKind, Settings};
 use trilby_test_process::Wait;
 
 use super::*;
-use crate::fixtures::{app, context_with_anchors, not_found, with_instance};
+use crate::fixtures::{app, context_for, context_with_anchors, not_found, with_instance};
 
 fn list(items: &[Value]) -> (u16, Value) {
     let list = json!({"metadata": {"resourceVersion": "1"}, "items": items});
@@ -74,4 +76,31 @@ async fn object_deleted_during_reconciliation_stays_out_of_registry() {
     controller.handle_event(account, Ok(Event::Delete(object)));
     controller.finish(reconciled);
     assert!(controller.registry.objects(&app()).is_empty());
+}
+
+/// A restart of the controller would lose the content of a Secret that it has not restored.
+#[tokio::test(start_paused = true)]
+async fn restores_a_deleted_secret_at_once() {
+    const SECRET: &str = "/api/v1/namespaces/shop/secrets/checkout-shared-token";
+    let server = ApiServer::new();
+    server.put("/api/v1/namespaces", json!({"metadata": {"name": "shop"}}));
+    server.put(
+        "/apis/trilby.dev/v1alpha1/namespaces/shop/sharedinstances",
+        json!({"metadata": {"name": "checkout"}, "spec": {"replicas": 1}}),
+    );
+    let registry = Registry::new(Settings::default());
+    let running = run(context_for(server.client()), registry, None);
+    let deleting = async {
+        // By then, only the periodic reconciliations remain.
+        sleep(RESYNC_INTERVAL / 2).await;
+        let deleted = server.get(SECRET).unwrap();
+        server.delete(SECRET);
+        sleep(Duration::from_secs(2)).await;
+        let restored = server.get(SECRET).expect("the Secret is still missing");
+        assert_eq!(restored["data"], deleted["data"]);
+    };
+    tokio::select! {
+        () = running => unreachable!("the control loop never returns"),
+        () = deleting => {}
+    }
 }

@@ -80,6 +80,7 @@ async fn changes_strategy_only_if_trilby_owns_it(#[case] manager: &str, #[case] 
     let mut applied = AppliedObjects::default();
     let app = app();
     let reconciler = Reconciler {
+        credentials: &mut None,
         checks_secrets: true,
         is_retry: false,
         context: &context,
@@ -162,6 +163,7 @@ async fn handover_skips_deleted_or_replaced_services(#[case] code: u16, #[case] 
     let mut applied = AppliedObjects::default();
     let app = app();
     let reconciler = Reconciler {
+        credentials: &mut None,
         checks_secrets: true,
         is_retry: false,
         context: &context,

@@ -2,6 +2,7 @@
 //! report, and the kinds of objects that the function reads.
 
 mod availability;
+mod bound_pods;
 mod conflicts;
 mod downgrade;
 mod installation;
@@ -117,13 +118,15 @@ rules! {
     trust::repairs finds [TrustBundleRepaired] checks [BundleRepairs] needs [TrustBundles];
     trust::clocks finds [ClockSkewed] checks [Nodes] needs [];
 
-    // This rule must run before the rules for its symptoms: rejected pods and crashing sidecars.
+    // These rules must run before the rules for their symptoms: rejected pods and crashing sidecars.
     workloads::templates
         finds [
             InvalidAnnotation, ConfigurationNotFound, ClusterDnsMissing, SidecarPortConflict,
             ServiceAccountTokenMissing
         ]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+    shared::obstacles finds [SharedModeRefused, SidecarFallback]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods, Resources(Component)] needs [];
 
     sidecars::pods
         finds [
@@ -150,6 +153,9 @@ rules! {
     workloads::middleware finds [MiddlewareNotFound]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
         needs [Resources(Configuration), Resources(Component)];
+    workloads::encryption finds [ProtectionIneffective]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
+        needs [Resources(Component)];
     workloads::shutdown finds [GracePeriodTooShort]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
     workloads::service_names finds [ServiceNameTaken]
@@ -159,7 +165,8 @@ rules! {
     resources::conditions
         finds [
             SidecarStartFails, SidecarStartMayFail, InvalidFieldsIgnored, SecretNotFound,
-            SecretKeyNotFound, SecretForbidden, SecretStoreNotFound, AppNotFound
+            SecretKeyNotFound, SecretForbidden, SecretStoreNotFound, AppNotFound,
+            ProtectionIneffective
         ]
         checks [
             Resources(Component), Resources(Configuration), Resources(HttpEndpoint),
@@ -187,12 +194,15 @@ rules! {
     observability::switches finds [MetricsDisabled]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
 
+    shared::capacity finds [CapacityLimited] checks [SharedInstances] needs [];
     shared::conditions
         finds [
             InstancesNotReady, PodsRejected, SomePodsRejected, ObjectRejected, InvalidSpec, NameTaken,
-            AppIdTaken, SettingsConflict, SidecarWithSameAppId
+            AppIdTaken, SettingsConflict, SidecarWithSameAppId, CallsFailing, UpdateStalled
         ]
         checks [SharedInstances] needs [];
+    // This rule must run after the rule for instances, whose failure also makes pods unready.
+    bound_pods::pods finds [AppNotReady, RelayCrashing] checks [Pods] needs [];
     keys::keys
         finds [
             ApiKeyNotReady, ApiKeyNotExposed, ApiKeyCannotReceive, ApiKeyExpiring, ApiKeyExpired,

@@ -1,6 +1,8 @@
 //! Facts: the state of a cluster, reduced to the fields that checks use.
 
 mod app_service;
+mod crash_logs;
+mod instance;
 mod labels;
 mod mesh;
 mod metadata;
@@ -10,31 +12,36 @@ mod pod;
 mod pod_request;
 mod probes;
 mod queries;
+mod secret_keys;
 mod service;
+mod sharing;
 mod source;
 mod workload;
+mod workload_pods;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use trilby_crds::VERSION_ANNOTATION;
-use trilby_operator_core::resource::Resource;
+use trilby_operator_core::{resource::Resource, status::Presence};
 
 use crate::exceptions::Exceptions;
 use crate::{FileLocation, ObjectKey};
 
 pub(crate) use app_service::AppService;
+pub use instance::Instance;
 pub(crate) use mesh::{Membership, Proxy};
 pub(crate) use metadata::Metadata;
 pub(crate) use metrics::Metrics;
-pub use pod::{Container, PodFacts};
-pub use pod_request::{PodEndpoint, PodRequest, PodResponse};
+pub use pod::{Container, PodFacts, Sharing};
+pub use pod_request::{LogRequest, PodEndpoint, PodRequest, PodResponse};
 pub(crate) use probes::ProbeResult;
 pub use service::Service;
 pub(crate) use service::{
     INJECTOR, OPERATOR, PLACEMENT, REQUIRED_SERVICES, SCHEDULER, SENTRY, SHARED_INSTANCES,
 };
+pub(crate) use sharing::Candidate;
 pub use source::FactSource;
 pub use workload::WorkloadFacts;
 
@@ -79,6 +86,8 @@ pub struct Facts {
     others: BTreeMap<ObjectKey, Value>,
     /// The latest metadata or metrics request to each pod, with its result.
     probes: BTreeMap<ObjectKey, probes::Probe>,
+    /// The Secrets that were read because no operator reports on them, without their values.
+    secrets: BTreeMap<ObjectKey, Result<Presence, String>>,
     pub(crate) exceptions: BTreeMap<ObjectKey, Exceptions>,
     pub(crate) places: BTreeMap<ObjectKey, FileLocation>,
 }

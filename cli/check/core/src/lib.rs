@@ -13,13 +13,15 @@ mod checks;
 mod exceptions;
 mod facts;
 mod finding;
+mod moves;
 mod report;
 mod vulnerabilities;
 
 pub use facts::{
-    Container, FactSource, Facts, PodEndpoint, PodFacts, PodRequest, PodResponse, Service,
-    WorkloadFacts,
+    Container, FactSource, Facts, Instance, LogRequest, PodEndpoint, PodFacts, PodRequest,
+    PodResponse, Service, Sharing, WorkloadFacts,
 };
 pub use finding::{FileLocation, Finding};
+pub use moves::{Memory, Move, moves};
 pub use report::{Ignored, Overview, Report, UnreadSource, check};
 pub use trilby_model::ObjectKey;

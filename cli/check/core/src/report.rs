@@ -11,7 +11,7 @@ use trilby_diagnostics::{Reason, Severity};
 use crate::checks::{PROBE_RULES, Rule, roots_expire, rules};
 use crate::facts::{Coverage, OPERATOR};
 use crate::finding::{Findings, printable};
-use crate::{FactSource, Facts, Finding, ObjectKey};
+use crate::{FactSource, Facts, Finding, Move, ObjectKey};
 
 /// The result of checking a cluster or a set of manifest files.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -29,6 +29,8 @@ pub struct Report {
     pub not_read: Vec<UnreadSource>,
     /// The types of findings that the checks looked for.
     pub checked: BTreeSet<Reason>,
+    /// The result of [`crate::moves()`]. [`check`] leaves it empty, because the console does not use it.
+    pub moves: Vec<Move>,
 }
 
 /// A summary of a cluster: versions, number of apps and certificate expiry.
@@ -99,6 +101,7 @@ pub fn check(name: &str, facts: &Facts, ignore: &[Reason]) -> Report {
         ignored,
         not_read: gaps(facts),
         checked: possible().flat_map(|rule| rule.finds).copied().collect(),
+        moves: Vec::new(),
     }
 }
 
@@ -129,7 +132,11 @@ fn gaps(facts: &Facts) -> Vec<UnreadSource> {
     });
     let pods = facts.pods_unreachable();
     let pods = pods.map(|cause| gap("pod endpoints", cause, PROBE_RULES.iter()));
-    gaps.chain(pods).collect()
+    let secrets = facts.unread_secret().map(|cause| UnreadSource {
+        not_checked: vec![Reason::SecretNotFound, Reason::SecretKeyNotFound],
+        ..gap("secrets", cause, std::iter::empty())
+    });
+    gaps.chain(pods).chain(secrets).collect()
 }
 
 fn gap(source: &str, cause: &str, rules: impl Iterator<Item = &'static Rule>) -> UnreadSource {
@@ -196,8 +203,11 @@ impl Report {
         findings.any(|finding| finding.reason == Reason::ClusterUnreachable)
     }
 
-    /// Keeps only the findings about objects from manifest files.
-    pub fn keep_files(&mut self) {
+    /// Keeps only the findings and the moves that concern objects from manifest files.
+    pub fn keep_files(&mut self, facts: &Facts) {
+        let is_declared = |key: &ObjectKey| facts.places.contains_key(key);
+        self.moves
+            .retain(|app| app.workloads.iter().any(is_declared));
         self.findings.retain(|finding| finding.place.is_some());
         self.ignored
             .retain(|ignored| ignored.finding.place.is_some());

@@ -50,6 +50,7 @@ pub(super) fn write(out: &mut impl Write, reports: &[Report], flags: &Flags) -> 
         let skipped = "the control plane, and whether the apps targeted by a Resiliency exist";
         writeln!(out, "\n{BOLD}Not checked{BOLD:#} with -n: {skipped}")?;
     }
+    super::moves::write(out, reports, flags.all)?;
     summary(out, reports, flags)
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use trilby_check_core::{Finding, ObjectKey, PodFacts};
-use trilby_model::{Kind, Release};
+use trilby_check_core::{Finding, Instance, ObjectKey, PodFacts, Sharing};
+use trilby_model::{Kind, Release, shared::Mode};
 use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::ca::KnownRoots;
 
@@ -22,7 +22,16 @@ pub(crate) struct App<'a> {
     pub(crate) workloads: BTreeSet<&'a ObjectKey>,
     /// Names of the Configuration resources that the workloads refer to.
     pub(crate) configurations: Vec<&'a str>,
-    pub(crate) pods: Vec<(&'a ObjectKey, &'a PodFacts)>,
+    /// The pods that run the app, with or without a sidecar.
+    pub(crate) pods: Vec<Pod<'a>>,
+    /// The number of pods that the workloads should have. 0 if the pods could not be listed.
+    pub(crate) desired_pods: u32,
+    /// The error with which the API server rejects the pods of a workload.
+    pub(crate) rejection: Option<&'a str>,
+    /// The app's shared instance.
+    pub(crate) instance: Option<Instance<'a>>,
+    /// The pods of the app's shared instance.
+    pub(crate) replicas: Vec<Pod<'a>>,
     /// The app's findings, most severe first.
     pub(crate) findings: Vec<&'a Finding>,
     /// True if a resource that the app uses has a critical finding.
@@ -32,10 +41,12 @@ pub(crate) struct App<'a> {
 /// Identifies an app by namespace and app ID.
 pub(crate) type Name<'a> = (&'a str, &'a str);
 
-/// Returns the app that a shared instance serves.
-pub(crate) fn of_instance<'a>(key: &'a ObjectKey, instance: &'a serde_json::Value) -> Name<'a> {
-    let id = instance["spec"]["appId"].as_str();
-    (&key.namespace, id.unwrap_or(&key.name))
+/// A pod and its key.
+pub(crate) type Pod<'a> = (&'a ObjectKey, &'a PodFacts);
+
+/// Returns the number of ready pods.
+pub(crate) fn ready(pods: &[Pod<'_>]) -> usize {
+    pods.iter().filter(|(_, pod)| pod.is_ready()).count()
 }
 
 /// Returns true if the sidecars of app `id` can load `resource`. The resource must be in the app's
@@ -61,7 +72,7 @@ pub(crate) fn segment(text: &str) -> impl std::fmt::Display {
 
 // === impl App ===
 
-impl App<'_> {
+impl<'a> App<'a> {
     /// Returns the kinds and names of the app's workloads as a comma-separated list.
     pub(crate) fn workload_names(&self) -> String {
         let names = self.workloads.iter();
@@ -69,14 +80,63 @@ impl App<'_> {
         names.collect::<Vec<_>>().join(", ")
     }
 
-    /// Returns the number of ready pods.
-    pub(crate) fn ready(&self) -> usize {
-        self.pods.iter().filter(|(_, pod)| pod.is_ready()).count()
+    /// Returns the pods whose readiness is the app's. An app that runs outside the cluster or on
+    /// demand is represented by its shared instance.
+    pub(crate) fn serving_pods(&self) -> &[Pod<'a>] {
+        if self.workloads.is_empty() {
+            &self.replicas
+        } else {
+            &self.pods
+        }
     }
 
-    /// Returns the Dapr versions of the app's sidecars.
+    /// Returns the pods that run daprd: those with a sidecar, then those of the shared instance.
+    pub(crate) fn daprd_pods(&self) -> impl Iterator<Item = Pod<'a>> {
+        let all = self.pods.iter().chain(&self.replicas).copied();
+        all.filter(|(_, pod)| pod.sidecar().is_some())
+    }
+
+    /// Returns the number of pods that use the shared instance.
+    pub(crate) fn bound_pods(&self) -> usize {
+        let pods = self.pods.iter();
+        pods.filter(|(_, pod)| pod.sharing == Some(Sharing::Bound))
+            .count()
+    }
+
+    /// Returns the modes that the running pods use, as a comma-separated list. The settings can
+    /// request another mode, which only new pods get.
+    pub(crate) fn modes(&self) -> String {
+        let has_sidecar = self.pods.iter().any(|(_, pod)| pod.sidecar().is_some());
+        let sidecar = has_sidecar.then_some(Mode::Sidecar.as_str());
+        let shared = match self.instance {
+            Some(instance) if self.bound_pods() > 0 || self.pods.is_empty() => {
+                Some(instance.mode().as_str())
+            }
+            None if self.bound_pods() > 0 => Some("shared"),
+            _ => None,
+        };
+        let modes: Vec<_> = sidecar.into_iter().chain(shared).collect();
+        modes.join(", ")
+    }
+
+    /// Returns the workloads whose pods have sidecars, although new pods use the shared instance.
+    pub(crate) fn workloads_to_restart(&self) -> BTreeSet<&'a ObjectKey> {
+        let requested: BTreeSet<_> = self
+            .instance
+            .into_iter()
+            .flat_map(Instance::workloads)
+            .filter_map(|workload| workload.split_once('/'))
+            .collect();
+        let with_sidecar = self.pods.iter().filter(|(_, pod)| pod.sidecar().is_some());
+        let owners = with_sidecar.map(|&(_, pod)| &pod.owner);
+        owners
+            .filter(|owner| requested.contains(&(&*owner.kind, &*owner.name)))
+            .collect()
+    }
+
+    /// Returns the Dapr versions of the app's sidecars and of its shared instance.
     pub(crate) fn releases(&self) -> BTreeSet<Release> {
-        let sidecars = self.pods.iter().filter_map(|(_, pod)| pod.sidecar());
+        let sidecars = self.daprd_pods().filter_map(|(_, pod)| pod.sidecar());
         sidecars
             .filter_map(|sidecar| Release::of(&sidecar.image))
             .collect()
@@ -85,7 +145,7 @@ impl App<'_> {
     /// Returns the earliest time at which one of the app's sidecars will trust only expired root
     /// certificates.
     pub(crate) fn roots_expire(&self) -> Option<Timestamp> {
-        let roots = self.pods.iter().filter_map(|(_, pod)| pod.roots.as_ref());
+        let roots = self.daprd_pods().filter_map(|(_, pod)| pod.roots.as_ref());
         roots.filter_map(KnownRoots::not_after).min()
     }
 }

@@ -19,8 +19,8 @@ pub(crate) const COLUMNS: &[&str] = &[
     "Findings",
     "Ready pods",
     "Workload",
-    "Sidecar",
-    "Root CA expires",
+    "Mode",
+    "Dapr version",
 ];
 
 /// The summaries of apps by namespace, sorted by app ID.
@@ -60,12 +60,7 @@ impl AppIndex {
 // === impl AppSummary ===
 
 impl AppSummary {
-    pub(crate) fn of(
-        name: Name<'_>,
-        app: &App<'_>,
-        (health, problem): (Health, String),
-        now: Timestamp,
-    ) -> Self {
+    pub(crate) fn of(name: Name<'_>, app: &App<'_>, (health, problem): (Health, String)) -> Self {
         Self {
             id: name.1.to_owned(),
             health,
@@ -73,7 +68,7 @@ impl AppSummary {
             releases: app.releases().into_iter().collect(),
             roots_expire: app.roots_expire(),
             configurations: app.configurations.iter().map(ToString::to_string).collect(),
-            row: row(name, app, health, now),
+            row: row(name, app, health),
         }
     }
 
@@ -84,17 +79,17 @@ impl AppSummary {
     }
 }
 
-fn row((namespace, id): Name<'_>, app: &App<'_>, health: Health, now: Timestamp) -> Vec<Cell> {
+fn row((namespace, id): Name<'_>, app: &App<'_>, health: Health) -> Vec<Cell> {
     let releases: Vec<String> = app.releases().iter().map(ToString::to_string).collect();
     vec![
         Cell::of(id).link(app::path(namespace, id)),
         Cell::of(namespace),
         health.cell(),
         findings(app),
-        Cell::of(format!("{}/{}", app.ready(), app.pods.len())),
+        Cell::of(format!("{}/{}", app::ready(&app.pods), app.pods.len())),
         Cell::of(app.workload_names()),
+        Cell::of(app.modes()),
         Cell::of(releases.join(", ")),
-        Cell::time(app.roots_expire(), now),
     ]
 }
 

@@ -1,9 +1,10 @@
 //! Decides whether an app works right now. Findings do not affect an app's health, because most of
 //! them describe risks rather than outages.
 
+use trilby_check_core::Instance;
 use trilby_traffic::{CallKind, Edge};
 
-use crate::app::{App, Name};
+use crate::app::{App, Name, Pod, ready};
 use crate::content::{Cell, Tone};
 use crate::format::{peer_name, percent};
 
@@ -64,26 +65,22 @@ impl Health {
         calls: &Calls,
         ready_pods: impl Fn(Name<'_>) -> Option<usize>,
     ) -> (Self, String) {
-        let ready = app.ready();
-        let pods = app.pods.len();
-        if pods == 0 {
+        let has = |what: &str| format!("App {namespace}/{id} has {}.", what.trim_end_matches('.'));
+        if let Some(outage) = outage(app) {
+            return (Self::Down, has(&outage));
+        }
+        if app.serving_pods().is_empty() {
             return (Self::NoPods, String::new());
         }
-        let has = |what: &str| format!("App {namespace}/{id} has {what}.");
-        if ready == 0 {
-            return (Self::Down, has("no ready pods"));
+        if app.instance.is_some_and(Instance::is_app_port_closed) {
+            let problem = "pods that refuse the connections of its shared instance to the app port";
+            return (Self::Failing, has(problem));
         }
-        match calls.worst_edge() {
-            Some(edge) => (Self::Failing, failure(&edge, ready_pods)),
-            None if app.pods.iter().any(|(_, pod)| pod.lacks_sidecar) => {
-                (Self::Degraded, has("a pod without a sidecar"))
-            }
-            None if ready < pods => {
-                let share = format!("{ready} of {pods} pods ready");
-                (Self::Degraded, has(&share))
-            }
-            None if calls.lacks_rates => (Self::NoData, has("no usable call metrics")),
-            None => (Self::Healthy, String::new()),
+        match (calls.worst_edge(), degradation(app)) {
+            (Some(edge), _) => (Self::Failing, failure(&edge, ready_pods)),
+            (None, Some(degradation)) => (Self::Degraded, has(&degradation)),
+            (None, None) if calls.lacks_rates => (Self::NoData, has("no usable call metrics")),
+            (None, None) => (Self::Healthy, String::new()),
         }
     }
 
@@ -107,6 +104,48 @@ impl Health {
         };
         Cell::of(label).tone(self.tone())
     }
+}
+
+/// Describes why an app that should run can serve no call, as the object of "The app has".
+fn outage(app: &App<'_>) -> Option<String> {
+    let with_cause = |problem: &str, cause: Option<&str>| match cause {
+        Some(cause) => format!("{problem}: {cause}"),
+        None => problem.to_owned(),
+    };
+    let pods = app.serving_pods();
+    if pods.is_empty() {
+        let problem = "no pods, although it is not scaled to zero";
+        return (app.desired_pods > 0).then(|| with_cause(problem, app.rejection));
+    }
+    let has_ready_pod = ready(pods) > 0;
+    let lacks_instance = app.bound_pods() == app.pods.len() && ready(&app.replicas) == 0;
+    // A relay is not ready without its instance, so only a failure puts the blame on the pods.
+    if lacks_instance && (has_ready_pod || failure_cause(&app.pods).is_none()) {
+        let problem = "no ready replica of its shared instance";
+        return Some(with_cause(problem, failure_cause(&app.replicas)));
+    }
+    (!has_ready_pod).then(|| with_cause("no ready pods", failure_cause(pods)))
+}
+
+fn failure_cause<'a>(pods: &[Pod<'a>]) -> Option<&'a str> {
+    pods.iter().find_map(|(_, pod)| pod.failure_cause())
+}
+
+/// Describes the part of an app that does not work, as the object of "The app has".
+fn degradation(app: &App<'_>) -> Option<String> {
+    if app.pods.iter().any(|(_, pod)| pod.lacks_sidecar) {
+        return Some("a pod without a sidecar".to_owned());
+    }
+    let ready_pods = ready(&app.pods);
+    let pods = app.pods.len();
+    if ready_pods < pods {
+        return Some(format!("{ready_pods} of {pods} pods ready"));
+    }
+    let ready_replicas = ready(&app.replicas);
+    let replicas = app.replicas.len();
+    let uses_instance = app.bound_pods() > 0 || pods == 0;
+    (uses_instance && ready_replicas < replicas.max(1))
+        .then(|| format!("{ready_replicas} of {replicas} replicas of its shared instance ready"))
 }
 
 /// Returns true if an edge indicates an outage. Failed workflows do not, because a workflow also

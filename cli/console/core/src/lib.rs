@@ -35,5 +35,5 @@ pub use lookup::{Features, Found, LocalSidecar, Lookup, LoopbackAccess, Loopback
 pub use page::Page;
 pub use query::Query;
 pub use rights::{Permission, Rights};
-pub use trilby_check_core::{PodEndpoint, PodRequest, PodResponse};
+pub use trilby_check_core::{LogRequest, PodEndpoint, PodRequest, PodResponse};
 pub use view::{SCRAPES_PER_SECOND, View};

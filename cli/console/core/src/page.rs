@@ -4,20 +4,19 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
-use trilby_check_core::{ObjectKey, PodFacts};
 use trilby_diagnostics::Reason;
 use trilby_model::Kind;
 
-use crate::app::{App, Name};
+use crate::app::{App, Name, Pod};
 use crate::pages::traffic::{self, Scope};
 use crate::pages::{job_list, workflows};
 use crate::workflow::InstanceSearch;
 use crate::{
-    Content, Lookup, LoopbackAccess, LoopbackPort, Permission, PodEndpoint, PodRequest,
+    Content, LogRequest, Lookup, LoopbackAccess, LoopbackPort, Permission, PodEndpoint, PodRequest,
     PodResponse, Query, View, app, pages,
 };
 
-/// Maximum number of pods of an app that are queried to build one page.
+/// Maximum number of pods of an app, and of its shared instance, that are queried for one page.
 const MAX_PODS: usize = 50;
 
 /// A page of the console.
@@ -74,7 +73,7 @@ pub enum Tab {
     Calls,
     /// The app's workflow instances.
     Workflows,
-    /// The container logs of the app's pods.
+    /// The container logs of the app's pods and of its shared instance.
     Logs,
 }
 
@@ -130,6 +129,8 @@ impl Page {
             Self::Overview | Self::Graph | Self::App(Tab::Calls, ..) => {
                 query.optional("range").map(|_| 30)
             }
+            // A search reads much more of each log.
+            Self::App(Tab::Logs, ..) if query.optional("q").is_some() => Some(30),
             Self::App(Tab::Workflows, ..) | Self::JobList(_) | Self::Workflows => Some(10),
             Self::App(Tab::Runtime | Tab::Logs, ..)
             | Self::Workflow(..)
@@ -171,6 +172,21 @@ impl Page {
         }
     }
 
+    /// Returns the requests whose responses [`crate::workflow::lacks_worker`] needs for the app of
+    /// this workflow instance. Returns none if the app has too many daprds to query them all.
+    pub fn worker_requests(&self, view: View<'_>) -> Vec<PodRequest> {
+        let Self::Workflow(namespace, id, _) = self else {
+            return Vec::new();
+        };
+        let app = view.app_details((namespace, id)).unwrap_or_default();
+        if app.daprd_pods().count() > MAX_PODS {
+            return Vec::new();
+        }
+        let pods = app.daprd_pods();
+        pods.map(|(key, pod)| PodRequest::metadata(key, pod))
+            .collect()
+    }
+
     /// Returns the URL of a workflow instance's page, relative to the page of another instance.
     pub fn sibling_instance(id: &str) -> String {
         format!("./{}", app::segment(id))
@@ -185,7 +201,8 @@ impl Page {
             Self::App(tab, namespace, id) if !matches!(tab, Tab::Summary | Tab::Calls) => {
                 let app = view.app_details((namespace, id)).unwrap_or_default();
                 let pods = app.pods.iter().take(MAX_PODS);
-                pods.flat_map(|(key, pod)| tab.requests(view, key, pod))
+                let pods = pods.chain(app.replicas.iter().take(MAX_PODS));
+                pods.flat_map(|pod| tab.requests(view, *pod, query))
                     .collect()
             }
             _ => Vec::new(),
@@ -296,19 +313,19 @@ impl Tab {
     }
 
     /// Returns the requests that this tab sends to one of the app's pods.
-    fn requests(self, view: View<'_>, key: &ObjectKey, pod: &PodFacts) -> Vec<PodRequest> {
+    fn requests(self, view: View<'_>, (key, pod): Pod<'_>, query: &Query) -> Vec<PodRequest> {
         let endpoint = match self {
             Self::Summary | Self::Calls => Vec::new(),
             Self::Logs if !view.allows(Permission::Logs, &key.namespace) => Vec::new(),
             Self::Logs => {
                 let containers = pod.containers.iter();
-                containers
-                    .map(|container| PodEndpoint::Log(container.name.to_string()))
-                    .collect()
+                let logs =
+                    containers.map(|container| LogRequest::new(&container.name, query.get("q")));
+                logs.map(PodEndpoint::Log).collect()
             }
             _ if pod.sidecar().is_none() => Vec::new(),
             Self::Runtime => vec![PodEndpoint::Metadata],
-            Self::Workflows => vec![view.metrics_endpoint(pod)],
+            Self::Workflows => vec![PodEndpoint::Metrics(pod.metrics_port)],
         };
         let to_request = |endpoint| PodRequest::new(key, pod, endpoint);
         endpoint.into_iter().map(to_request).collect()

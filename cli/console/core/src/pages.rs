@@ -9,6 +9,7 @@ mod control_plane;
 mod findings;
 mod graph;
 pub(crate) mod job_list;
+mod job_terms;
 mod jobs;
 mod keys;
 mod logs;

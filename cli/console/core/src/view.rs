@@ -137,14 +137,10 @@ impl<'a> View<'a> {
         let scrapes = self.pods().filter_map(|(key, pod)| {
             pod.sidecar()?.running_since?;
             let app = NamespacedName::new(&key.namespace, pod.app_id.as_deref()?);
-            Some((app, PodRequest::new(key, pod, self.metrics_endpoint(pod))))
+            let endpoint = PodEndpoint::Metrics(pod.metrics_port);
+            Some((app, PodRequest::new(key, pod, endpoint)))
         });
         scrapes.collect()
-    }
-
-    /// Returns the endpoint at which a pod's sidecar serves its metrics.
-    pub(crate) fn metrics_endpoint(self, pod: &PodFacts) -> PodEndpoint {
-        PodEndpoint::Metrics(self.port(&pod.owner, "dapr.io/metrics-port"))
     }
 
     /// Returns the port that the setting `annotation` selects for a workload, if any.
@@ -155,6 +151,11 @@ impl<'a> View<'a> {
             .0
             .parse()
             .ok()
+    }
+
+    /// Returns true if the checks know the daprd version that new pods get.
+    pub(crate) fn knows_injected_version(self) -> bool {
+        self.facts.has_injector()
     }
 
     /// Returns the schedulers regardless of the user's permissions. The Jobs page queries all

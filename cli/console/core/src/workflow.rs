@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 
 use jiff::Timestamp;
+use serde_json::Value;
 
-use crate::Query;
 use crate::content::Tone;
 use crate::format::{MAX_NAME, truncate};
+use crate::{PodResponse, Query};
 
 /// A search stops after the batch of instances in which it reaches this number of matches.
 const ENOUGH_MATCHES: usize = 100;
@@ -292,4 +293,17 @@ impl Action {
             _ => Err("the action is unknown"),
         }
     }
+}
+
+/// Returns true if the metadata of all daprds of an app shows that no workflow worker is connected.
+/// daprd can change an instance only while one is connected.
+pub fn lacks_worker(responses: &[PodResponse]) -> bool {
+    let has_none = |text: &str| {
+        let metadata: Value = serde_json::from_str(text).unwrap_or_default();
+        // daprd omits the number if it is 0.
+        let workers = metadata["workflows"]["connectedWorkers"].as_u64();
+        metadata["id"].is_string() && workers.unwrap_or_default() == 0
+    };
+    let mut texts = responses.iter().map(|response| response.text.as_deref());
+    !responses.is_empty() && texts.all(|text| text.is_ok_and(has_none))
 }

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use axum::body::Bytes;
 use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use tokio::fs;
 use trilby_net::{http2::Windows, https_client, read_body};
 use trilby_runtime::BoxError;
 use trilby_traffic::{PrometheusQuery, Traffic};
@@ -71,8 +70,8 @@ impl Prometheus {
 /// exist.
 async fn read_credential(folder: &Path, name: &str) -> Result<Option<String>, BoxError> {
     let file = folder.join(name);
-    match fs::read_to_string(&file).await {
-        Ok(text) => Ok(Some(text.trim().to_owned())),
+    match trilby_files::read_value(&file).await {
+        Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(format!("failed to read {}: {error}", file.display()).into()),
     }

@@ -29,6 +29,13 @@ const MAX_BATCHES: usize = 50;
 /// Maximum number of concurrent requests to the sidecar.
 const CONCURRENCY: usize = 8;
 
+/// The error for a change to an instance whose app has no worker.
+pub(crate) const NO_WORKER: &str =
+    "no workflow worker of the app is connected to daprd; start the app's worker, and try again";
+/// The text in daprd's error if no sidecar hosts an actor type. Only a daprd with a worker hosts the
+/// actors of workflows (Dapr: `ErrActorNoAddress`).
+const NO_ACTOR_HOST: &str = "did not find address for actor";
+
 /// A connection to one sidecar.
 pub(super) struct Workflows(Channel);
 
@@ -175,6 +182,7 @@ fn message<T>(response: Result<Response<T>, Status>) -> Result<T, BoxError> {
             Code::Unimplemented => {
                 "the sidecar does not offer this call; it requires Dapr 1.17 or later".into()
             }
+            _ if status.message().contains(NO_ACTOR_HOST) => NO_WORKER.into(),
             _ => status
                 .message()
                 .chars()
@@ -182,4 +190,20 @@ fn message<T>(response: Result<Response<T>, Status>) -> Result<T, BoxError> {
                 .collect::<String>()
                 .into(),
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn explains_the_error_of_an_app_without_a_worker() {
+        let status = Status::unknown(
+            "failed to submit termination request: failed to lookup actor: api error: code = \
+             FailedPrecondition desc = did not find address for actor \
+             'dapr.internal.shop.cart.workflow/trip'",
+        );
+        let error = message::<()>(Err(status)).unwrap_err();
+        assert_eq!(error.to_string(), NO_WORKER);
+    }
 }

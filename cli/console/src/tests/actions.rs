@@ -6,12 +6,13 @@ use rstest::rstest;
 use serde_json::json;
 use tower::ServiceExt;
 use trilby_console_core::LoopbackAccess;
+use trilby_fake_kube::Reaction;
 
-use super::Fixture;
+use super::{Fixture, text};
 use crate::routes;
 
 /// Returns a console with `access`, for a cluster in which the app `cart` has a ready sidecar.
-async fn with_sidecar(access: LoopbackAccess) -> Fixture {
+pub(super) async fn with_sidecar(access: LoopbackAccess) -> Fixture {
     let mut fixture = Fixture::new().await;
     fixture.console.lookups.access = access;
     let mut changes = fixture.cluster.changes();
@@ -93,4 +94,31 @@ async fn only_the_owner_of_the_console_can_change_workflows(
         .iter()
         .any(|request| request.path.ends_with("/portforward"));
     assert_eq!(has_forwarded, status == StatusCode::BAD_GATEWAY);
+}
+
+#[rstest]
+#[case::no_worker(json!({"id": "cart"}), StatusCode::CONFLICT)]
+#[case::worker(json!({"id": "cart", "workflows": {"connectedWorkers": 1}}), StatusCode::BAD_GATEWAY)]
+#[case::unknown(json!({}), StatusCode::BAD_GATEWAY)]
+#[tokio::test]
+async fn a_change_fails_at_once_if_the_app_has_no_worker(
+    #[case] metadata: serde_json::Value,
+    #[case] status: StatusCode,
+) {
+    let fixture = with_sidecar(LoopbackAccess::Write).await;
+    fixture.server.react(move |request| {
+        let is_metadata = request.path.ends_with("/v1.0/metadata");
+        is_metadata.then(|| Reaction::Respond(200, metadata.clone()))
+    });
+    let request = Request::post("/apps/shop/cart/workflows/trip")
+        .header("host", "localhost")
+        .header("sec-fetch-site", "same-origin")
+        .body(Body::from("action=terminate"));
+    let response = routes::local(fixture.console)
+        .oneshot(request.unwrap())
+        .await
+        .unwrap();
+    assert_eq!(response.status(), status);
+    let names_worker = text(response).await.contains("no workflow worker");
+    assert_eq!(names_worker, status == StatusCode::CONFLICT);
 }

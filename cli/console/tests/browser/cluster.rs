@@ -13,6 +13,8 @@ use trilby_fake_kube::{ApiServer, Reaction, Request};
 
 /// Manifests of a healthy control plane and of one app in the `shop` namespace.
 const HEALTHY: &str = include_str!("../../../check/core/tests/checks/sound.yaml");
+/// Manifests of an app on a shared instance in the `shop` namespace.
+const BOUND: &str = include_str!("../../../check/core/tests/checks/bound.yaml");
 const RELEASES: [&str; 2] = ["1.18.12", "1.17.4"];
 /// Metrics of the placement leader.
 const PLACEMENT: &str = "dapr_placement_runtimes_total{host_namespace=\"bank\"} 8
@@ -32,7 +34,8 @@ pub(crate) fn fill(server: &ApiServer) {
     ca.not_after = date_time_ymd(2036, 1, 1);
     let roots = ca.self_signed(&KeyPair::generate().unwrap());
     let roots = roots.unwrap().pem();
-    let text = HEALTHY.replace("@ROOTS@", &roots.replace(['\r', '\n'], "\\n"));
+    let text = [HEALTHY, BOUND].join("---\n");
+    let text = text.replace("@ROOTS@", &roots.replace(['\r', '\n'], "\\n"));
     let text = text.replace("@BUNDLE@", &STANDARD.encode(&roots));
     for object in trilby_config::yaml::documents::<Value>(&text).unwrap() {
         put(server, object);

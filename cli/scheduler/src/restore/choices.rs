@@ -1,8 +1,6 @@
 //! Converts the flags of `trilby scheduler restore` to the choices of its plan.
 
-use std::{collections::BTreeSet, fs, path::Path};
-
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use jiff::Timestamp;
 use trilby_scheduler_backup::format::Header;
 use trilby_scheduler_core::{
@@ -10,10 +8,16 @@ use trilby_scheduler_core::{
     restore::plan::{self, Choices, Reused},
 };
 
+use super::reused_list::ReusedList;
 use crate::flags::{MissedTicks, RestoreFlags, WorkflowSteps};
 
 /// Returns the choices. A missing flag selects all jobs, so that the plan shows whether it is needed.
-pub(super) fn read(flags: &RestoreFlags, header: &Header, now: Timestamp) -> Result<Choices> {
+pub(super) fn read(
+    flags: &RestoreFlags,
+    header: &Header,
+    list: Option<&ReusedList>,
+    now: Timestamp,
+) -> Result<Choices> {
     if let Some(until) = flags.delivered_until {
         // Jobs had already stopped firing when the backup of a paused scheduler began.
         let is_too_early = until < header.time && header.pause.is_empty();
@@ -34,10 +38,10 @@ pub(super) fn read(flags: &RestoreFlags, header: &Header, now: Timestamp) -> Res
             Some(MissedTicks::All) | None => plan::MissedTicks::All,
         },
         skips_steps: flags.workflow_steps == Some(WorkflowSteps::Skip),
-        reused: match flags.reused_workflow_ids.as_deref() {
-            Some("none") | None => Reused::None,
-            Some("all") => Reused::All,
-            Some(path) => Reused::Listed(instances(Path::new(path))?),
+        reused: match list {
+            Some(list) => Reused::Listed(list.instances()),
+            None if flags.reused_workflow_ids.as_deref() == Some("all") => Reused::All,
+            None => Reused::None,
         },
     })
 }
@@ -51,23 +55,4 @@ fn stalled_before(flags: &RestoreFlags, header: &Header) -> Option<Timestamp> {
     let until = flags.delivered_until?;
     let waited = until.duration_since(header.time).min(OVERDUE_AFTER);
     header.time.checked_sub(waited).ok()
-}
-
-/// Reads the first column of a file. An entry in another form would silently match no workflow.
-fn instances(path: &Path) -> Result<BTreeSet<String>> {
-    let path_text = path.display();
-    let text = fs::read_to_string(path).with_context(|| {
-        format!("failed to read --reused-workflow-ids={path_text}; pass none, all or a file")
-    })?;
-    let lines = text.lines().filter(|line| !line.trim().is_empty());
-    let instances = lines.map(|line| {
-        let instance = line.split('\t').next().unwrap_or_default();
-        ensure!(
-            instance.split('/').count() == 3,
-            "{path_text} has the entry {instance:?}; write each workflow as \
-             NAMESPACE/APP_ID/INSTANCE_ID, as --list-workflows does"
-        );
-        Ok(instance.to_owned())
-    });
-    instances.collect()
 }

@@ -3,11 +3,15 @@
 use anyhow::{Result, ensure};
 use trilby_scheduler_core::restore::plan::{Effect, Plan};
 
-use super::situation::Situation;
+use super::{reused_list::ReusedList, situation::Situation};
 use crate::report::{as_of, examples, jobs, quantity, time};
 
 /// Fails with all reasons at once, so that the user needs only one more attempt.
-pub(super) fn check(situation: &Situation<'_>, plan: &Plan) -> Result<()> {
+pub(super) fn check(
+    situation: &Situation<'_>,
+    plan: &Plan,
+    unmatched: Option<&ReusedList>,
+) -> Result<()> {
     let mut reasons = vec![
         no_jobs(situation),
         other_installation(situation),
@@ -16,6 +20,7 @@ pub(super) fn check(situation: &Situation<'_>, plan: &Plan) -> Result<()> {
         interruption(situation),
         existing_jobs(situation, plan),
         deletions(situation, plan),
+        unmatched_entries(situation, unmatched),
     ];
     if !situation.is_move() {
         let choices = [
@@ -157,6 +162,14 @@ fn workflow_steps(situation: &Situation<'_>, plan: &Plan) -> Option<String> {
                   --workflow-steps=skip     if apps kept running after that time\n  \
                   --workflow-steps=restore  if the workflows have not advanced since";
     (plan.steps.jobs > 0 && situation.flags.workflow_steps.is_none()).then(|| reason.to_owned())
+}
+
+fn unmatched_entries(situation: &Situation<'_>, unmatched: Option<&ReusedList>) -> Option<String> {
+    // An interrupted `--replace` may have deleted the only reminders that an entry matched.
+    if situation.flags.replace && situation.resumed().is_some() {
+        return None;
+    }
+    unmatched?.refusal(&situation.contents.skipped)
 }
 
 fn reused_workflow_ids(situation: &Situation<'_>, plan: &Plan) -> Option<String> {

@@ -8,7 +8,7 @@ use trilby_runtime::now;
 use trilby_scheduler_backup::rpc::response;
 use trilby_scheduler_core::restore::plan::Choices;
 
-use super::choices;
+use super::{choices, reused_list::ReusedList};
 use crate::{contents::Contents, flags::RestoreFlags, target::Target};
 
 /// The backup, the user's choices and the state of the scheduler.
@@ -16,6 +16,7 @@ pub(super) struct Situation<'f> {
     pub(super) flags: &'f RestoreFlags,
     pub(super) contents: Contents,
     pub(super) choices: Choices,
+    pub(super) reused: Option<ReusedList>,
     /// The time up to which ticks count as missed. It is fixed, so that both comparisons agree.
     pub(super) now: Timestamp,
     /// Text that identifies the control plane that receives the jobs.
@@ -37,7 +38,8 @@ impl<'f> Situation<'f> {
         let namespaces = flags.namespaces.iter().cloned().collect();
         let contents = Contents::verify(&flags.file, namespaces)?;
         let now = now();
-        let choices = choices::read(flags, &contents.header, now)?;
+        let reused = ReusedList::read(flags)?;
+        let choices = choices::read(flags, &contents.header, reused.as_ref(), now)?;
         let mut client = RestoresClient::new(target.scheduler().await?);
         let inspected = response(client.inspect(InspectRequest {})).await;
         let inspected = inspected
@@ -47,6 +49,7 @@ impl<'f> Situation<'f> {
             flags,
             contents,
             choices,
+            reused,
             now,
             installation: inspected.installation,
             pause: target.pause().await?,

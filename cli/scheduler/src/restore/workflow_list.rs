@@ -1,14 +1,14 @@
 //! Writes the file of `--list-workflows`.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{BufWriter, Write},
 };
 
 use anyhow::{Context, Result, ensure};
 use trilby_scheduler_core::restore::plan::{Decision, Effect};
 
-use crate::flags::RestoreFlags;
+use super::situation::Situation;
 
 const FAILURE: &str = "failed to write the file of --list-workflows";
 
@@ -20,7 +20,8 @@ pub(super) struct WorkflowList(Option<BufWriter<File>>);
 
 impl WorkflowList {
     /// Creates or overwrites the file, if the user has asked for it.
-    pub(super) fn create(flags: &RestoreFlags) -> Result<Self> {
+    pub(super) fn create(situation: &Situation<'_>) -> Result<Self> {
+        let flags = situation.flags;
         let Some(path) = &flags.list_workflows else {
             return Ok(Self(None));
         };
@@ -28,6 +29,13 @@ impl WorkflowList {
             path.canonicalize().ok() != Some(flags.file.canonicalize()?),
             "--list-workflows would overwrite the backup; choose another file"
         );
+        if let Some(reused) = &situation.reused {
+            let is_same = |list| fs::canonicalize(&reused.path).is_ok_and(|reused| reused == list);
+            ensure!(
+                !path.canonicalize().is_ok_and(is_same),
+                "--list-workflows would overwrite --reused-workflow-ids; choose another file"
+            );
+        }
         let file = File::create(path).context(FAILURE)?;
         Ok(Self(Some(BufWriter::new(file))))
     }

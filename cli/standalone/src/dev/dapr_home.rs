@@ -6,7 +6,14 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+use trilby_config::truthy;
+use trilby_files::yaml;
+
+use super::name_resolution;
+
+/// Name of the state store Component, and of its file.
+const STORE: &str = "statestore";
 
 /// Path of the `.dapr` directory, which may not exist.
 #[derive(Debug)]
@@ -30,7 +37,9 @@ impl DaprHome {
         let needs = [
             (has_daprd, "daprd is not installed: run `dapr init --slim`"),
             (
-                self.has_actor_store(),
+                self.read_components()
+                    .iter()
+                    .any(|(_, component)| is_actor_store(component)),
                 "actors and workflows need a state store: run `trilby dev --components`",
             ),
             (
@@ -44,46 +53,95 @@ impl DaprHome {
     }
 
     /// Writes a state store component for actors and workflows, and configures `sqlite` name
-    /// resolution. Existing settings are kept.
-    ///
-    /// The default name resolver uses multicast traffic, which VPNs and firewalls often drop.
-    pub(super) fn write_components(&self, data: &Path) -> Result<()> {
-        if !self.has_actor_store() {
-            let file = self.components().join("statestore.yaml");
-            write_new(&file, &state_store(&data.join("state.db")))?;
+    /// resolution. Existing settings are kept. Returns a warning for each setting that the user has
+    /// to add.
+    pub(super) fn write_components(&self, data: &Path) -> Result<Vec<String>> {
+        let store = self.add_actor_store(&data.join("state.db"))?;
+        let names = name_resolution::add(&self.0.join("config.yaml"), &data.join("names.db"))?;
+        Ok(store.into_iter().chain(names).collect())
+    }
+
+    /// Returns a warning if the store's name or file is taken.
+    fn add_actor_store(&self, database: &Path) -> Result<Option<String>> {
+        let components = self.read_components();
+        if components
+            .iter()
+            .any(|(_, component)| is_actor_store(component))
+        {
+            return Ok(None);
         }
-        let file = self.0.join("config.yaml");
-        let text = fs::read_to_string(&file).unwrap_or_default();
-        // Skip a file with comments, because rewriting it would drop them.
-        if text.contains("nameResolution") || text.contains('#') {
-            return Ok(());
+        let file = self.components().join(STORE).with_extension("yaml");
+        let mut components = components.iter();
+        let namesake = components.find(|(_, component)| component["metadata"]["name"] == STORE);
+        let file = namesake.map_or(&file, |(file, _)| file);
+        if file.symlink_metadata().is_err() {
+            return write_new(file, &state_store(database)).map(|()| None);
         }
-        let configuration = with_name_resolution(&text, &data.join("names.db"));
-        let configuration =
-            configuration.with_context(|| format!("failed to parse {}", file.display()))?;
-        fs::write(&file, configuration)
-            .with_context(|| format!("failed to write {}", file.display()))
+        let problem = match read_manifests(file) {
+            Ok(_) => "it has no state store for actors and workflows".to_owned(),
+            Err(error) => format!("{error:#}"),
+        };
+        Ok(Some(format!(
+            "{} was not changed: {problem}. Add this entry to spec.metadata of a state store:\n  \
+             - name: actorStateStore\n    value: \"true\"",
+            file.display()
+        )))
     }
 
     /// Returns true if the Configuration enables mTLS. With mTLS, daprd waits until sentry is
     /// running, and its logs barely explain why it is waiting.
     fn enables_mtls(&self) -> bool {
-        let text = fs::read_to_string(self.0.join("config.yaml")).unwrap_or_default();
-        let documents: Vec<Value> = trilby_config::yaml::documents(&text).unwrap_or_default();
-        let enabled =
-            |document: &Value| document.pointer("/spec/mtls/enabled") == Some(&json!(true));
-        documents.iter().any(enabled)
+        let documents = read_manifests(&self.0.join("config.yaml")).unwrap_or_default();
+        let first = documents.first();
+        first.is_some_and(|configuration| configuration["spec"]["mtls"]["enabled"] == true)
     }
 
     fn components(&self) -> PathBuf {
         self.0.join("components")
     }
 
-    fn has_actor_store(&self) -> bool {
-        let files = fs::read_dir(self.components()).into_iter().flatten();
-        let mut texts = files.filter_map(|file| fs::read_to_string(file.ok()?.path()).ok());
-        texts.any(|text| text.contains("actorStateStore"))
+    /// Returns each Component with its file. daprd itself reports the files that are invalid.
+    fn read_components(&self) -> Vec<(PathBuf, Value)> {
+        let mut components = Vec::new();
+        for entry in fs::read_dir(self.components())
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
+            let file = entry.path();
+            let extension = file.extension().unwrap_or_default().to_ascii_lowercase();
+            if extension == "yaml" || extension == "yml" {
+                let text = trilby_files::read(&file).unwrap_or_default();
+                let objects = yaml::manifests(&text).into_iter().flatten();
+                let found = objects.filter(|object| object.value["kind"] == "Component");
+                components.extend(found.map(|object| (file.clone(), object.value)));
+            }
+        }
+        components
     }
+}
+
+fn read_manifests(file: &Path) -> Result<Vec<Value>> {
+    let manifests = yaml::manifests(&trilby_files::read(file)?).into_iter();
+    manifests.map(|manifest| Ok(manifest?.value)).collect()
+}
+
+/// Returns true if a Component sets `actorStateStore`. A value from a secret or from the
+/// environment counts as true.
+fn is_actor_store(component: &Value) -> bool {
+    let mut entries = component["spec"]["metadata"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    entries.any(|entry| {
+        let name = entry["name"].as_str().unwrap_or_default();
+        let is_true = match entry.get("value") {
+            Some(Value::String(text)) => truthy(text),
+            Some(value) => truthy(&value.to_string()),
+            None => true,
+        };
+        name.eq_ignore_ascii_case("actorStateStore") && is_true
+    })
 }
 
 fn write_new(file: &Path, component: &Value) -> Result<()> {
@@ -100,7 +158,7 @@ fn state_store(file: &Path) -> Value {
     json!({
         "apiVersion": "dapr.io/v1alpha1",
         "kind": "Component",
-        "metadata": {"name": "statestore"},
+        "metadata": {"name": STORE},
         "spec": {
             "type": "state.sqlite",
             "version": "v1",
@@ -110,27 +168,6 @@ fn state_store(file: &Path) -> Value {
             ],
         },
     })
-}
-
-/// Adds `sqlite` name resolution to the Configuration in `text`. `file` is the path of the
-/// database. Creates a Configuration if `text` is empty.
-fn with_name_resolution(text: &str, file: &Path) -> Result<String> {
-    let documents: Vec<Map<String, Value>> = trilby_config::yaml::documents(text)?;
-    let mut configuration = documents.into_iter().next().unwrap_or_default();
-    if configuration.is_empty() {
-        configuration.insert("apiVersion".into(), "dapr.io/v1alpha1".into());
-        configuration.insert("kind".into(), "Configuration".into());
-        configuration.insert("metadata".into(), json!({"name": "daprConfig"}));
-    }
-    let spec = configuration.entry("spec").or_insert_with(|| json!({}));
-    let spec = spec.as_object_mut().context("spec is not an object")?;
-    let names = json!({
-        "component": "sqlite",
-        "version": "v1",
-        "configuration": {"connectionString": file},
-    });
-    spec.insert("nameResolution".into(), names);
-    Ok(trilby_config::yaml::to_string(&configuration)?)
 }
 
 #[cfg(test)]
@@ -165,5 +202,30 @@ mod tests {
             home.missing_prerequisites(false)[0].contains("--mtls")
                 && home.missing_prerequisites(true).is_empty()
         );
+    }
+
+    #[rstest::rstest]
+    #[case::same_file("statestore.yaml", "kind: Component", "no state store")]
+    #[case::invalid_file("statestore.yaml", "a: b: c", "line 1: ")]
+    #[case::same_name(
+        "own.yml",
+        "# actorStateStore\nkind: Component\nmetadata: {name: statestore}",
+        "own.yml was not changed"
+    )]
+    fn keeps_the_users_store_and_says_what_to_add(
+        #[case] name: &str,
+        #[case] text: &str,
+        #[case] expected: &str,
+    ) {
+        let folder = tempfile::tempdir().unwrap();
+        let home = DaprHome(folder.path().to_owned());
+        fs::create_dir(home.components()).unwrap();
+        let file = home.components().join(name);
+        fs::write(&file, text).unwrap();
+        let warnings = home.write_components(Path::new("/data")).unwrap().concat();
+        assert!(warnings.contains(expected), "{warnings}");
+        assert!(warnings.contains("name: actorStateStore"), "{warnings}");
+        assert_eq!(fs::read_to_string(file).unwrap(), text);
+        assert_eq!(fs::read_dir(home.components()).unwrap().count(), 1);
     }
 }

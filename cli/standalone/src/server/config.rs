@@ -2,14 +2,14 @@
 
 use std::{
     ffi::OsString,
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result, anyhow, ensure};
-use clap::{Args, Parser, error::ContextKind};
-use serde_json::{Map, Value};
+use clap::{Args, CommandFactory, Parser, error::ContextKind};
 use trilby_config::GoDuration;
+use trilby_files::yaml::{self, Node};
 use trilby_scheduler::LimitFlags;
 
 use crate::{
@@ -83,7 +83,7 @@ impl Config {
     /// Reads the configuration file. If the default file does not exist, returns the default
     /// settings.
     fn read(file: &Path) -> Result<Self> {
-        let text = match fs::read_to_string(file) {
+        let text = match trilby_files::read(file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && file == DEFAULT_CONFIG => {
                 String::new()
             }
@@ -96,25 +96,29 @@ impl Config {
     }
 
     fn parse_file(text: &str) -> Result<Self> {
-        let documents: Vec<Map<String, Value>> = trilby_config::yaml::documents(text)?;
-        let words = documents.into_iter().flatten().map(|(name, value)| {
-            let entries = value.as_object().into_iter().flatten();
-            let entries = entries.map(|(name, value)| format!("{name}={}", text_of(value)));
-            let value = if value.is_object() {
-                entries.collect::<Vec<_>>().join(",")
-            } else {
-                text_of(&value)
-            };
-            format!("--{name}={value}")
-        });
-        let words = std::iter::once(String::new()).chain(words);
-        trilby_config::args::parse_from(words.map(OsString::from))
-            .map_err(|error| setting_error(&error, text))
+        let documents: Vec<Node> = yaml::settings(text).collect::<Result<_, _>>()?;
+        let command = Self::command();
+        let is_known = |name| {
+            command
+                .get_arguments()
+                .any(|flag| flag.get_long() == Some(name))
+        };
+        let mut settings = Vec::new();
+        for document in &documents {
+            // An empty setting has its default, but a misspelled name is still an error.
+            let entries = document.entries()?.iter();
+            settings.extend(entries.filter(|entry| !entry.is_empty() || !is_known(entry.key())));
+        }
+        let mut words = vec![OsString::new()];
+        for setting in &settings {
+            words.push(format!("--{}={}", setting.key(), flag_value(setting)?).into());
+        }
+        trilby_config::args::parse_from(words).map_err(|error| setting_error(&error, &settings))
     }
 
     pub(super) fn read_trust_anchors(&self) -> Result<String> {
         let file = trust_anchors(&self.data_dir);
-        let anchors = fs::read_to_string(&file).with_context(|| {
+        let anchors = trilby_files::read(&file).with_context(|| {
             format!(
                 "failed to read {}; start trilby server to create it",
                 file.display()
@@ -154,8 +158,20 @@ impl Config {
     }
 }
 
+fn flag_value(setting: &Node) -> Result<String, yaml::Error> {
+    if setting.is_empty() {
+        return Ok(String::new());
+    }
+    if setting.key() != "peers" || setting.text().is_ok() {
+        return setting.text().map(str::to_owned);
+    }
+    let peers = setting.entries()?.iter();
+    let peers = peers.map(|peer| Ok(format!("{}={}", peer.key(), peer.text()?)));
+    Ok(peers.collect::<Result<Vec<_>, _>>()?.join(","))
+}
+
 /// Converts a flag parsing error into an error that names the setting and its line in the file.
-fn setting_error(error: &clap::Error, text: &str) -> anyhow::Error {
+fn setting_error(error: &clap::Error, settings: &[&Node]) -> anyhow::Error {
     let key = |kind| {
         let flag = error.get(kind)?.to_string();
         Some(
@@ -166,12 +182,9 @@ fn setting_error(error: &clap::Error, text: &str) -> anyhow::Error {
         )
     };
     let name = key(ContextKind::InvalidArg).unwrap_or_default();
-    let line = text
-        .lines()
-        .position(|line| line.trim_start().starts_with(&format!("{name}:")));
-    let line = line
-        .map(|at| format!("line {}: ", at + 1))
-        .unwrap_or_default();
+    let setting = settings.iter().find(|setting| setting.key() == name);
+    let line = setting.map(|setting| format!("line {}: ", setting.line()));
+    let line = line.unwrap_or_default();
     match (
         std::error::Error::source(error),
         key(ContextKind::SuggestedArg),
@@ -186,14 +199,10 @@ fn setting_error(error: &clap::Error, text: &str) -> anyhow::Error {
     }
 }
 
-fn text_of(value: &Value) -> String {
-    value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_owned)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -262,8 +271,28 @@ mod tests {
     )]
     #[case("sentry-port: x", "line 1: sentry-port: invalid digit")]
     #[case("xyz: 1", "line 1: xyz is unknown")]
+    #[case("datadir:", "line 1: unknown setting datadir; did you mean data-dir?")]
+    #[case("data-dir: [a]", "line 1: data-dir: expected a single value")]
+    #[case("peers:\n  a: x\n  b:", "line 3: b: expected a single value")]
+    #[case("name: a\nname: b", "line 2: name: the key is already set on line 1")]
     fn error_names_invalid_setting_and_line(#[case] text: &str, #[case] expected: &str) {
         let error = Config::parse_file(text).unwrap_err().to_string();
         assert!(error.starts_with(expected), "{error}");
+    }
+
+    #[test]
+    fn empty_settings_have_their_defaults() {
+        let config = Config::parse_file("listen:\ndata-dir: ~\ntrust-domain:\npeers:\n").unwrap();
+        let defaults = Config::parse_file("").unwrap();
+        assert_eq!(format!("{config:?}"), format!("{defaults:?}"));
+    }
+
+    #[test]
+    fn reads_values_as_written_after_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "\u{feff}---\nname: 1.10\n<<: {trust-domain: no}\n").unwrap();
+        let config = Config::read(file.path()).unwrap();
+        assert_eq!(config.name.unwrap(), "1.10");
+        assert_eq!(config.trust_domain, "no");
     }
 }

@@ -99,3 +99,8 @@ metadata: {name: usual, namespace: shop}
 spec:
   policies: {timeouts: {short: 5s}}
   targets: {apps: {checkout: {timeout: short}}}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: redis, namespace: shop}
+stringData: {password: example}

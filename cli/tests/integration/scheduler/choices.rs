@@ -144,3 +144,40 @@ fn an_unsorted_file_deletes_nothing() {
     scheduler.refuses("restore reversed --replace --max-deleted=9", "not sorted");
     assert_eq!(scheduler.stored().len(), 3);
 }
+
+#[test]
+fn each_reused_workflow_id_leaves_out_its_timer_or_is_reported() {
+    let scheduler = Scheduler::start(&[IN_PROCESS]);
+    let mut timer = hourly("shop", "a", now() + HALF_HOUR, 1, 0);
+    timer.name = "actorreminder||shop||dapr.internal.shop.app.workflow||order||timer-1".into();
+    scheduler.write("all", &[vec![timer], jobs("bank", 1, 1)].concat());
+    let line = "restore all --reused-workflow-ids=ids";
+    let dry_run = format!("{line} --dry-run");
+    let save = |text: &str| std::fs::write(scheduler.path("ids"), text).unwrap();
+    for (text, restored) in [
+        ("", 2),
+        ("\u{feff}shop/app/order\r\n", 1),
+        (" shop/app/order \tRUNNING\n\n", 1),
+    ] {
+        save(text);
+        assert_eq!(
+            scheduler.run(&dry_run).unwrap()["restored"],
+            restored,
+            "{text}"
+        );
+    }
+    scheduler.refuses(&format!("{line} --list-workflows=ids"), "would overwrite");
+    for entry in [
+        "shop/app/order,RUNNING",
+        "shop/app/order RUNNING",
+        "bank/app/order",
+    ] {
+        save(&format!("\n{entry}\n"));
+        scheduler.refuses(line, &format!("line 2: {entry:?}"));
+    }
+    scheduler
+        .run(&format!("{dry_run} --only-namespace=shop"))
+        .unwrap();
+    save("shop/app/other\tshop/app/order\n");
+    scheduler.refuses(line, "one workflow per line");
+}

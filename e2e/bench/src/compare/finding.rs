@@ -17,7 +17,7 @@ use super::{
 const RESPONSE_PATH: &str = "response";
 
 /// The path suffixes of the fields that the comparison ignores, because the two injectors differ in
-/// them for every pod. Trilby lets the kubelet keep the last log lines of a failed daprd, and
+/// them for every pod. Trilby sets the termination message policy explicitly, and
 /// records the image for sidecar rollouts.
 const IGNORED_PATHS: [&str; 2] = [".daprd.terminationMessagePolicy", "chosen-sidecar-image"];
 

@@ -18,8 +18,8 @@ pub(super) enum Model {
     PlainDaprd,
     Deployment,
     DaemonSet,
-    /// A shared Deployment, and a relay in each pod.
-    Relay,
+    /// A shared Deployment whose pods opt out of the relay.
+    WithoutRelay,
 }
 
 impl Model {
@@ -29,7 +29,7 @@ impl Model {
         Self::PlainDaprd,
         Self::Deployment,
         Self::DaemonSet,
-        Self::Relay,
+        Self::WithoutRelay,
     ];
 
     pub(super) const fn name(self) -> &'static str {
@@ -39,7 +39,7 @@ impl Model {
             Self::PlainDaprd => "Plain shared daprd",
             Self::Deployment => "Shared Deployment",
             Self::DaemonSet => "Shared DaemonSet",
-            Self::Relay => "Shared Deployment with relays",
+            Self::WithoutRelay => "Shared Deployment without relays",
         }
     }
 
@@ -47,7 +47,7 @@ impl Model {
     pub(super) fn deploy<'a>(self, apps: &Apps<'_>, name: &'a str) -> Result<TestApp<'a>> {
         let app = TestApp {
             replicas: 0,
-            relay: self == Self::Relay,
+            relay: self != Self::WithoutRelay,
             ..TestApp::new(name, self.mode())
         };
         app.up(apps)?;
@@ -69,7 +69,7 @@ impl Model {
         match self {
             Self::WithoutDapr | Self::PlainDaprd => None,
             Self::Sidecars => Some("sidecar"),
-            Self::Deployment | Self::Relay => Some("shared-deployment"),
+            Self::Deployment | Self::WithoutRelay => Some("shared-deployment"),
             Self::DaemonSet => Some("shared-daemonset"),
         }
     }

@@ -23,7 +23,7 @@ pub(super) fn render(results: &[Measured]) -> Result<String> {
 const fn color(model: Model) -> Option<RGBColor> {
     match model {
         Model::Sidecars => Some(RGBColor(213, 94, 0)),
-        Model::Relay => Some(RGBColor(0, 158, 115)),
+        Model::WithoutRelay => Some(RGBColor(0, 158, 115)),
         Model::Deployment => Some(RGBColor(0, 114, 178)),
         Model::WithoutDapr | Model::PlainDaprd | Model::DaemonSet => None,
     }

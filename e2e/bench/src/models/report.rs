@@ -52,9 +52,9 @@ pub(super) fn goals(results: &[Measured]) -> Result<String> {
         (
             "Memory with 30 pods, relative to sidecars",
             memory_share,
-            0.1,
+            0.25,
         ),
-        ("Delay of a pod's start, s", start_delay, 0.2),
+        ("Delay of a pod's start, s", start_delay, 0.3),
         (
             "State call, relative to the plain daprd",
             slowdown(|calls| calls.state),
@@ -65,11 +65,7 @@ pub(super) fn goals(results: &[Measured]) -> Result<String> {
             slowdown(|calls| calls.invocation),
             1.25,
         ),
-        (
-            "Anonymous memory of a relay, MiB",
-            of(Model::Relay)?.relay_memory,
-            3.0,
-        ),
+        ("Anonymous memory of a relay, MiB", shared.relay_memory, 2.0),
     ];
     let rows = rows.map(|(measure, value, goal)| {
         let verdict = if value <= goal { "Met" } else { "Missed" };

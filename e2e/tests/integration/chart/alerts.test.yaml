@@ -317,6 +317,38 @@ tests:
           - exp_labels: {severity: warning, namespace: shop, app_id: cart}
             exp_annotations: {summary: "Prometheus cannot scrape daprd in 1 pods of shop/cart"}
 
+  - name: the pods of an app on a shared instance crash, while others are starting or scaled to zero
+    interval: 1m
+    input_series:
+      - {series: 'trilby_proxy_endpoints{namespace="shop", app_id="cart", pod="a", state="ready"}', values: 2x10 0x20}
+      - {series: 'trilby_proxy_endpoints{namespace="shop", app_id="cart", pod="a", state="unready"}', values: 0x10 2x20}
+      - {series: 'trilby_proxy_endpoints{namespace="shop", app_id="cart", pod="b", state="ready"}', values: 2x10 0x20}
+      - {series: 'trilby_proxy_endpoints{namespace="shop", app_id="cart", pod="b", state="unready"}', values: 0x10 2x20}
+      - {series: 'trilby_proxy_endpoints{namespace="shop", app_id="mail", pod="c", state="ready"}', values: 1x31}
+      - {series: 'trilby_proxy_endpoints{namespace="shop", app_id="mail", pod="c", state="unready"}', values: 1x31}
+      - {series: 'trilby_proxy_endpoints{namespace="shop", app_id="idle", pod="d", state="ready"}', values: 0x31}
+      - {series: 'trilby_proxy_endpoints{namespace="shop", app_id="idle", pod="d", state="unready"}', values: 0x31}
+    alert_rule_test:
+      - {alertname: DaprAppNotReady, eval_time: 15m, exp_alerts: []}
+      - alertname: DaprAppNotReady
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, app_id: cart}
+            exp_annotations: {summary: "None of the 2 pods of shop/cart is ready"}
+
+  - name: the proxy of one replica stops responding
+    interval: 1m
+    input_series:
+      - {series: 'up{job="dapr-system/dapr-shared-instances", namespace="shop", app_id="cart", pod="a"}', values: 1x10 0x20}
+      - {series: 'up{job="dapr-system/dapr-shared-instances", namespace="shop", app_id="cart", pod="b"}', values: 1x31}
+    alert_rule_test:
+      - {alertname: DaprProxyDown, eval_time: 15m, exp_alerts: []}
+      - alertname: DaprProxyDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, app_id: cart}
+            exp_annotations: {summary: "Prometheus cannot scrape the proxy in 1 replicas of the shared instance of shop/cart"}
+
   - name: HTTP invocations fail among many successful state calls
     interval: 1m
     input_series:

@@ -30,6 +30,11 @@ impl Cluster {
         items.retain(|object| object["kind"].to_string().contains("AdmissionPolicy"));
         let metadata = json!({"name": "dapr-system"});
         items.push(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}));
+        items.push(json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
+            "metadata": {"name": "default-deny", "namespace": "default"},
+            "spec": {"podSelector": {}, "policyTypes": ["Egress"]},
+        }));
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
         api.create("policies", &list.to_string()).unwrap();
         let cluster = Self { api, folder };
@@ -37,6 +42,13 @@ impl Cluster {
         let attack = changed("ConfigMap", "/data", json!({"key": "value"}));
         let is_refused = || Ok(cluster.create(&attack, CONTROLLER).err());
         until("the policies apply", Duration::from_mins(1), is_refused).unwrap();
+        // The API server loads the parameters of a policy separately.
+        let attack = changed("NetworkPolicy", "/spec/egress", json!([{}]));
+        let is_refused = || {
+            let error = cluster.create(&attack, CONTROLLER).err();
+            Ok(error.filter(|error| format!("{error:#}").contains("egress only to")))
+        };
+        until("the parameters apply", Duration::from_mins(1), is_refused).unwrap();
         cluster
     }
 
@@ -151,6 +163,62 @@ fn controller_cannot_bind_another_role_or_expose_the_service_of_sidecars() {
         assert_refused(cluster.create(&object, CONTROLLER), message, message);
         cluster.create(&object, "--as=other").unwrap();
     }
+}
+
+#[test]
+#[ignore = "needs Helm and kube-apiserver"]
+fn controller_can_connect_bound_pods_only_to_their_instance() {
+    let cluster = Cluster::start(&[]);
+    let pods = |label: &str, app: &str| json!({"matchLabels": {label: app}});
+    let peers = |label, app| json!([{"podSelector": pods(label, app)}]);
+    let replicas = peers("trilby.dev/instance", "shop");
+    let spec = json!({
+        "podSelector": {"matchLabels": {"trilby.dev/bound-to": "shop", "app": "web"}},
+        "ingress": [{"from": replicas}], "egress": [{"to": replicas}],
+    });
+    for name in ["shop-shared-app", "shop-shared-app-0123456789abcdef"] {
+        let mut policy = changed("NetworkPolicy", "/spec", spec.clone());
+        policy["metadata"]["name"] = name.into();
+        cluster.create(&policy, CONTROLLER).unwrap();
+        for (field, value) in [
+            ("podSelector", json!({})),
+            ("podSelector", pods("trilby.dev/bound-to", "bank")),
+            ("ingress", json!([{}])),
+            (
+                "ingress",
+                json!([{"from": peers("trilby.dev/instance", "bank")}]),
+            ),
+            (
+                "egress",
+                json!([{"to": peers("trilby.dev/bound-to", "shop")}]),
+            ),
+        ] {
+            let mut policy = policy.clone();
+            policy["spec"][field] = value;
+            assert_refused(
+                cluster.create(&policy, CONTROLLER),
+                "only bound pods",
+                field,
+            );
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs Helm and kube-apiserver"]
+fn controller_can_copy_egress_rules_unless_the_namespace_restricts_all_pods() {
+    let cluster = Cluster::start(&[]);
+    let selector = r#"{"spec":{"podSelector":{"matchLabels":{"app":"shop"}}}}"#;
+    let mut narrow = cluster.api.kubectl();
+    narrow.args(["patch", "networkpolicy/default-deny", "--patch", selector]);
+    output(&mut narrow).unwrap();
+    let copy = changed(
+        "NetworkPolicy",
+        "/spec/egress",
+        json!([{"ports": [{"port": 53}]}]),
+    );
+    let is_admitted = || Ok(cluster.create(&copy, CONTROLLER).ok());
+    until("the copy is admitted", Duration::from_mins(1), is_admitted).unwrap();
 }
 
 #[test]

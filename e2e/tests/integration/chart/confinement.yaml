@@ -21,6 +21,7 @@ spec:
           seccompProfile: {type: RuntimeDefault}
       volumes:
       - {name: tokens, secret: {secretName: shop-shared-token, defaultMode: 292}}
+      - {name: app-0, configMap: {name: certificates, defaultMode: 292}}
 ---
 apiVersion: v1
 kind: Service
@@ -52,6 +53,10 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 spec:
   podSelector: {matchLabels: {trilby.dev/instance: shop}}
+  policyTypes: [Ingress, Egress]
+  egress:
+  - to: [{podSelector: {matchLabels: {trilby.dev/bound-to: shop}}}]
+  - to: [{podSelector: {matchLabels: {trilby.dev/instance: shop}}}]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

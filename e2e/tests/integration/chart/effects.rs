@@ -258,7 +258,7 @@ fn shared_instances_add_a_controller_with_its_policies() {
         serde_json::from_str(chart.variable(controller, name).as_str().unwrap()).unwrap()
     };
     let gateway = json!({
-        "name": "public", "namespace": "gateways", "sectionName": "", "port": 443,
+        "name": "public", "namespace": "gateways", "sectionName": "dapr", "port": 443,
         "hostname": "{appId}--{namespace}.dapr.example.com",
     });
     assert_eq!(parsed("API_KEY_GATEWAY"), gateway);

@@ -75,6 +75,7 @@ fn shape(root: &Value, schema: &Value, default: &Value) -> Value {
         // A user or group ID that is null is left for the platform to assign.
         // A replica count that is null is left to an autoscaler.
         _ if NULLABLE.into_iter().any(is) => json!(["integer", null]),
+        _ if is("optionalObjectList") => json!(["array", null]),
         Some("array") => json!(["array", []]),
         Some(name @ ("integer" | "object")) => json!([name, default]),
         _ => json!(["other", default]),

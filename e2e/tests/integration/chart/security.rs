@@ -23,10 +23,10 @@ fn an_etcd_password_from_a_secret_is_not_in_the_pod_spec() {
 
 #[rstest]
 #[ignore = "needs Helm"]
-fn sidecar_logs_can_be_kept_out_of_the_pod_status(
+fn sidecar_logs_stay_out_of_the_pod_status(
     #[values("dapr-sidecar-injector", "dapr-shared-instances")] deployment: &str,
 ) {
-    let objects = objects(&["dapr_sidecar_injector.sidecarTerminationMessagePolicy=File"]);
+    let objects = objects(&[]);
     let policy = variable(&objects, deployment, "SIDECAR_TERMINATION_MESSAGE_POLICY");
     assert_eq!(policy.as_deref(), Some("File"));
 }

@@ -111,17 +111,18 @@ fn default_mode_is_passed_to_operator_and_injector() {
     }
 }
 
-/// Checks that the default network policies of shared instances allow no traffic from other
-/// namespaces. A tenant could misuse a broader policy, because setting a label applies the policy
-/// to any pod.
-#[test]
+/// Checks that the default values list no peer outside the namespace. A tenant could misuse such a
+/// list, because setting a label applies the policy to any pod. An empty list differs from no list.
+#[rstest]
+#[case::defaults(&[], json!({"keyClients": [{"podSelector": {}}]}))]
+#[case::empty(
+    &["dapr_shared.networkPolicy.callers="],
+    json!({"callers": [], "keyClients": [{"podSelector": {}}]})
+)]
 #[ignore = "needs Helm"]
-fn default_policies_allow_no_peer_outside_the_namespace() {
-    let peers = variable(&objects(&[]), NAME, "NETWORK_POLICY_PEERS").unwrap();
-    let peers: Value = serde_json::from_str(&peers).unwrap();
-    let dapr_pods = json!({"matchExpressions": [{"key": "dapr.io/app-id", "operator": "Exists"}]});
-    let expected = json!({"callers": [{"podSelector": dapr_pods}], "monitoring": [], "keyClients": [{"podSelector": {}}]});
-    assert_eq!(peers, expected);
+fn policies_list_no_peer_outside_the_namespace(#[case] values: &[&str], #[case] expected: Value) {
+    let peers = variable(&objects(values), NAME, "NETWORK_POLICY_PEERS").unwrap();
+    assert_eq!(serde_json::from_str::<Value>(&peers).unwrap(), expected);
 }
 
 #[rstest]

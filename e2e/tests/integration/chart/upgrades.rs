@@ -1,5 +1,6 @@
 //! Checks against a real API server that an upgrade either succeeds or changes nothing.
 
+mod api_keys;
 mod release;
 mod volumes;
 

@@ -92,6 +92,43 @@ fn assert_outages_appear(apps: &Apps<'_>, console: &Console) {
 
 #[test]
 #[ignore = "needs the local cluster"]
+fn shows_the_pods_and_logs_of_an_app_on_a_shared_instance() {
+    with_apps(|_, apps| {
+        TestApp::new("visible", SHARED).up(apps).unwrap();
+        let console = Console::start(&mut cli(apps).command("console")).unwrap();
+        let path = format!("apps/{}/visible", apps.kube.namespace());
+        let wait_for = |health: &str, ready: &str| {
+            let shows = |page: &Value| {
+                let shown = ["health", "readyPods", "mode"].map(|name| &page["summary"][name]);
+                shown == [health, ready, "shared-deployment"]
+            };
+            console.wait_for(&path, shows).unwrap();
+        };
+        wait_for("Healthy", "1 of 1");
+        for container in ["trilby-relay", "proxy", "daprd"] {
+            let logs = format!("{path}/logs?container={container}");
+            let has_lines = |page: &Value| page["recentLogs"][0].is_object();
+            console.wait_for(&logs, has_lines).unwrap();
+        }
+
+        let change = |spec: Value| {
+            let body = json!({"spec": spec}).to_string();
+            let args = ["patch", "deployment/visible", "--patch", &body];
+            apps.kube.run(&args).unwrap();
+        };
+        change(json!({"replicas": 0}));
+        wait_for("No pods", "0 of 0");
+        let annotations = json!({"dapr.io/app-port": "3002"});
+        change(json!({"replicas": 1, "template": {"metadata": {"annotations": annotations}}}));
+        wait_for("Down", "0 of 1");
+        let reason = format!("{path}/logs?q=does+not+listen");
+        let has_reason = |page: &Value| page["recentLogs"][0]["container"] == "trilby-relay";
+        console.wait_for(&reason, has_reason).unwrap();
+    });
+}
+
+#[test]
+#[ignore = "needs the local cluster"]
 fn workflows_and_jobs_are_reached_by_port_forwarding() {
     with_apps(|_, apps| {
         broker_with_timeout(apps, "60s");

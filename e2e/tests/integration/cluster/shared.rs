@@ -2,14 +2,21 @@
 //! sidecars.
 
 mod actors;
+mod app_updates;
 mod binding;
+mod capacity;
+mod deletions;
 mod delivery;
+mod encryption;
 mod exclusive;
+mod floods;
 mod functions;
 mod guard;
 mod jobs;
 mod models;
 mod nodes;
+mod obstacles;
+mod owners;
 mod readiness;
 mod relay;
 mod replicas;

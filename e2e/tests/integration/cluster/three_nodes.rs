@@ -2,6 +2,7 @@
 //!
 //! The first node has the API server, DNS, the shop's databases and its customers. It has no faults.
 
+mod replica_faults;
 mod shop;
 
 use std::{collections::BTreeSet, thread::sleep, time::Duration};

@@ -2,61 +2,32 @@
 //! server.
 
 use std::{
-    fs,
     io::{BufRead, BufReader, Write},
     net::TcpListener,
-    path::Path,
-    process::Command,
     thread,
     time::Duration,
 };
 
 use serde_json::json;
 use trilby_test_http::{Http, local_url};
-use trilby_test_process::{CommandLine, Process, free_ports, until};
+use trilby_test_process::{Process, until};
 use trilby_test_tools::ApiServer;
 
-use super::service::{Service, program};
+use super::control_plane::ControlPlane;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
-const ALLOW_ROOT: (&str, &str) = ("DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK", "true");
 
 #[test]
 #[ignore = "needs kube-apiserver and daprd"]
 fn daprd_sends_the_rotated_header_of_an_http_endpoint() {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let temporary = tempfile::tempdir().unwrap();
-    let folder = temporary.path();
-    let api = ApiServer::start(&workspace, folder).unwrap();
-    for entry in fs::read_dir(workspace.join("charts/dapr/crds")).unwrap() {
-        let crd = fs::read_to_string(entry.unwrap().path()).unwrap();
-        api.create("crd", &crd).unwrap();
-    }
-    api.await_crds().unwrap();
-    apply_token(&api, "old");
-    apply_endpoint(&api, serve_token_echo());
-    let sentry = sentry(folder);
-    let operator = operator(&api, folder, &sentry);
-
-    let [http, grpc, internal] = free_ports().unwrap();
-    let flags = CommandLine::daprd("app")
-        .sidecar_ports(http, grpc, internal)
-        .sidecar_mtls(&address(&sentry))
-        .flag("control-plane-address", address(&operator))
-        .with(["--mode=kubernetes", "--enable-metrics=false"])
-        .with(["--disable-builtin-k8s-secret-store"]);
-    let mut command = Command::new(workspace.join(".cache/bin/daprd"));
-    let anchors = fs::read_to_string(folder.join("ca.crt")).unwrap();
-    command.args(flags).env_clear().envs([
-        ALLOW_ROOT,
-        ("NAMESPACE", "default"),
-        ("DAPR_HOST_IP", "127.0.0.1"),
-        ("DAPR_TRUST_ANCHORS", anchors.as_str()),
-    ]);
-    let mut daprd = Process::start(&mut command, &folder.join("daprd.log")).unwrap();
+    let cluster = ControlPlane::start();
+    let api = &cluster.api;
+    apply_token(api, "old");
+    apply_endpoint(api, serve_token_echo());
+    let (mut daprd, http) = cluster.daprd("app", &[]);
 
     await_token(&mut daprd, http, "old");
-    apply_token(&api, "new");
+    apply_token(api, "new");
     await_token(&mut daprd, http, "new");
     assert_eq!(daprd.log().matches("triggering SIGHUP").count(), 1);
 }
@@ -70,45 +41,6 @@ fn await_token(daprd: &mut Process, port: u16, token: &str) {
         Ok(response.ok().filter(|response| response.body == token))
     });
     sent.unwrap_or_else(|error| panic!("{error:#}\n{}", daprd.log()));
-}
-
-fn address(service: &Service) -> String {
-    format!("127.0.0.1:{}", service.port())
-}
-
-fn sentry(folder: &Path) -> Service {
-    let sentry = super::sentry(folder, &[]);
-    sentry.healthy();
-    sentry
-}
-
-fn operator(api: &ApiServer, folder: &Path, sentry: &Service) -> Service {
-    let mtls = json!({
-        "enabled": true, "controlPlaneTrustDomain": "localhost", "sentryAddress": address(sentry),
-    });
-    let system = json!({
-        "apiVersion": "dapr.io/v1alpha1", "kind": "Configuration",
-        "metadata": {"name": "daprsystem"}, "spec": {"mtls": mtls},
-    });
-    api.create("system", &system.to_string()).unwrap();
-    let [port, healthz, metrics, webhook] = free_ports().unwrap();
-    let flags = CommandLine::operator(webhook)
-        .kubeconfig(api.kubeconfig())
-        .trust_anchors(&folder.join("ca.crt"))
-        .port(port)
-        .monitoring_ports(healthz, metrics);
-    let mut command = program("operator");
-    let environment = [
-        ALLOW_ROOT,
-        ("NAMESPACE", "default"),
-        ("ENABLE_WEBHOOKS", "false"),
-    ];
-    let operator = Service::spawn(
-        command.args(flags).envs(environment),
-        [port, healthz, metrics],
-    );
-    operator.healthy();
-    operator
 }
 
 fn apply_token(api: &ApiServer, token: &str) {

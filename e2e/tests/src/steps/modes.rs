@@ -35,7 +35,7 @@ pub(super) fn job(apps: &Apps<'_>) -> Result<String> {
     let completed = kube.run(&["wait", "job", &name, condition, "--timeout=2m"]);
     completed.with_context(|| kube.pod_table())?;
     kube.run(&["delete", "cronjob,sharedinstance", "nightly"])?;
-    Ok(format!("Job {name} completed with one container"))
+    Ok(format!("Job {name} completed without a daprd in its pod"))
 }
 
 /// Moves an app from a sidecar to a shared instance while another app calls it.

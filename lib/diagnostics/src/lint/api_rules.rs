@@ -1,6 +1,8 @@
 //! Lints for `spec.api` of a Configuration. daprd skips a rule that matches no API, so an API that
 //! the user meant to deny stays available.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::problem::Problems;
@@ -45,20 +47,38 @@ const HTTP_VERSIONS: [&str; 8] = [
 
 pub(super) fn check(api: &Value, found: &mut Problems) {
     for group in ["allowed", "denied"] {
-        for (index, rule) in list(&api[group]) {
+        let rules = || list(&api[group]);
+        let valid = rules().filter(|(_, rule)| problem(rule).is_none());
+        let covered: BTreeSet<_> = valid.map(|(_, rule)| target(rule)).collect();
+        let restricts = |is_http| covered.iter().any(|(other, _)| *other == is_http);
+        let restricts_both = restricts(true) && restricts(false);
+        for (index, rule) in rules() {
             if let Some((field, text)) = problem(rule) {
+                // daprd allows every API of a protocol that has no rule in `allowed`.
+                let is_exposed = match (group, field) {
+                    ("allowed", _) => field == "protocol" && !restricts_both,
+                    _ => field == "protocol" || !covered.contains(&target(rule)),
+                };
                 let field = format!("spec.api.{group}[{index}].{field}");
-                found.ignored(field, format!("{text}, so the rule matches no request"));
+                let text = format!("{text}, so the rule matches no request");
+                found.ineffective(field, text, is_exposed);
             }
         }
     }
 }
 
+/// Returns whether a rule is for HTTP, and the name of its API.
+fn target(rule: &Value) -> (bool, &str) {
+    let [protocol, name] =
+        ["protocol", "name"].map(|field| rule[field].as_str().unwrap_or_default());
+    (protocol.eq_ignore_ascii_case("http"), name)
+}
+
 /// Returns the field that keeps a rule from matching, and the cause.
 fn problem(rule: &Value) -> Option<(&'static str, String)> {
-    let [protocol, name, version] =
-        ["protocol", "name", "version"].map(|field| rule[field].as_str().unwrap_or_default());
-    let is_http = protocol.eq_ignore_ascii_case("http");
+    let [protocol, version] =
+        ["protocol", "version"].map(|field| rule[field].as_str().unwrap_or_default());
+    let (is_http, name) = target(rule);
     if !is_http && protocol != "grpc" {
         return Some(("protocol", format!("{protocol:?} is not http or grpc")));
     }

@@ -6,6 +6,7 @@ use serde_json::Value;
 use trilby_config::GoDuration;
 
 use super::component_types::{Support, support};
+use super::encryption;
 use super::problem::{Effect, Problems};
 use super::values::{list, text};
 
@@ -38,6 +39,7 @@ pub(super) fn check(object: &Value, found: &mut Problems) {
     }
     found.duration("spec.initTimeout", &spec["initTimeout"], "daprd uses 5s");
     check_metadata(&spec["metadata"], found);
+    encryption::check(spec, found);
     found.env_refs("spec.metadata", &spec["metadata"]);
 }
 

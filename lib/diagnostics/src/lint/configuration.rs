@@ -34,7 +34,7 @@ const TRUST_DOMAIN_SYNTAX: &str =
 pub(super) fn check(spec: &Value, found: &mut Problems) {
     check_secret_scopes(&spec["secrets"]["scopes"], found);
     check_access(&spec["accessControl"], found);
-    check_callers(&spec["accessControl"]["policies"], found);
+    check_callers(&spec["accessControl"], found);
     api_rules::check(&spec["api"], found);
     check_tracing(&spec["tracing"], found);
     check_mtls(&spec["mtls"], found);
@@ -95,7 +95,7 @@ fn check_names(spec: &Value, found: &mut Problems) {
             let text = format!(
                 "{entry:?} denies nothing; use a full type such as state.redis or state.redis/v1"
             );
-            found.ignored(format!("spec.components.deny[{index}]"), text);
+            found.ineffective(format!("spec.components.deny[{index}]"), text, true);
         }
     }
 }
@@ -112,9 +112,15 @@ fn check_selectors(spec: &Value, found: &mut Problems) {
 }
 
 /// Checks that each access policy can match a caller and its requests.
-fn check_callers(policies: &Value, found: &mut Problems) {
+fn check_callers(access: &Value, found: &mut Problems) {
+    let allows = |action: &Value| text(action).map(|action| action.eq_ignore_ascii_case("allow"));
+    let is_open = allows(&access["defaultAction"]) == Some(true);
     let mut callers = BTreeSet::new();
-    for (index, policy) in list(policies) {
+    for (index, policy) in list(&access["policies"]) {
+        let allows_caller = allows(&policy["defaultAction"]).unwrap_or(is_open);
+        let denies = |operation: &Value| allows(&operation["action"]) != Some(true);
+        let restricts =
+            !allows_caller || list(&policy["operations"]).any(|(_, operation)| denies(operation));
         let field = format!("spec.accessControl.policies[{index}]");
         if let Some(caller) = text(&policy["appId"]).zip(text(&policy["namespace"]))
             && !callers.insert(caller)
@@ -126,13 +132,14 @@ fn check_callers(policies: &Value, found: &mut Problems) {
             && !is_trust_domain(domain)
         {
             let text = format!("{domain:?} matches no caller; {TRUST_DOMAIN_SYNTAX}");
-            found.ignored(format!("{field}.trustDomain"), text);
+            found.ineffective(format!("{field}.trustDomain"), text, is_open && restricts);
         }
         for (index, operation) in list(&policy["operations"]) {
             let mut verbs = list(&operation["httpVerb"]).filter_map(|(_, verb)| verb.as_str());
             if let Some(verb) = verbs.find(|verb| !is_listed(VERBS, verb)) {
                 let text = format!("{verb:?} matches no request; use one of {VERBS}");
-                found.ignored(format!("{field}.operations[{index}].httpVerb"), text);
+                let field = format!("{field}.operations[{index}].httpVerb");
+                found.ineffective(field, text, allows_caller && denies(operation));
             }
         }
     }
@@ -177,7 +184,7 @@ fn check_secret_scopes(scopes: &Value, found: &mut Problems) {
         let allowed: BTreeSet<_> = names("allowedSecrets").collect();
         if let Some(name) = names("deniedSecrets").find(|name| allowed.contains(name)) {
             let text = format!("{name:?} stays readable, because allowedSecrets also lists it");
-            found.ignored(format!("{field}.deniedSecrets"), text);
+            found.ineffective(format!("{field}.deniedSecrets"), text, true);
         }
     }
 }

@@ -31,6 +31,9 @@ pub enum Effect {
     MayFail,
     /// Sidecars fail to start, and running sidecars may exit.
     Fails,
+    /// daprd would run without encryption or an access rule that the resource asks for, so the
+    /// operator withholds the resource.
+    Unprotected,
 }
 
 /// Collects the problems of one resource.
@@ -63,6 +66,17 @@ impl Problems {
 
     pub(super) fn fails(&mut self, field: impl Into<String>, text: impl Into<String>) {
         self.add(field, text, Effect::Fails);
+    }
+
+    /// Reports a setting that has no effect. `is_exposed` is true if the app is unprotected as a
+    /// result.
+    pub(super) fn ineffective(
+        &mut self,
+        field: impl Into<String>,
+        text: impl Into<String>,
+        is_exposed: bool,
+    ) {
+        self.add(field, text, Effect::Unprotected.unless(!is_exposed));
     }
 
     pub(super) fn add(

@@ -1,7 +1,7 @@
 use rstest::rstest;
 use serde_json::json;
 
-use super::Effect::{Fails, Ignored, MayFail};
+use super::Effect::{Fails, Ignored, MayFail, Unprotected};
 use super::problem::MAX_PROBLEMS;
 use super::*;
 

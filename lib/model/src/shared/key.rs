@@ -31,8 +31,8 @@ const SECRET_BYTES: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TokenDigest([u8; 32]);
 
-/// The usage that one pod of a shared instance has seen. Each pod writes its report as JSON to the
-/// instance's [usage `ConfigMap`](super::Names::usage), under its own name.
+/// What one replica of a shared instance reports to the controller. Each replica writes its report as JSON
+/// to the instance's [usage `ConfigMap`](super::Names::usage), under its own name.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UsageReport {
@@ -42,6 +42,31 @@ pub struct UsageReport {
     pub clients: Vec<Client>,
     /// What the app does that works differently than with a sidecar.
     pub problems: BTreeSet<Problem>,
+    /// Set if daprd must restart to read the app's configuration again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart: Option<RestartRequest>,
+    /// The recent load of the pod.
+    pub load: Load,
+}
+
+/// The load of a replica. Small loads are reported as zero.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Load {
+    /// The calls per second, to daprd and to the app.
+    pub calls_per_second: u32,
+    /// The average number of concurrent calls to the app.
+    pub in_flight: u32,
+}
+
+/// A request to replace the replicas by changing their [revision](super::APP_REVISION).
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct RestartRequest {
+    /// The revision of the requesting replica, which is empty at first. The request is obsolete once the
+    /// instance has another revision.
+    pub from: String,
+    /// The revision for the new replicas.
+    pub to: String,
 }
 
 /// Returns the token `trilby_<namespace>_<app ID>_<64 hexadecimal digits>`.

@@ -11,15 +11,27 @@ pub enum Problem {
     /// All ready pods of the app refuse connections.
     #[error(
         "the app's pods are ready, but refuse connections to dapr.io/app-port; if the app listens \
-         only on 127.0.0.1, set trilby.dev/relay to \"true\" on its pod template"
+         only on 127.0.0.1, remove the annotation trilby.dev/relay, and restart its pods"
     )]
     AppPortClosed,
     /// A call to the Dapr API has had no token.
     #[error(
         "the instance has received a call without DAPR_API_TOKEN; if the app or its SDK omits the \
-         token, set trilby.dev/relay to \"true\" on its pod template"
+         token, remove the annotation trilby.dev/relay, and restart the app's pods"
     )]
     MissingToken,
+    /// A call to the Dapr API has had a token that the instance does not accept.
+    #[error(
+        "the instance has received a call with an invalid DAPR_API_TOKEN; restart the app's pods, so \
+         that they read the current token"
+    )]
+    InvalidToken,
+    /// A pod has reached a limit on its calls, and has got status 429.
+    #[error(
+        "a pod makes more or larger calls at once than its share of the instance allows, and gets \
+         status 429; make fewer calls at once, or raise dapr.io/sidecar-memory-limit"
+    )]
+    PodAtLimit,
     /// A replica has failed to ask another ready replica for an actor.
     #[error(
         "a replica cannot reach another replica on port 3523, so actors can fail to save their \
@@ -52,10 +64,26 @@ pub enum Problem {
          replica is replaced; subscribe again when the stream closes, or subscribe over HTTP"
     )]
     ConfigurationStream,
+    /// The app receives messages over a gRPC stream, for which no relay enforces a Component's limits.
+    #[error(
+        "the app uses streaming subscriptions, so the limits of its Components apply to each \
+         replica, and not to each pod"
+    )]
+    MessageStream,
     /// The app has set custom metadata.
     #[error(
         "the app sets custom metadata, which all of its pods share, and which a new replica lacks; \
          keep such values in a state store"
     )]
     CustomMetadata,
+}
+
+impl Problem {
+    /// Returns true if the problem is reported only while it makes calls to the Dapr API fail.
+    pub const fn fails_calls(self) -> bool {
+        matches!(
+            self,
+            Self::MissingToken | Self::InvalidToken | Self::PodAtLimit | Self::ReplicaUnreachable
+        )
+    }
 }

@@ -1,38 +1,12 @@
-//! Interprets the opt-in and mode annotations of a pod and its namespace.
+//! Interprets the opt-in annotations of a pod.
 
 use trilby_config::truthy;
 use trilby_model::{
     APP_ID, ENABLED, enables_sidecar, is_known_false, knative,
-    shared::{ENABLE, MODE, Mode, SERVICE_MODE},
+    shared::{ENABLE, MODE, SERVICE_MODE},
 };
 
-use super::denial::Denial;
-use crate::{Defaults, SettingOrigin, SidecarConfig, Warning, pod::Metadata};
-
-/// Returns the pod's deployment mode and the place where the mode was set. The order of precedence
-/// is pod, namespace, cluster.
-pub(super) fn mode(
-    pod_mode: Option<&str>,
-    config: &SidecarConfig,
-    namespace: &Defaults,
-) -> Result<(Mode, SettingOrigin), Denial> {
-    let places = [
-        (pod_mode, SettingOrigin::Pod),
-        (namespace.get(MODE), SettingOrigin::Namespace),
-        (config.defaults.get(MODE), SettingOrigin::Cluster),
-    ];
-    let first_set = places
-        .into_iter()
-        .find_map(|(mode, origin)| Some((mode?, origin)));
-    let Some((mode, origin)) = first_set else {
-        return Ok((Mode::Sidecar, SettingOrigin::BuiltIn));
-    };
-    let unknown = |error| match origin {
-        SettingOrigin::Namespace => Denial::NamespaceMode,
-        _ => Denial::Mode(error),
-    };
-    Ok((mode.parse().map_err(unknown)?, origin))
-}
+use crate::{Warning, pod::Metadata};
 
 /// Returns a warning if a pod seems intended for Dapr but does not opt in. An example is a pod
 /// whose `dapr.io/enabled` annotation is "yes".

@@ -2,7 +2,7 @@
 
 use trilby_model::{AppIdError, shared::ModeError};
 
-use crate::SettingOrigin;
+use crate::{Defaults, SettingOrigin, shared::Unfit};
 
 /// The reason why a pod is rejected. The message is shown to the user.
 #[derive(Debug, thiserror::Error)]
@@ -20,8 +20,7 @@ pub enum Denial {
     /// The app ID is missing or invalid.
     #[error(transparent)]
     AppId(#[from] AppIdError),
-    /// The pod's deployment mode is not recognized. The injector does not fall back to a sidecar,
-    /// because the app could then run with both sidecars and a shared instance.
+    /// The pod's deployment mode is not recognized.
     #[error(transparent)]
     Mode(ModeError),
     /// The mode of the pod's namespace is not recognized. The message omits the value, because the
@@ -31,6 +30,13 @@ pub enum Denial {
          \"shared-deployment\" or \"shared-daemonset\""
     )]
     NamespaceMode,
+    /// The pod lacks these security annotations, which its namespace names but cannot set.
+    #[error(
+        "{} on the namespace: a namespace cannot set this security setting, so the pod would run \
+         without it; set it on the pod template, or remove it from the namespace",
+        .0.join(", ")
+    )]
+    NamespaceSecurity(Vec<&'static str>),
     /// The pod requests a shared instance, but shared instances are disabled in the cluster.
     #[error(
         "trilby.dev/mode: shared instances are disabled in this cluster{}; use \"sidecar\", or \
@@ -38,12 +44,10 @@ pub enum Denial {
         origin_suffix(*.0)
     )]
     SharedInstancesOff(SettingOrigin),
-    /// The pod requests a relay for an instance that serves its API over TLS.
-    #[error(
-        "trilby.dev/relay: the relay cannot connect to an instance with trilby.dev/api-tls-secret; \
-         remove one of the two annotations"
-    )]
-    RelayWithTls,
+    /// The pod names a shared mode, but has settings that cannot work on a shared instance. The
+    /// rejection stops the rollout of its workload, so that the old pods keep serving.
+    #[error("{0}")]
+    Unfit(Unfit),
     /// The pod requests pluggable components, but does not prove that it belongs to the namespace.
     #[error("dapr.io/inject-pluggable-components: {0}")]
     Owner(#[from] OwnerError),
@@ -76,6 +80,39 @@ pub enum OwnerError {
         "the pod's controller owner could not be verified; see the log of the sidecar injector"
     )]
     Unverified,
+}
+
+impl Defaults {
+    /// Rejects a pod that would run without a security setting that its namespace names.
+    /// `is_on_pod` returns true for the pod's own annotations.
+    ///
+    /// # Errors
+    /// Returns the denial, which names all missing annotations.
+    pub fn require_security_settings(
+        &self,
+        is_on_pod: impl Fn(&str) -> bool,
+    ) -> Result<(), Denial> {
+        let missing = self.missing_security_settings(is_on_pod);
+        if missing.is_empty() {
+            return Ok(());
+        }
+        Err(Denial::NamespaceSecurity(missing))
+    }
+}
+
+impl Denial {
+    /// Returns true if the pod could be admitted in the mode `sidecar`. An instance has a lower limit
+    /// for the length of an app ID.
+    pub(super) const fn may_be_caused_by_mode(&self) -> bool {
+        matches!(
+            self,
+            Self::AppId(_)
+                | Self::Mode(_)
+                | Self::NamespaceMode
+                | Self::SharedInstancesOff(_)
+                | Self::Unfit(_)
+        )
+    }
 }
 
 /// Returns a message suffix that says where a mode was set. The suffix is empty if the mode is set

@@ -128,3 +128,82 @@ fn annotations_may_be_as_large_as_kubernetes_allows() {
     assert!(matches!(plan, InjectionPlan::Inject(_)));
     assert!(denied(&with_total(262_145)).starts_with("metadata.annotations: 262145 bytes"));
 }
+
+#[test]
+fn rejects_pod_without_a_security_setting_that_its_namespace_names() {
+    for name in ["config", "api-token-secret", "app-token-secret"] {
+        for mode in ["sidecar", "shared-deployment"] {
+            let named = (format!("dapr.io/{name}"), "private".to_owned());
+            let mode = ("trilby.dev/mode".to_owned(), mode.to_owned());
+            let namespace = Defaults::of_namespace([named, mode]).0;
+            let admit = |annotations: &[(&str, &str)]| {
+                let mut object = pod(annotations);
+                let owner = json!({"kind": "ReplicaSet", "name": "a", "controller": true});
+                object["metadata"]["ownerReferences"] = json!([owner]);
+                crate::testing::admitted_with(&object, true, &config(), &namespace)
+            };
+            let admission = admit(&[]);
+            assert!(admission.fallback.is_none(), "{name}");
+            let InjectionPlan::Deny(denial) = admission.plan else {
+                unreachable!("{name}: {:?}", admission.plan)
+            };
+            let text = denial.to_string();
+            let start = format!("dapr.io/{name} on the namespace: ");
+            assert!(
+                text.starts_with(&start) && !text.contains("private"),
+                "{text}"
+            );
+            let plan = admit(&[(name, "own")]).plan;
+            assert!(
+                matches!(plan, InjectionPlan::Inject(_) | InjectionPlan::Bind(_)),
+                "{plan:?}"
+            );
+        }
+    }
+}
+
+/// Returns the plan for a pod with pluggable components, in a namespace whose default mode is shared.
+fn plan_with_obstacle(metadata: &Value) -> InjectionPlan {
+    let mut object = pod(&[("pluggable-components", "main")]);
+    json_patch::merge(&mut object["metadata"], metadata);
+    let mode = ("trilby.dev/mode".to_owned(), "shared-deployment".to_owned());
+    let namespace = Defaults::of_namespace([mode]).0;
+    crate::testing::admitted_with(&object, true, &config(), &namespace).plan
+}
+
+#[test]
+fn rejects_pod_that_names_a_mode_that_it_cannot_use() {
+    let plan = plan_with_obstacle(&json!({"annotations": {"trilby.dev/mode": "shared-daemonset"}}));
+    let InjectionPlan::Deny(denial) = plan else {
+        unreachable!("{plan:?}")
+    };
+    let text = denial.to_string();
+    assert!(
+        text.contains("dapr.io/pluggable-components of the pod"),
+        "{text}"
+    );
+}
+
+#[test]
+fn pod_that_cannot_use_the_default_mode_gets_a_sidecar() {
+    let plan = plan_with_obstacle(&json!({}));
+    let InjectionPlan::Inject(candidate) = plan else {
+        unreachable!("{plan:?}")
+    };
+    let injection = candidate
+        .inject(&config(), &crate::testing::inputs(), &[])
+        .unwrap();
+    let reasons: Vec<_> = injection.warnings.iter().map(Warning::reason).collect();
+    assert_eq!(reasons, [Reason::SidecarFallback]);
+    let patch = json!(injection.patch).to_string();
+    assert!(
+        patch.contains("/metadata/labels/trilby.dev~1sidecar-fallback"),
+        "{patch}"
+    );
+}
+
+#[test]
+fn bound_pod_gets_no_sidecar_in_a_second_review() {
+    let plan = plan_with_obstacle(&json!({"labels": {BOUND_TO: "app1"}}));
+    assert!(matches!(plan, InjectionPlan::Bind(_)), "{plan:?}");
+}

@@ -66,7 +66,8 @@ fn reads_shutdown_delay() {
 }
 
 #[rstest]
-#[case("", "FallbackToLogsOnError")]
+#[case("", "File")]
+#[case("FallbackToLogsOnError", "FallbackToLogsOnError")]
 #[case("File", "File")]
 fn the_termination_message_policy_reaches_the_sidecar(#[case] value: &str, #[case] expected: &str) {
     let config = read(&[("SIDECAR_TERMINATION_MESSAGE_POLICY", value)]).unwrap();

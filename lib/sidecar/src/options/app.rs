@@ -1,6 +1,6 @@
 //! Options that describe the app to daprd.
 
-use trilby_model::Release;
+use trilby_model::{Release, shared::BINDING_QUERY_TIMEOUT};
 
 use super::reader::Reader;
 
@@ -9,6 +9,9 @@ const PROTOCOLS: [&str; 6] = ["", "http", "https", "grpc", "grpcs", "h2c"];
 
 /// Annotation that sets the protocol that daprd uses to call the app.
 pub(crate) const PROTOCOL: &str = "dapr.io/app-protocol";
+
+/// The first daprd with the flag `--app-binding-options-timeout`.
+const BINDING_TIMEOUT_SINCE: Release = Release::new([1, 18, 3]);
 
 #[derive(Clone, Debug)]
 pub(crate) struct App {
@@ -43,9 +46,17 @@ impl App {
             health: Health::read(reader),
             binding_options_timeout: reader.duration_since(
                 "dapr.io/app-binding-options-timeout",
-                Release::new([1, 18, 3]),
+                BINDING_TIMEOUT_SINCE,
                 daprd,
             ),
+        }
+    }
+
+    /// Lets the daprd in `image` wait for the app's bindings while the app's first pod starts. By default,
+    /// daprd gives up after 3 seconds, and then never reads from the bindings.
+    pub(crate) fn wait_for_bindings(&mut self, image: &str) {
+        if Release::of(image).is_none_or(|daprd| daprd >= BINDING_TIMEOUT_SINCE) {
+            self.binding_options_timeout = Some(BINDING_QUERY_TIMEOUT.to_owned());
         }
     }
 
@@ -60,6 +71,25 @@ impl App {
             ("h2c", _) => Some("h2c"),
             _ => None,
         }
+    }
+
+    /// Returns true if daprd calls the app over TLS.
+    pub(crate) fn uses_tls(&self) -> bool {
+        matches!(self.known_protocol(), Some("https" | "grpcs"))
+    }
+
+    /// Returns the protocol that remains when another process takes care of TLS.
+    pub(crate) fn protocol_without_tls(&self) -> &'static str {
+        match self.known_protocol() {
+            Some("grpc" | "grpcs") => "grpc",
+            Some("h2c") => "h2c",
+            _ => "http",
+        }
+    }
+
+    /// Returns the limit on concurrent calls to the app. daprd enforces only a positive limit.
+    pub(crate) fn concurrency_limit(&self) -> Option<i64> {
+        self.max_concurrency.filter(|limit| *limit > 0)
     }
 }
 

@@ -10,8 +10,9 @@ use trilby_config::Quantity;
 use trilby_model::{pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 
 use super::{env::Env, reader::Reader};
-use crate::SidecarConfig;
 
+/// Annotation that chooses between a native sidecar and a regular container.
+pub(crate) const NATIVE: &str = "dapr.io/enable-native-sidecar";
 /// Annotation that names the init container before which a native sidecar starts.
 pub(crate) const START_BEFORE: &str = "trilby.dev/start-sidecar-before";
 
@@ -26,6 +27,7 @@ pub(crate) struct Container {
     pub(crate) api_tls_secret: String,
     /// True if a pod that is bound to a shared instance gets a relay.
     pub(crate) relay: bool,
+    pub(crate) relay_resources: ResourceRequirements,
     pub(crate) resources: ResourceRequirements,
     pub(crate) liveness: Probe,
     pub(crate) readiness: Probe,
@@ -77,14 +79,15 @@ impl Container {
             api_token_secret: reader.text("dapr.io/api-token-secret", ""),
             app_token_secret: reader.text("dapr.io/app-token-secret", ""),
             api_tls_secret: reader.text(API_TLS_SECRET, ""),
-            relay: reader.flag("trilby.dev/relay", false),
-            resources: resources(reader),
+            relay: reader.safeguard("trilby.dev/relay"),
+            relay_resources: resources(reader, "trilby.dev/relay"),
+            resources: resources(reader, "dapr.io/sidecar"),
             liveness: liveness(reader),
             readiness: readiness(reader),
             seccomp_profile: reader.text("dapr.io/sidecar-seccomp-profile-type", ""),
             mounts: mounts(reader),
             socket_path: reader.text("dapr.io/unix-domain-socket-path", ""),
-            native: reader.flag("dapr.io/enable-native-sidecar", native),
+            native: reader.flag(NATIVE, native),
             start_before: reader
                 .optional_text(START_BEFORE)
                 .filter(|name| !name.is_empty()),
@@ -112,13 +115,9 @@ fn readiness(reader: &mut Reader<'_>) -> Probe {
 
 /// Reads the CPU and memory requests and limits. If any of these four values is invalid, all four
 /// are ignored.
-fn resources(reader: &mut Reader<'_>) -> ResourceRequirements {
-    let amounts = [
-        amount(reader, "dapr.io/sidecar-cpu-request"),
-        amount(reader, "dapr.io/sidecar-memory-request"),
-        amount(reader, "dapr.io/sidecar-cpu-limit"),
-        amount(reader, "dapr.io/sidecar-memory-limit"),
-    ];
+fn resources(reader: &mut Reader<'_>, prefix: &str) -> ResourceRequirements {
+    let names = ["cpu-request", "memory-request", "cpu-limit", "memory-limit"];
+    let amounts = names.map(|name| amount(reader, &format!("{prefix}-{name}")));
     let [
         Ok(cpu_request),
         Ok(memory_request),
@@ -199,7 +198,7 @@ fn mount_list(reader: &mut Reader<'_>, key: &str, read_only: bool) -> Vec<Mount>
 // === impl Components ===
 
 impl Components {
-    pub(super) fn read(reader: &mut Reader<'_>, config: &SidecarConfig) -> Self {
+    pub(super) fn read(reader: &mut Reader<'_>, default_folder: &str) -> Self {
         let declared = reader
             .raw("dapr.io/pluggable-components")
             .unwrap_or_default()
@@ -210,7 +209,7 @@ impl Components {
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned)
                 .collect(),
-            folder: folder(reader, &config.sockets_folder),
+            folder: folder(reader, default_folder),
         }
     }
 }

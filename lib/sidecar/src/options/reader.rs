@@ -79,6 +79,20 @@ impl<'a> Reader<'a> {
         self.optional_flag(key).unwrap_or(default)
     }
 
+    /// Reads a boolean that is true by default, and whose other value is less secure. An unknown
+    /// spelling therefore counts as true.
+    pub(super) fn safeguard(&mut self, key: &str) -> bool {
+        let Some(value) = self.raw(key).filter(|value| !value.trim().is_empty()) else {
+            return true;
+        };
+        let is_off = is_known_false(value);
+        if !is_off && !truthy(value) {
+            let problem = "is not a boolean and was treated as true";
+            self.warn(key, value, problem, "use \"true\" or \"false\"");
+        }
+        !is_off
+    }
+
     pub(super) fn optional_flag(&mut self, key: &str) -> Option<bool> {
         let value = self.raw(key)?;
         if !truthy(value) && !is_known_false(value) {

@@ -1,5 +1,6 @@
 //! Options for the daprd runtime and its connections to the control plane.
 
+use trilby_config::{GoDuration, Quantity};
 use trilby_model::Release;
 
 use super::reader::Reader;
@@ -8,6 +9,9 @@ use crate::{SidecarConfig, pod::Metadata};
 /// Annotation that names daprd's Configuration. Sentry and the operator also read this annotation
 /// from the pod.
 pub(crate) const CONFIGURATION: &str = "dapr.io/config";
+/// Annotation that removes daprd's secret store `kubernetes`. The operator also reads this annotation
+/// from the pod, because daprd then ignores encryption keys.
+pub const NO_BUILT_IN_STORE: &str = "dapr.io/disable-builtin-k8s-secret-store";
 /// Trilby annotation that sets the shutdown delay, in seconds. A pod's containers keep running for
 /// this long after the pod is deleted.
 pub(crate) const SHUTDOWN_DELAY: &str = "trilby.dev/shutdown-delay-seconds";
@@ -118,7 +122,7 @@ impl Services {
             ),
             scheduler: reader.optional_address("dapr.io/scheduler-host-address"),
             jwt_audiences: reader.text("dapr.io/sentry-request-jwt-audiences", ""),
-            no_secret_store: reader.flag("dapr.io/disable-builtin-k8s-secret-store", false),
+            no_secret_store: reader.flag(NO_BUILT_IN_STORE, false),
             tcp_keepalive: reader.flag(TCP_KEEPALIVE, false),
         }
     }
@@ -130,13 +134,13 @@ impl Limits {
     /// Returns the configured maximum size of a request, in bytes. Returns `None` if the size is not
     /// set or not positive. `body_size` takes precedence (Dapr: `cmd/daprd/options/options.go`).
     pub(crate) fn max_body_bytes(&self) -> Option<i64> {
-        let size = self
-            .body_size
-            .parse()
-            .ok()
-            .and_then(trilby_config::Quantity::units);
-        let bytes = size.or_else(|| self.request_size?.checked_mul(1 << 20));
-        bytes.filter(|bytes| *bytes > 0)
+        size(&self.body_size, self.request_size, 1 << 20)
+    }
+
+    /// Returns the configured maximum size of a request's headers, in bytes. Returns `None` if the size
+    /// is not set or not positive. `read_buffer` takes precedence.
+    pub(crate) fn max_header_bytes(&self) -> Option<i64> {
+        size(&self.read_buffer, self.http_read_buffer, 1 << 10)
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Self {
@@ -149,9 +153,23 @@ impl Limits {
     }
 }
 
+/// Returns a size in bytes from a quantity, or else from its older form, which counts in `unit`.
+fn size(quantity: &str, older: Option<i64>, unit: i64) -> Option<i64> {
+    let bytes = quantity.parse().ok().and_then(Quantity::units);
+    let bytes = bytes.or_else(|| older?.checked_mul(unit));
+    bytes.filter(|bytes| *bytes > 0)
+}
+
 // === impl Shutdown ===
 
 impl Shutdown {
+    /// Returns `dapr.io/block-shutdown-duration` in whole seconds, or 0 if it is not set.
+    pub(crate) fn block_seconds(&self) -> u64 {
+        let block = self.block.as_deref().and_then(|block| block.parse().ok());
+        let block = block.and_then(GoDuration::as_std);
+        block.unwrap_or_default().as_secs()
+    }
+
     pub(super) fn read(reader: &mut Reader<'_>, default_delay: u32) -> Self {
         Self {
             grace: reader.integer("dapr.io/graceful-shutdown-seconds", -1),

@@ -426,6 +426,21 @@ fn a_default_configuration_is_written_to_the_pod(
     );
 }
 
+#[test]
+fn a_default_that_disables_the_secret_store_is_written_to_the_pod() {
+    let (defaults, _) =
+        Defaults::of_cluster([(crate::NO_BUILT_IN_STORE.to_owned(), "true".to_owned())]);
+    let config = SidecarConfig {
+        defaults,
+        ..config()
+    };
+    let injected = injected(&pod(&[]), &config, &inputs(), &[]);
+    assert_eq!(
+        injected.pod["metadata"]["annotations"][crate::NO_BUILT_IN_STORE],
+        "true"
+    );
+}
+
 #[rstest]
 #[case(100, true)]
 #[case(100_000, false)]

@@ -1,22 +1,20 @@
-//! Binds a pod to a shared instance. Instead of a daprd container, a bound pod gets environment
-//! variables that point to its app's shared instance, or a relay.
+//! Binds a pod to a shared instance. Instead of a daprd container, a bound pod gets a relay. If it
+//! opts out of the relay, it gets environment variables that point to the instance.
 
 use json_patch::Patch;
-use k8s_openapi::api::core::v1::EnvVar;
 use trilby_model::{
     APP_ID,
-    shared::{APP_TOKEN, BOUND_TO, GRPC_PORT, HTTP_PORT, Mode, Names, RELAY, TOKEN},
+    shared::{BOUND_TO, Mode, Names},
 };
 
-use super::{port_probe, relay::Relay};
+use super::{ResourceRules, direct::Direct, relay::Relay};
 use crate::{
-    Defaults, Injection, SidecarConfig, Warning,
-    app::{self, add_variables},
+    Defaults, Injection, Owner, SidecarConfig, Warning,
     defaults::SettingSources,
     operations::Operations,
-    options::{Options, PROTOCOL, SHORT_DELAY, from_secret, plain},
+    options::{NATIVE, Options, PROTOCOL, SHORT_DELAY},
     pod::AdmissionPod,
-    shutdown::{self, Daprd},
+    shutdown::{self, DEFAULT_GRACE_SECONDS, Daprd},
 };
 
 /// A pod to bind to a shared instance. The instance may not exist yet.
@@ -29,6 +27,9 @@ pub struct Binding {
     options: Options,
     /// Value of `APP_PROTOCOL`. `None` if `dapr.io/app-protocol` is not set or is unknown.
     protocol: Option<&'static str>,
+    /// True if the relay is a native sidecar. `None` if that depends on the pod's Deployment.
+    is_native: Option<bool>,
+    resource_rules: ResourceRules,
     warnings: Vec<Warning>,
 }
 
@@ -43,7 +44,7 @@ impl Binding {
         config: &SidecarConfig,
         defaults: &Defaults,
     ) -> Self {
-        let config = with_short_delay(config);
+        let config = with_short_delay(&config.for_pod(&pod));
         let sources = SettingSources {
             pod: &pod.metadata,
             namespace: defaults,
@@ -53,7 +54,10 @@ impl Binding {
         let protocol = sources
             .find(PROTOCOL)
             .and_then(|_| options.app.known_protocol());
+        let is_annotated = sources.find(NATIVE).is_some();
         Self {
+            is_native: is_native(&pod, &options, is_annotated),
+            resource_rules: ResourceRules::default(),
             namespace: namespace.to_owned(),
             pod,
             names,
@@ -62,11 +66,6 @@ impl Binding {
             protocol,
             warnings,
         }
-    }
-
-    /// Returns true if the pod requests a relay, but its instance serves the Dapr API over TLS.
-    pub(crate) const fn has_relay_with_tls(&self) -> bool {
-        self.options.container.relay && !self.options.container.api_tls_secret.is_empty()
     }
 
     /// Returns the mode of the shared instance.
@@ -79,39 +78,54 @@ impl Binding {
         &self.names
     }
 
-    /// Builds the patch that binds the pod to its shared instance. The patch adds environment
-    /// variables, labels, the shutdown delay, a probe of the app's port and an optional relay. The patch
-    /// is empty if the pod is already bound, unless another webhook has added a container since then.
+    /// Returns the pod's controller if the patch depends on [`Self::set_replaced_in_place`].
+    pub fn controller_to_inspect(&self) -> Option<&Owner> {
+        let is_open = self.is_native.is_none() && self.options.container.relay && !self.is_bound();
+        self.pod.metadata.controller().filter(|_| is_open)
+    }
+
+    /// Records that the pod's controller creates no replacement while the pod exists.
+    pub fn set_replaced_in_place(&mut self) {
+        self.is_native.get_or_insert(true);
+    }
+
+    /// Sets the rules of the namespace, which the relay's default resources must satisfy.
+    pub fn set_resource_rules(&mut self, rules: ResourceRules) {
+        self.resource_rules = rules;
+    }
+
+    /// Builds the patch that binds the pod to its shared instance. The patch adds labels, environment
+    /// variables, the shutdown delay and the relay. It is empty if the pod is already bound, unless
+    /// another webhook has added a container since then.
     ///
     /// # Errors
     /// Fails if the patch would be too large or cannot be serialized as JSON.
     pub fn bind(mut self, config: &SidecarConfig) -> Result<Injection, serde_json::Error> {
         let mut operations = Operations::default();
         self.add_labels(&mut operations)?;
-        let variables = self.variables(config);
-        let spec = &self.pod.spec;
-        let lists = [
-            ("initContainers", &spec.init_containers),
-            ("containers", &spec.containers),
-        ];
-        for (list, containers) in lists {
-            let containers = containers.iter().enumerate();
-            for (index, container) in containers.filter(|(_, container)| container.name != RELAY) {
-                add_variables(&mut operations, (list, index), container, &variables)?;
-            }
-        }
-        self.add_shutdown_delay(&mut operations);
-        if !self.is_bound() {
-            port_probe::add(&self.pod, &self.options, &mut operations)?;
-        }
+        let grace_seconds = self.add_shutdown_delay(&mut operations);
         if self.options.container.relay {
             let relay = Relay {
+                pod: &self.pod,
                 names: &self.names,
-                app_token: app_token(&self.names, &self.options.container.app_token_secret),
-                host: self.names.host(&self.namespace, &config.domain),
                 options: &self.options,
+                config,
+                resource_rules: &self.resource_rules,
+                is_native: self.is_native == Some(true),
+                grace_seconds,
             };
-            relay.add_to(&self.pod, config, &mut operations)?;
+            relay.add(&mut operations)?;
+        } else {
+            let direct = Direct {
+                pod: &self.pod,
+                namespace: &self.namespace,
+                names: &self.names,
+                options: &self.options,
+                protocol: self.protocol,
+                config,
+            };
+            direct.add(&mut operations)?;
+            self.warnings.extend(direct.warnings());
         }
         Ok(Injection {
             patch: Patch(operations.list),
@@ -125,11 +139,11 @@ impl Binding {
         label.is_some_and(|label| label == self.names.app_id())
     }
 
-    /// Adds the shutdown delay to the pod's containers.
+    /// Adds the shutdown delay to the pod's containers. Returns the resulting grace period, in seconds.
     ///
     /// A pod that is already bound has the delay. In that case, only a mesh proxy that another
     /// webhook added afterward gets the delay.
-    fn add_shutdown_delay(&mut self, operations: &mut Operations) {
+    fn add_shutdown_delay(&mut self, operations: &mut Operations) -> u32 {
         let pod = &self.pod;
         let options = &self.options;
         if self.is_bound() {
@@ -137,7 +151,9 @@ impl Binding {
         } else if let Some(delay) = shutdown::delay(pod, options, Daprd::Shared, &mut self.warnings)
         {
             operations.extend(delay.additions(pod));
+            return delay.extended_grace();
         }
+        shutdown::grace_seconds(pod)
     }
 
     /// Adds the `trilby.dev/bound-to` label and the app ID label. An existing app ID label is kept,
@@ -156,29 +172,26 @@ impl Binding {
         }
         Ok(())
     }
+}
 
-    fn variables(&self, config: &SidecarConfig) -> Vec<EnvVar> {
-        let container = &self.options.container;
-        let app_token = app_token(&self.names, &container.app_token_secret);
-        if container.relay {
-            return [app::variables(&self.options), vec![app_token]].concat();
-        }
-        let host = self.names.host(&self.namespace, &config.domain);
-        let secret = self.names.token_secret();
-        let tls = !container.api_tls_secret.is_empty();
-        let [http, grpc] = self.names.endpoints(&self.namespace, &config.domain, tls);
-        let mut variables = vec![
-            plain("DAPR_HTTP_ENDPOINT", http),
-            plain("DAPR_GRPC_ENDPOINT", grpc),
-            plain("DAPR_HTTP_PORT", HTTP_PORT.to_string()),
-            plain("DAPR_GRPC_PORT", GRPC_PORT.to_string()),
-            plain("DAPR_HOST", host),
-        ];
-        variables.extend(self.protocol.map(|known| plain("APP_PROTOCOL", known)));
-        variables.push(from_secret("DAPR_API_TOKEN", &secret, TOKEN));
-        variables.push(app_token);
-        variables
+/// Returns true if the relay must be a native sidecar, or `None` if only the pod's controller could
+/// require that.
+///
+/// A native sidecar delays the app's start. A regular container keeps a deleted pod for its whole grace
+/// period, which would delay a replacement that waits for the pod. It also keeps a Job from completing,
+/// and starts too late for init containers.
+fn is_native(pod: &AdmissionPod, options: &Options, is_annotated: bool) -> Option<bool> {
+    if options.container.native || pod.runs_to_completion() {
+        return Some(true);
     }
+    if is_annotated {
+        return Some(false);
+    }
+    let is_needed = !pod.spec.init_containers.is_empty()
+        || pod.metadata.controller().is_none()
+        || pod.metadata.terminates_before_replacement()
+        || shutdown::grace_seconds(pod) > DEFAULT_GRACE_SECONDS;
+    is_needed.then_some(true)
 }
 
 /// Returns a copy of `config` in which the default shutdown delay is [`SHORT_DELAY`].
@@ -193,14 +206,5 @@ pub(super) fn with_short_delay(config: &SidecarConfig) -> SidecarConfig {
     }
 }
 
-/// Returns the variable with the token that the app requires. `user_secret` is the value of
-/// `dapr.io/app-token-secret`.
-pub(super) fn app_token(names: &Names, user_secret: &str) -> EnvVar {
-    match user_secret {
-        "" => from_secret("APP_API_TOKEN", &names.token_secret(), APP_TOKEN),
-        _ => from_secret("APP_API_TOKEN", user_secret, TOKEN),
-    }
-}
-
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

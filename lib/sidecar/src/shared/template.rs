@@ -2,8 +2,8 @@
 //! (`docs/adr/0009`).
 //!
 //! ```text
-//! apps ── 3500, 50001 ──> proxy ── loopback ──> daprd ── 3510, loopback ──> proxy ──> the app's pods
-//! other apps' daprds ──────────── 50002 ──────> daprd
+//! relays ── 3525, mTLS ──> proxy ── loopback ──> daprd ── loopback ──> proxy ── 3525, mTLS ──> relays
+//! other apps' daprds ───────────── 50002 ──────> daprd
 //! ```
 //!
 //! daprd's HTTP and gRPC APIs for apps are bound to loopback with `--dapr-listen-addresses`. This
@@ -14,6 +14,7 @@
 //! The pod always passes the `restricted` Pod Security Standard, regardless of the sidecar
 //! settings.
 
+mod app_volume;
 mod daprd;
 mod instance;
 mod mounts;
@@ -24,8 +25,9 @@ mod stop;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use trilby_model::{APP_ID, rollout::REVISION};
 
-use self::daprd::Daprd;
+pub use self::app_volume::AppVolume;
 pub use self::instance::{App, Instance, TemplateError};
+use self::{daprd::Daprd, instance::Channel};
 use super::binding::with_short_delay;
 use crate::{
     Defaults, InjectionInputs, SidecarConfig, Warning, defaults::SettingSources, options::Options,
@@ -50,7 +52,7 @@ impl Instance {
     /// instance's namespace.
     ///
     /// # Errors
-    /// Fails if the app's pods require TLS, or if the app's address has port 0.
+    /// Fails if a Knative Service or a client requires TLS, or if the app's address has port 0.
     pub fn template(
         &self,
         config: &SidecarConfig,
@@ -69,17 +71,19 @@ impl Instance {
         let sources = SettingSources {
             pod: &metadata,
             namespace,
-            cluster: &config.defaults,
+            cluster: &config.defaults.or(&daprd::LIVENESS),
         };
         let (mut options, mut warnings) = Options::read(sources, config);
         warnings.extend(daprd::without_effect(&self.annotations));
         warnings.extend(self.missing_volumes(&options));
-        warnings.extend(options.app.max_concurrency.and_then(concurrency_warning));
         if matches!(self.app, App::Knative(_)) && options.app.health.take().is_some() {
             warnings.push(knative_health_check_warning());
         }
         let domain = format!("{}.svc.{}", self.namespace, config.domain);
         let channel = self.app.channel(&options.app, &domain)?;
+        if !matches!(channel, Channel::Pods(_) | Channel::None) {
+            warnings.extend(options.app.concurrency_limit().map(concurrency_warning));
+        }
         let (of_bound_pods, _) = Options::read(sources, &with_short_delay(config));
         let daprd = Daprd {
             pod_delay: of_bound_pods.shutdown.delay,
@@ -100,15 +104,11 @@ impl Instance {
     }
 }
 
-/// daprd enforces only a positive limit.
-fn concurrency_warning(limit: i64) -> Option<Warning> {
-    (limit > 0).then(|| {
-        Warning::new(format!(
-            "dapr.io/app-max-concurrency: the limit of {limit} applies to each replica of the \
-             instance, and not to each pod of the app; adjust it, or set trilby.dev/mode to \
-             \"sidecar\""
-        ))
-    })
+fn concurrency_warning(limit: i64) -> Warning {
+    Warning::new(format!(
+        "dapr.io/app-max-concurrency: the limit of {limit} applies to each replica of the instance, \
+         and not to each pod of the app; adjust it, or set trilby.dev/mode to \"sidecar\""
+    ))
 }
 
 fn knative_health_check_warning() -> Warning {

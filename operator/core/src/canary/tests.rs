@@ -100,7 +100,8 @@ fn sidecar_that_was_crashing_long_before_the_change_holds_nothing() {
 #[case::other_component("error occurred for cc (state.redis/v1): no redis", 15, false, false)]
 #[case::exited_before_change("error occurred for c (state.redis/v1): no redis", 9, false, false)]
 #[case::recovered("error occurred for c (state.redis/v1): no redis", 15, true, false)]
-fn reports_crash_if_the_error_names_the_component(
+#[case::without_log("", 15, false, true)]
+fn reports_crash_that_the_component_may_have_caused(
     #[case] cause: &str,
     #[case] exited: i64,
     #[case] is_ready: bool,
@@ -111,7 +112,8 @@ fn reports_crash_if_the_error_names_the_component(
     sidecar["lastState"]["terminated"]["message"] = cause.into();
     sidecar["ready"] = is_ready.into();
     let note = crash(&sidecars(&[pod]), &component("c", 10));
-    assert_eq!(note.is_some_and(|note| note.ends_with(cause)), is_reported);
+    assert_eq!(note.is_some(), is_reported);
+    assert!(!note.unwrap_or_default().contains("no redis"));
 }
 
 /// Checks that all sidecars may load a Component once one sidecar has started with it. Pod 1 is

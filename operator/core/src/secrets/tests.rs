@@ -50,10 +50,10 @@ const MISSING: &str = "Secret \"missing\" not found";
 #[case(Kind::Component, "missing", "key", Err(MISSING))]
 #[case(Kind::Component, "", "key", Ok(json!("before")))]
 #[case(Kind::HttpEndpoint, "redis", "password", Ok(json!("c3VwZXI=")))]
-#[case(Kind::HttpEndpoint, "redis", "absent", Ok(Value::Null))]
+#[case(Kind::HttpEndpoint, "redis", "absent", Err(NO_KEY))]
 #[case(Kind::HttpEndpoint, "missing", "key", Err(MISSING))]
 #[case(Kind::McpServer, "redis", "", Ok(json!("bmFtZWQ=")))]
-#[case(Kind::McpServer, "redis", "absent", Ok(Value::Null))]
+#[case(Kind::McpServer, "redis", "absent", Err(NO_KEY))]
 #[case(Kind::Configuration, "redis", "password", Ok(json!("super")))]
 #[case(Kind::Configuration, "redis", "absent", Err(NO_KEY))]
 #[case(Kind::Configuration, "redis", "", Err(UNNAMED))]
@@ -117,4 +117,23 @@ fn uses_first_transport_of_mcp_server(#[case] endpoint: Value, #[case] expected:
 fn debug_shows_keys_only() {
     let text = format!("{:?}", secrets()["redis"]);
     assert_eq!(text, r#"{"password", "redis"}"#);
+}
+
+#[rstest]
+#[case("state.redis", "primaryEncryptionKey", true)]
+#[case("state.redis", "redisPassword", true)]
+#[case("state.redis", "enableTLS", true)]
+#[case("pubsub.kafka", "caCert", true)]
+#[case("state.postgresql", "connectionString", true)]
+#[case("middleware.http.bearer", "audience", true)]
+#[case("state.redis", "redisDB", false)]
+fn key_of_a_security_setting_must_exist(
+    #[case] type_: &str,
+    #[case] name: &str,
+    #[case] is_required: bool,
+) {
+    let entry = json!({"name": name, "secretKeyRef": {"name": "redis", "key": "absent"}});
+    let mut object = json!({"spec": {"type": type_, "metadata": [entry]}});
+    let error = resolve(Kind::Component, &mut object, &secrets()).err();
+    assert_eq!(error, is_required.then(|| Unresolved(NO_KEY.to_owned())));
 }

@@ -6,14 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use trilby_diagnostics::Reason;
-use trilby_model::{
-    APP_ID, ENABLED, NamespacedName,
-    shared::{INSTANCE, Mode, Modes},
+use trilby_model::{APP_ID, ENABLED, NamespacedName, shared::INSTANCE};
+use trilby_sidecar::{
+    Defaults,
+    shared::{Choice, ComponentProfile},
 };
 
 use super::desired::App;
 use super::managed_fields::applied_fields;
 use super::workload::{ServiceWorkload, WorkloadKind};
+use crate::modes::Modes;
 
 /// The action to take on a Service.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +50,8 @@ pub struct ServiceWarning {
 pub struct ServiceIndex {
     mtls: bool,
     modes: Modes,
+    /// The Components that keep apps from using a shared instance.
+    components: BTreeMap<NamespacedName, ComponentProfile>,
     /// Workloads by UID.
     workloads: BTreeMap<String, ServiceWorkload>,
     /// The possible owners of each Service. Each pair holds a Service key and the UID of a workload
@@ -79,9 +83,7 @@ fn has_label(service: &Service, key: &str) -> bool {
 // === impl ServiceIndex ===
 
 impl ServiceIndex {
-    /// Creates an empty index. `mtls` is true if sidecar-to-sidecar traffic uses mTLS. `modes`
-    /// holds the cluster's default for `trilby.dev/mode`, which is set only if shared instances are
-    /// enabled.
+    /// Creates an empty index. `mtls` is true if sidecar-to-sidecar traffic uses mTLS.
     pub fn new(mtls: bool, modes: Modes) -> Self {
         Self {
             mtls,
@@ -97,36 +99,33 @@ impl ServiceIndex {
         self.services.keys().chain(desired).cloned().collect()
     }
 
-    /// Replaces the `trilby.dev/mode` annotations of all namespaces. Returns the keys of all
-    /// Services.
-    pub fn reset_namespaces(
-        &mut self,
-        modes: Vec<(String, Option<String>)>,
-    ) -> BTreeSet<NamespacedName> {
-        let known: Vec<String> = self.modes.namespaces().map(str::to_owned).collect();
-        for (namespace, mode) in known
-            .into_iter()
-            .map(|namespace| (namespace, None))
-            .chain(modes)
-        {
-            self.modes.set(&namespace, mode);
-        }
+    /// Replaces the defaults of all namespaces. Returns the keys of all Services.
+    pub fn reset_namespaces(&mut self, all: Vec<(String, Defaults)>) -> BTreeSet<NamespacedName> {
+        self.modes.reset(all);
         self.keys()
     }
 
-    /// Sets the `trilby.dev/mode` annotation of one namespace. Returns the keys of the affected
-    /// Services.
-    pub fn apply_namespace(
+    /// Sets the defaults of one namespace. Returns the keys of the affected Services.
+    pub fn apply_namespace(&mut self, name: &str, defaults: Defaults) -> BTreeSet<NamespacedName> {
+        let is_changed = self.modes.set(name, defaults);
+        self.affected(name, is_changed)
+    }
+
+    /// Sets or removes the profile of a Component. Returns the keys of the affected Services.
+    pub fn apply_component(
         &mut self,
-        name: &str,
-        mode: Option<String>,
+        name: &NamespacedName,
+        profile: Option<ComponentProfile>,
     ) -> BTreeSet<NamespacedName> {
-        if !self.modes.set(name, mode) {
-            return BTreeSet::new();
-        }
-        let mut keys = self.keys();
-        keys.retain(|key| *key.namespace == *name);
-        keys
+        let is_changed = self.components.remove(name) != profile;
+        self.components
+            .extend(profile.map(|profile| (name.clone(), profile)));
+        self.affected(&name.namespace, is_changed)
+    }
+
+    fn affected(&self, namespace: &str, is_changed: bool) -> BTreeSet<NamespacedName> {
+        let keys = is_changed.then(|| self.keys()).into_iter().flatten();
+        keys.filter(|key| *key.namespace == *namespace).collect()
     }
 
     /// Replaces all workloads of a kind. Returns the keys of all Services.
@@ -301,11 +300,16 @@ impl ServiceIndex {
             .filter(|workload| !self.uses_shared_instance(workload))
     }
 
-    /// Returns false if the workload's mode is unknown or shared instances are disabled. The
-    /// injector then rejects the new pods, so the old pods keep serving with their sidecars.
+    /// Returns false if the injector rejects the new pods, because the old pods then keep serving with
+    /// their sidecars.
     fn uses_shared_instance(&self, workload: &ServiceWorkload) -> bool {
-        let mode = self.modes.of(&workload.namespace, workload.mode.as_deref());
-        self.modes.has_cluster_default() && mode.is_ok_and(|mode| mode != Mode::Sidecar)
+        let namespace = &workload.namespace;
+        let components = self.components.range(NamespacedName::new(namespace, "")..);
+        let components = components.take_while(|(name, _)| *name.namespace == **namespace);
+        let components = components.map(|(_, profile)| profile);
+        let pod = workload.profile.as_deref();
+        let choice = pod.and_then(|pod| self.modes.choose(namespace, pod, components));
+        matches!(choice, Some(Choice::Shared(_)))
     }
 
     /// Returns a warning for each workload that the Service is not meant to select. Either the

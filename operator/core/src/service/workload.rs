@@ -6,10 +6,9 @@ use serde_json::Value;
 use trilby_config::name::is_label;
 use trilby_crds::ResourceType;
 use trilby_model::{
-    APP_ID, DAPRD, NamespacedName,
-    service::WorkloadSpec,
-    shared::{MODE, SIDECAR_INJECTED},
+    APP_ID, DAPRD, NamespacedName, service::WorkloadSpec, shared::SIDECAR_INJECTED,
 };
+use trilby_sidecar::shared::PodProfile;
 
 /// A kind of workload with a pod template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,8 +32,8 @@ pub struct ServiceWorkload {
     pub(super) reference: OwnerReference,
     /// Creation timestamp in RFC 3339 format, which sorts chronologically.
     pub(super) created: Box<str>,
-    /// The `trilby.dev/mode` annotation of the pod template, if set.
-    pub(super) mode: Option<Box<str>>,
+    /// The fields that determine whether the pods use a shared instance. `None` if `spec` is.
+    pub(super) profile: Option<Box<PodProfile>>,
     /// The Dapr settings of the pods. `None` if the pods have no daprd or the workload is being
     /// deleted.
     pub(super) spec: Option<WorkloadSpec>,
@@ -68,9 +67,9 @@ impl ServiceWorkload {
     pub fn read(kind: WorkloadKind, object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];
         let text = |field: &str| metadata[field].as_str().map(str::to_owned);
+        let namespace = metadata["namespace"].as_str()?;
         let resource_type = kind.resource_type();
         let template = &object["spec"]["template"];
-        let mode = &template["metadata"]["annotations"][MODE];
         let has_sidecar_labels = has_sidecar_labels(template);
         let mut spec = if metadata["deletionTimestamp"].is_null() {
             WorkloadSpec::read(&object["spec"])
@@ -87,7 +86,7 @@ impl ServiceWorkload {
         }
         Some(Self {
             kind,
-            namespace: text("namespace")?.into(),
+            namespace: namespace.into(),
             reference: OwnerReference {
                 api_version: resource_type.api_version(),
                 kind: resource_type.kind.to_owned(),
@@ -99,7 +98,9 @@ impl ServiceWorkload {
                 block_owner_deletion: (kind != WorkloadKind::DaemonSet).then_some(true),
             },
             created: text("creationTimestamp").unwrap_or_default().into(),
-            mode: mode.as_str().map(Box::from),
+            profile: spec
+                .is_some()
+                .then(|| Box::new(PodProfile::read(template, namespace))),
             spec,
             has_expressions: object["spec"]["selector"]["matchExpressions"][0].is_object(),
             has_sidecar_labels,

@@ -173,6 +173,7 @@ fn valid(problems: &[Problem]) -> Assessment {
         None => return assess(VALID, "True", Reason::NoProblem, "no problem was found"),
         Some(Effect::Ignored) => ("False", Reason::InvalidFieldsIgnored),
         Some(Effect::MayFail) => ("Unknown", Reason::SidecarStartMayFail),
+        Some(Effect::Unprotected) => ("False", Reason::ProtectionIneffective),
         Some(Effect::Fails) => ("False", Reason::SidecarStartFails),
     };
     assess(VALID, status, reason, texts)

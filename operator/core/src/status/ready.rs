@@ -17,7 +17,8 @@ pub const READY: &str = "Ready";
 
 /// The problems that prevent a resource from working. Ignored fields, types that a pluggable
 /// component may provide, unused policies and missing apps are not among them.
-const BLOCKING: [Reason; 7] = [
+const BLOCKING: [Reason; 8] = [
+    Reason::ProtectionIneffective,
     Reason::SidecarStartFails,
     Reason::SecretNotFound,
     Reason::SecretKeyNotFound,
@@ -76,10 +77,10 @@ pub(super) fn ready(
     }
 }
 
-/// Returns true if the resource prevents sidecars from starting, regardless of other objects.
+/// Returns true if the resource is unusable for sidecars, regardless of other objects.
 fn fails_alone(resource: &Resource) -> bool {
     let problems = problems(resource.kind().name(), &resource.to_value());
     problems
         .iter()
-        .any(|problem| problem.effect == Effect::Fails)
+        .any(|problem| problem.effect >= Effect::Fails)
 }

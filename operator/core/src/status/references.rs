@@ -7,19 +7,24 @@ use serde_json::Value;
 use trilby_diagnostics::Reason;
 use trilby_model::Kind;
 
+use super::secrets::has_secret_store;
+use crate::guards::{Protection, handlers, is_guard_type};
 use crate::resource::Resource;
+use crate::secrets::foreign_store;
 
-/// The fields of a Configuration that list middleware.
-const PIPELINES: [&str; 2] = ["httpPipeline", "appHttpPipeline"];
+/// A pipeline handler for which daprd has no middleware.
+pub(crate) struct SkippedHandler {
+    pub(crate) name: String,
+    /// True if the handler may authenticate or authorize requests.
+    pub(crate) is_guard: bool,
+    /// The field, the cause and the effect.
+    pub(crate) text: String,
+}
 
 /// Returns true if a pipeline of `configuration` has a handler with the name of `component`.
 pub fn uses_middleware(configuration: &Resource, component: &Resource) -> bool {
     let spec = &configuration.to_value()["spec"];
-    let pipelines = PIPELINES.iter();
-    let mut handlers = pipelines
-        .filter_map(|pipeline| spec[pipeline]["handlers"].as_array())
-        .flatten();
-    handlers.any(|handler| handler["name"] == component.name())
+    handlers(spec).any(|(.., handler)| handler["name"] == component.name())
 }
 
 /// Returns a reason and a message for each Component reference in `resource` that has no match in
@@ -28,7 +33,12 @@ pub fn missing_components(resource: &Resource, components: &[&Resource]) -> Vec<
     // Parse lazily: most resources are Components, which have no references to check.
     let spec = || resource.to_value()["spec"].take();
     match resource.kind() {
-        Kind::Configuration => missing_middleware(&spec(), components),
+        Kind::Configuration => {
+            let skipped = skipped_handlers(&spec(), components).into_iter();
+            skipped
+                .map(|handler| (Reason::MiddlewareNotFound, handler.text))
+                .collect()
+        }
         Kind::Resiliency => missing_targets(&spec(), components),
         Kind::Subscription => Vec::from_iter(missing_pubsub(resource, &spec(), components)),
         _ => Vec::new(),
@@ -66,43 +76,68 @@ fn missing_pubsub(
     Some((Reason::PubsubNotFound, text))
 }
 
-/// Finds pipeline handlers for which no Component has the same name, type and version. Sidecars
-/// skip such handlers silently (Dapr: `pkg/middleware`). A Configuration can only reference the
-/// default version of a Component.
-fn missing_middleware(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
+/// Finds the handlers in a Configuration's `spec` for which daprd loads no Component with the same
+/// name, type and version. daprd skips such handlers silently (Dapr: `pkg/middleware`).
+pub(crate) fn skipped_handlers(spec: &Value, components: &[&Resource]) -> Vec<SkippedHandler> {
+    let denied = spec["components"]["deny"].as_array().into_iter().flatten();
+    let denied = denied.filter_map(Value::as_str);
+    let denied: BTreeSet<_> = denied.map(|name| name.trim_end_matches("/v1")).collect();
     // A Component is parsed at most once, however many handlers name it.
-    let types: BTreeMap<_, _> = components
+    let known: BTreeMap<_, _> = components
         .iter()
-        .map(|component| (component.name(), LazyCell::new(|| handler_type(component))))
+        .map(|component| {
+            let middleware = LazyCell::new(|| Middleware::read(component, components));
+            (component.name(), middleware)
+        })
         .collect();
-    let is_loaded = |handler: &Value| {
-        let known = handler["name"].as_str().and_then(|name| types.get(name));
-        known.is_some_and(|known| known.as_ref() == Some(&handler["type"]))
-    };
-    let mut missing = Vec::new();
-    for pipeline in PIPELINES {
-        let handlers = spec[pipeline]["handlers"].as_array().into_iter().flatten();
-        for (index, handler) in handlers
-            .enumerate()
-            .filter(|(_, handler)| !is_loaded(handler))
-        {
-            let text = format!(
-                "spec.{pipeline}.handlers[{index}]: there is no Component {} of type {} and \
-                 version v1, so daprd skips this middleware and requests pass unchecked",
-                handler["name"], handler["type"]
-            );
-            missing.push((Reason::MiddlewareNotFound, text));
-        }
-    }
-    missing
+    let skipped = handlers(spec).filter_map(|(pipeline, index, handler)| {
+        let [name, type_] =
+            ["name", "type"].map(|field| handler[field].as_str().unwrap_or_default());
+        let named = known.get(name);
+        let cause = match named.filter(|named| named.type_.as_deref() == Some(type_)) {
+            None => format!("there is no Component {name:?} of type {type_:?} and version v1"),
+            Some(_) if denied.contains(type_) => format!("spec.components.deny lists {type_:?}"),
+            Some(named) if named.lacks_secret_store => {
+                format!("the secret store of Component {name:?} is missing")
+            }
+            Some(_) => return None,
+        };
+        let is_guard = is_guard_type(type_) || named.is_some_and(|named| named.is_guard);
+        let effect = if is_guard {
+            "requests would pass unchecked, and Trilby starts no sidecar"
+        } else {
+            "daprd skips this middleware"
+        };
+        Some(SkippedHandler {
+            name: name.to_owned(),
+            is_guard,
+            text: format!("spec.{pipeline}.handlers[{index}]: {cause}, so {effect}"),
+        })
+    });
+    skipped.collect()
 }
 
-/// Returns the type with which a handler can reference the Component. Returns `None` unless the
-/// Component has the default version.
-fn handler_type(component: &Resource) -> Option<Value> {
-    let spec = &component.to_value()["spec"];
-    let version = spec["version"].as_str().unwrap_or_default();
-    ["", "v1"].contains(&version).then(|| spec["type"].clone())
+/// The properties of a Component that determine whether a handler can use it.
+struct Middleware {
+    /// `None` unless the Component has the default version, which is the only one that a handler can
+    /// reference.
+    type_: Option<String>,
+    is_guard: bool,
+    lacks_secret_store: bool,
+}
+
+impl Middleware {
+    fn read(component: &Resource, components: &[&Resource]) -> Self {
+        let object = component.to_value();
+        let [type_, version] =
+            ["type", "version"].map(|field| object["spec"][field].as_str().unwrap_or_default());
+        let store = foreign_store(Kind::Component, &object);
+        Self {
+            type_: ["", "v1"].contains(&version).then(|| type_.to_owned()),
+            is_guard: *component.protection() == Protection::Guard,
+            lacks_secret_store: store.is_some_and(|store| !has_secret_store(components, store)),
+        }
+    }
 }
 
 #[cfg(test)]

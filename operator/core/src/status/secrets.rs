@@ -10,7 +10,7 @@ use trilby_model::Kind;
 
 use super::assessment::{Assessment, assess, is_fault, quoted};
 use crate::resource::Resource;
-use crate::secrets::first_missing_key;
+use crate::secrets::{first_missing_key, required_keys};
 
 /// Type of the condition that reports whether the Secrets of a resource exist.
 pub(super) const SECRETS: &str = "SecretsResolved";
@@ -33,6 +33,11 @@ pub enum Presence {
 /// Returns true if the status reports that all Secrets of the resource exist.
 pub fn has_secrets(resource: &Resource) -> bool {
     stored(resource).is_some_and(|condition| !is_fault(condition))
+}
+
+/// Returns true if an operator has reported on the Secrets of the resource.
+pub fn reports_secrets(resource: &Resource) -> bool {
+    stored(resource).is_some()
 }
 
 /// Returns true if all Secrets of the resource existed at some point. In that case, sidecars may
@@ -94,8 +99,21 @@ pub(super) fn secrets(
         Some(Presence::Found(keys)) => keys.contains(key),
         _ => true,
     };
+    let mut required = required_keys(resource.kind(), object).into_iter();
+    if let Some((secret, key)) = required.find(|(secret, key)| !has(secret, key)) {
+        return missing_key(
+            resource,
+            secret,
+            key,
+            "Trilby withholds this resource from sidecars",
+        );
+    }
     if let Some((secret, key)) = first_missing_key(resource.kind(), object, has) {
-        return missing_key(resource, &secret, &key);
+        let effect = match resource.kind() {
+            Kind::Configuration => "sidecars that use this Configuration fail to start",
+            _ => "sidecars treat the field as empty",
+        };
+        return missing_key(resource, &secret, &key, effect);
     }
     let text = if known.is_empty() {
         "the resource references no Secrets"
@@ -105,11 +123,7 @@ pub(super) fn secrets(
     assess(SECRETS, "True", Reason::AllFound, text)
 }
 
-fn missing_key(resource: &Resource, secret: &str, key: &str) -> Assessment {
-    let effect = match resource.kind() {
-        Kind::Configuration => "sidecars that use this Configuration fail to start",
-        _ => "sidecars treat the field as empty",
-    };
+fn missing_key(resource: &Resource, secret: &str, key: &str, effect: &str) -> Assessment {
     let text = format!(
         "Secret {secret:?} in namespace {} has no key {key:?}, so {effect}; add the key, or \
          correct secretKeyRef",
@@ -120,10 +134,7 @@ fn missing_key(resource: &Resource, secret: &str, key: &str) -> Assessment {
 
 /// Assesses the reference to a secret store other than Kubernetes.
 pub(super) fn secret_store(store: &str, namespace: &str, components: &[&Resource]) -> Assessment {
-    let mut named = components
-        .iter()
-        .filter(|component| component.name() == store);
-    if named.any(|component| is_secret_store(&component.to_value()["spec"])) {
+    if has_secret_store(components, store) {
         let text = format!("sidecars read the secrets from secret store {store:?}");
         return assess(SECRETS, "True", Reason::SecretStoreFound, text);
     }
@@ -132,6 +143,12 @@ pub(super) fn secret_store(store: &str, namespace: &str, components: &[&Resource
          {namespace}, so sidecars wait for it; create it, or correct the name"
     );
     assess(SECRETS, "False", Reason::SecretStoreNotFound, text)
+}
+
+/// Returns true if `components` include the secret store called `name`.
+pub(crate) fn has_secret_store(components: &[&Resource], name: &str) -> bool {
+    let mut named = components.iter().filter(|store| store.name() == name);
+    named.any(|store| is_secret_store(&store.to_value()["spec"]))
 }
 
 /// Returns true if a Component's `spec` describes a secret store.

@@ -2,14 +2,14 @@
 //! two inputs exceeds the timeout of the test runner.
 
 use super::*;
-use crate::fixtures::component_with;
+use crate::fixtures::{component_with, no_sharing};
 
 /// Returns the warnings for `object`, in a namespace whose Component `a` has the fields `existing`.
 fn warnings(kind: &str, mut object: Value, existing: &Value) -> Vec<String> {
     object["metadata"] = json!({"name": "b", "namespace": "default"});
     let request = json!({"kind": {"group": "dapr.io", "kind": kind}, "object": object});
     let components = |_: &str| vec![Arc::new(component_with("a", existing))];
-    let mut review = respond(json!({"request": request}), 1, components).unwrap();
+    let mut review = respond(json!({"request": request}), 1, &no_sharing(), components).unwrap();
     serde_json::from_value(review["response"]["warnings"].take()).unwrap()
 }
 

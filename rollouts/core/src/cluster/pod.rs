@@ -128,7 +128,10 @@ fn crash(status: &Value) -> Option<Box<str>> {
     candidates
         .into_iter()
         .find(|state| state.is_object())
-        .map(describe)
+        // The message can quote daprd's log, which the readers of a rollout may not see.
+        .map(|state| {
+            describe(&serde_json::json!({"reason": state["reason"], "exitCode": state["exitCode"]}))
+        })
 }
 
 fn start_problem(status: &Value) -> Option<Box<str>> {

@@ -8,7 +8,7 @@ use trilby_model::rollout::{REVISION, revision};
 use super::simulation::{NEW, OLD, Simulation};
 
 #[rstest]
-#[case("daprd:crash", "SidecarCrashing", "Error: panic", 20)]
+#[case("daprd:crash", "SidecarCrashing", "Error", 20)]
 #[case("daprd:missing", "SidecarCannotStart", "ErrImagePull", 80)]
 #[case("daprd:lossy", "SidecarDegraded", "Component store", 50)]
 #[case("daprd:errors", "ErrorRateIncreased", "30% of 200 calls", 80)]
@@ -32,6 +32,7 @@ fn broken_image_reaches_one_workload_which_returns(
         failure.reason == reason && failure.message.contains(detail),
         "{failure:?}"
     );
+    assert!(!failure.message.contains("panic"), "{failure:?}");
     assert_eq!(
         (simulation.tags(), simulation.patches()),
         (vec!["old"; 3], vec![2, 0, 0])

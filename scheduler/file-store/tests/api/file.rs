@@ -1,6 +1,8 @@
 //! Tests for the store's file: locking, persistence, format versions and the quota.
 
-use redb::{Database, TableDefinition};
+use std::{path::Path, process::Command};
+
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle};
 use trilby_scheduler_file_store::{OpenError, Store};
 
 use crate::{
@@ -69,6 +71,43 @@ async fn full_store_rejects_only_new_jobs() {
         assert!(done.starts_with("2: "), "{done}");
     })
     .await;
+}
+
+/// Returns the format version of the store in a folder, and the names of its tables.
+fn layout(folder: &Path) -> (i64, Vec<String>) {
+    let database = Database::open(folder.join("jobs.redb")).unwrap();
+    let reading = database.begin_read().unwrap();
+    let numbers = reading.open_table(TableDefinition::<&str, i64>::new("numbers"));
+    let format = numbers.unwrap().get("format").unwrap().unwrap().value();
+    let tables = reading.list_tables().unwrap();
+    (format, tables.map(|table| table.name().into()).collect())
+}
+
+/// The scheduler's tests open the sample, which fails if the types of a table have changed.
+#[tokio::test]
+async fn new_file_has_the_layout_of_the_frozen_sample() {
+    let sample = tempfile::tempdir().unwrap();
+    let mut tar = Command::new("tar");
+    tar.args([
+        "--extract",
+        "--file=../tests/samples/file-store-1-f03c9e26.tar.gz",
+    ]);
+    assert!(tar.arg("-C").arg(sample.path()).status().unwrap().success());
+
+    let folder = tempfile::tempdir().unwrap();
+    let copy = tempfile::tempdir().unwrap();
+    // The writer thread locks the file, so the test reads a copy.
+    let _store = Store::open(folder.path(), u64::MAX).unwrap();
+    std::fs::copy(
+        folder.path().join("jobs.redb"),
+        copy.path().join("jobs.redb"),
+    )
+    .unwrap();
+    assert_eq!(
+        layout(copy.path()),
+        layout(&sample.path().join("default-scheduler-0/store")),
+        "see docs/reference/formats.md"
+    );
 }
 
 #[test]

@@ -70,7 +70,7 @@ pub(crate) async fn open(flags: &EtcdFlags, environment: &Environment<'_>) -> Re
         opener.start_in_process(ready).await?
     } else {
         ready.ready();
-        opener.store(client::external(flags)?)
+        opener.store(client::external(flags).await?)
     };
     Ok(Arc::new(store))
 }

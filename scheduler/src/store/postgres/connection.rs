@@ -11,7 +11,7 @@ use std::{
 use futures::future::join3;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
-use tokio::{fs, task::JoinSet, time::timeout};
+use tokio::{task::JoinSet, time::timeout};
 use tokio_postgres::{
     Client, Error, Row,
     config::SslMode,
@@ -100,7 +100,7 @@ impl Timeouts {
 
 impl Connector {
     pub(super) async fn url(&self) -> Result<Url, Fault> {
-        let text = fs::read_to_string(&self.url_file).await;
+        let text = trilby_files::read_value(&self.url_file).await;
         url::parse(&text.map_err(|error| unreadable(Cause::Url, &self.url_file, &error))?)
     }
 
@@ -124,10 +124,16 @@ impl Connector {
 }
 
 async fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
-    let pem = fs::read(file).await;
+    let pem = trilby_files::read_pem(file).await;
     let pem = pem.map_err(|error| unreadable(Cause::Certificate, file, &error))?;
-    let certificates: Result<_, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    certificates.map_err(|error| unreadable(Cause::Certificate, file, &error))
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    let certificates =
+        certificates.map_err(|error| unreadable(Cause::Certificate, file, &error))?;
+    if certificates.is_empty() {
+        let detail = format!("{} contains no PEM certificate", file.display());
+        return Err(Fault::new(Cause::Certificate, detail));
+    }
+    Ok(certificates)
 }
 
 fn unreadable(cause: Cause, file: &Path, error: &dyn std::error::Error) -> Fault {
@@ -221,4 +227,37 @@ pub(super) fn only(rows: Vec<Row>) -> Result<Row, Fault> {
 async fn within<T>(limit: Duration, request: impl Future<Output = T>) -> Result<T, Fault> {
     let response = timeout(limit, request).await;
     response.map_err(|_| Fault::new(Cause::Timeout, format!("waited for {limit:?}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use tempfile::NamedTempFile;
+
+    use super::*;
+
+    fn file(text: &str) -> NamedTempFile {
+        let file = NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        file
+    }
+
+    #[tokio::test]
+    async fn reads_files_with_a_byte_order_mark() {
+        let url = file("\u{feff}postgres://db/jobs\r\n");
+        let connector = Connector {
+            url_file: url.path().to_owned(),
+            ca_file: None,
+        };
+        let url = connector.url().await.unwrap();
+        assert_eq!(url.config.get_dbname(), Some("jobs"));
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\r\nAAAA\r\n-----END CERTIFICATE-----\r\n";
+        let certificates = read_certificates(file(&pem.repeat(2)).path()).await;
+        assert_eq!(certificates.unwrap().len(), 2);
+    }
+
+    #[tokio::test]
+    async fn names_a_ca_file_without_certificates() {
+        let fault = read_certificates(file("AAAA").path()).await.unwrap_err();
+        assert!(fault.to_string().contains("no PEM certificate"), "{fault}");
+    }
 }

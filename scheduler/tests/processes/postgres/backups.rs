@@ -24,7 +24,7 @@ async fn admin(port: u16) -> Channel {
 }
 
 /// Returns all jobs, sorted by name.
-async fn export(port: u16) -> Vec<Job> {
+pub(crate) async fn export(port: u16) -> Vec<Job> {
     let mut client = ExportsClient::new(admin(port).await);
     let responses = client
         .export(ExportRequest::default())
@@ -37,7 +37,7 @@ async fn export(port: u16) -> Vec<Job> {
     jobs
 }
 
-async fn restore(port: u16, jobs: Vec<Job>) {
+pub(crate) async fn restore(port: u16, jobs: Vec<Job>) {
     let mut client = RestoresClient::new(admin(port).await);
     let begun = client.begin(BeginRequest::default()).await.unwrap();
     let restore = begun.into_inner().restore;
@@ -80,7 +80,7 @@ async fn run_tick(replica: &Replica, admin_port: u16, name: &str) {
     eventually("the tick is stored", find).await;
 }
 
-async fn start_with_etcd() -> (Replica, u16) {
+pub(crate) async fn start_with_etcd() -> (Replica, u16) {
     let [admin_port] = free_ports().unwrap();
     let [replica] = Replica::cluster(&[&format!("--admin-port={admin_port}")]);
     replica.wait_for_hosts(1).await;

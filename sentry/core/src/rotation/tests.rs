@@ -1,5 +1,6 @@
 //! Simulates CA rotations and checks that sidecars can always verify each other.
 
+mod frozen;
 mod steps;
 mod store;
 

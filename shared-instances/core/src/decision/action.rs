@@ -45,6 +45,13 @@ pub enum Action {
         /// The strategy to set.
         strategy: Strategy,
     },
+    /// Set `spec.replicas` of the `SharedInstance`, unless it has changed since it was observed.
+    Scale {
+        /// Name of the `SharedInstance`.
+        name: String,
+        /// The JSON merge patch.
+        patch: Value,
+    },
     /// Update the annotations of the `SharedInstance`.
     Annotate {
         /// Name of the `SharedInstance`.

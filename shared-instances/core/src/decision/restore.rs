@@ -26,7 +26,7 @@ pub(super) fn remaining_wait(app: &App<'_>, names: &Names) -> Option<SignedDurat
 }
 
 /// Returns the action that adopts the app's orphans. It includes those that the instance does not
-/// need, so that they are deleted in the usual way. Secrets are not watched, so the token Secret is
+/// need, so that they are deleted in the usual way. Secrets are not cached, so the token Secret is
 /// checked whenever there is another orphan.
 pub(super) fn adoption(app: &App<'_>, plan: &Plan) -> Option<Action> {
     let mut objects: Vec<_> = orphans(app, &plan.names).map(|(key, _)| key).collect();

@@ -20,6 +20,7 @@ fn names(decision: &Decision) -> Vec<&'static str> {
     let name = |action: &Action| match action {
         Action::Create(_) => "create",
         Action::SetStrategy { .. } => "set strategy",
+        Action::Scale { .. } => "scale",
         Action::Annotate { .. } => "annotate",
         Action::Adopt { .. } => "adopt",
         Action::Apply(_) => "apply",
@@ -107,7 +108,7 @@ fn creates_no_instance_for_sidecar_workload() {
 #[test]
 fn inherits_mode_from_namespace_and_cluster() {
     let mut registry = Registry::new(Settings {
-        mode: Some("shared-deployment".to_owned()),
+        defaults: r#"{"trilby.dev/mode": "shared-deployment"}"#.parse().unwrap(),
         ..Settings::default()
     });
     registry.apply_workload(sidecar("web"));
@@ -496,10 +497,10 @@ fn instance_pods_inherit_pull_secrets_and_scheduling_from_app() {
     let pod_spec = |strategy: &str, spec: &Value| {
         let mut registry = Registry::default();
         let mut web = shared("web", 10);
-        web.pods = PodSettings::read(&json!({
+        web.pods = PodSettings::read(&json!({"spec": {
             "imagePullSecrets": [{"name": "registry"}], "priorityClassName": "high",
             "tolerations": [{"key": "gpu"}], "nodeSelector": {"zone": "a"},
-        }));
+        }}));
         registry.apply_workload(web);
         let mut instance_spec = json!({"strategy": strategy});
         for (key, value) in spec.as_object().unwrap() {
@@ -530,7 +531,7 @@ fn instance_pods_inherit_pull_secrets_and_scheduling_from_app() {
 fn instance_pods_do_not_inherit_a_system_priority_class() {
     let mut registry = Registry::default();
     let mut web = shared("web", 10);
-    web.pods = PodSettings::read(&json!({"priorityClassName": "system-node-critical"}));
+    web.pods = PodSettings::read(&json!({"spec": {"priorityClassName": "system-node-critical"}}));
     registry.apply_workload(web);
     registry.apply_instance(instance(&json!({})));
     let plan = planned(crate::decide(&registry, &key(), at(1_000_000)));

@@ -141,7 +141,10 @@ fn key_reports_why_its_instance_is_not_ready() {
     let conditions = status(&key_plans(&registry)[0]).conditions;
     let ready = conditions.iter().find(|condition| condition.type_ == READY);
     let message = &ready.unwrap().message;
-    assert!(message.contains("set replicas to 1 or more"), "{message}");
+    assert!(
+        message.contains("set spec.replicas to 1 or more"),
+        "{message}"
+    );
 }
 
 #[test]

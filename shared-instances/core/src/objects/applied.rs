@@ -8,6 +8,9 @@ use super::desired::DesiredObject;
 use crate::kind::{LocalObjectKey, ObjectKind};
 use crate::registry::observed::ObservedObject;
 
+/// Pod annotation that holds the UID of the instance's service account.
+const ACCOUNT_UID: &str = "trilby.dev/service-account-uid";
+
 /// Cache of the objects that were last applied for one shared instance. The controller uses the
 /// cache to avoid applying unchanged objects again.
 #[derive(Debug, Default)]
@@ -53,6 +56,7 @@ impl AppliedObjects {
     ) -> Vec<Step> {
         let mut steps = delete_steps(owner, &desired, observed);
         for desired in desired {
+            let desired = self.with_account(desired);
             let object = observed.get(&desired.key);
             let own = object.filter(|object| object.owner.as_deref() == Some(owner));
             if !own.is_some_and(|object| self.is_up_to_date(&desired, object)) {
@@ -61,6 +65,21 @@ impl AppliedObjects {
             }
         }
         steps
+    }
+
+    /// Annotates a workload's pod template with the UID of the service account that was last applied.
+    /// The tokens of a deleted account stay invalid, so a new account must replace the pods.
+    pub fn with_account(&self, mut desired: DesiredObject) -> DesiredObject {
+        let account = LocalObjectKey::new(ObjectKind::ServiceAccount, &desired.key.name);
+        if let Some(account) = self
+            .0
+            .get(&account)
+            .filter(|_| desired.key.kind.is_workload())
+        {
+            let metadata = &mut desired.body["spec"]["template"]["metadata"];
+            metadata["annotations"][ACCOUNT_UID] = Value::from(&*account.uid);
+        }
+        desired
     }
 
     /// Records an applied object together with the state that the API server returned for it.

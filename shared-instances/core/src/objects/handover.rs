@@ -7,7 +7,7 @@
 //!
 //! ```text
 //! to an instance   instance is ready         half of the pods are bound
-//!                    | bound pods may start    | `<app-id>-dapr` selects the instance
+//!                    | bound pods get ready    | `<app-id>-dapr` selects the instance
 //!
 //! to sidecars      half of the pods have a sidecar   last bound pod terminates
 //!                    | `<app-id>-dapr` selects them    | the operator gets `<app-id>-dapr`
@@ -50,16 +50,18 @@ pub struct ServicePatch {
 // === impl Plan ===
 
 impl Plan {
-    /// Returns true if bound pods must not start yet. A bound pod can become ready without its
-    /// instance, and its workload would then delete a sidecar that nothing can replace.
-    pub fn delays_bound_pods(&self) -> bool {
-        !self.has_ready_pod() && self.sidecars.is_none_or(|sidecars| sidecars.ready > 0)
-    }
-
     /// Returns true if an app that moves to this instance must still get its calls through sidecars.
-    pub(super) fn keeps_calls_on_sidecars(&self) -> bool {
+    /// If some workloads fall back to sidecars, both sides stay, and a side without an app gets no calls.
+    pub(crate) fn keeps_calls_on_sidecars(&self) -> bool {
         let ready = self.sidecars.unwrap_or_default().ready;
-        self.delays_bound_pods() || (self.app_port().is_some() && ready > self.inputs.endpoints)
+        let bound = self.inputs.endpoints;
+        let prefers_sidecars = match self.fallback_has_port {
+            Some(true) if !self.has_app() => true,
+            Some(false) if bound > 0 => false,
+            _ => self.app_port().is_some() && ready > bound,
+        };
+        let has_sidecars = self.sidecars.is_none() || ready > 0;
+        (has_sidecars && !self.has_ready_pod()) || prefers_sidecars
     }
 
     /// Returns true if `<app-id>-dapr` must keep listing sidecars that begin to terminate. The last
@@ -153,13 +155,13 @@ mod tests {
 
     /// Each number of pods is a pair of ready pods and other pods.
     #[rstest]
-    #[case::sidecars_are_unknown(None, 0, 0, "delays, sidecars")]
+    #[case::sidecars_are_unknown(None, 0, 0, "sidecars")]
     #[case::new_app(Some([0, 0]), 0, 0, "instance")]
-    #[case::instance_starts(Some([2, 0]), 0, 0, "delays, sidecars, terminating")]
+    #[case::instance_starts(Some([2, 0]), 0, 0, "sidecars, terminating")]
     #[case::instance_is_ready(Some([2, 0]), 1, 0, "sidecars, terminating")]
     #[case::a_sidecar_is_unready(Some([2, 1]), 1, 1, "sidecars")]
     #[case::half_are_bound(Some([2, 0]), 1, 2, "instance")]
-    #[case::instance_has_failed(Some([1, 0]), 0, 3, "delays, sidecars, terminating")]
+    #[case::instance_has_failed(Some([1, 0]), 0, 3, "sidecars, terminating")]
     #[case::last_sidecar_terminates(Some([0, 1]), 1, 0, "instance")]
     fn calls_move_to_the_instance_with_the_majority_of_pods(
         #[case] sidecars: Option<[usize; 2]>,
@@ -177,7 +179,6 @@ mod tests {
         add_deployment(&mut registry, instance, 1);
         let plan = planned(decide(&registry, &key(), at(1_000_000)));
         let facts = [
-            ("delays", plan.delays_bound_pods()),
             ("sidecars", plan.keeps_calls_on_sidecars()),
             ("instance", !plan.keeps_calls_on_sidecars()),
             ("terminating", plan.lists_terminating_sidecars()),

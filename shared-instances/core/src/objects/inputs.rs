@@ -1,11 +1,14 @@
 //! The cluster state on which the objects of a shared instance depend.
 
+use trilby_proxy_core::lanes::EventLimits;
+use trilby_sidecar::shared::ReplicaSize;
+
+use super::network::Network;
+use crate::ResourceRules;
 use crate::app::App;
-use crate::kind::ObjectKind;
 use crate::plan::Plan;
+use crate::plan::usage::Usage;
 use crate::registry::exclusive::ExclusiveBindings;
-use crate::registry::quota::ResourceFields;
-use crate::settings::Peers;
 
 /// The cluster state that is needed, in addition to the [`Plan`], to build the objects of a shared
 /// instance.
@@ -21,22 +24,24 @@ pub struct TemplateInputs {
     /// Digest of daprd's Configuration. A new digest triggers a rollout, because daprd reads the
     /// Configuration at startup.
     pub configuration: Option<String>,
-    /// The revision of the app's configuration, or `None` until the revision first changes. The
-    /// instance's pods request a restart by writing a new revision to their Lease.
+    /// The revision of the app's configuration, or `None` until the revision first changes. A
+    /// replica requests a restart by reporting a new revision.
     pub revision: Option<Box<str>>,
     /// Digest of the token that daprd requires from the proxy. A new digest triggers a rollout.
     /// Otherwise, a container that restarts would have another token than the other container.
     pub daprd_token: Option<String>,
-    /// The exclusive input bindings. Only one pod of the shared instance delivers the events of
-    /// these bindings.
+    /// The exclusive input bindings. Only one replica delivers the events of these bindings.
     pub exclusive: ExclusiveBindings,
+    /// The limits on the concurrent events of each pod.
+    pub event_limits: EventLimits,
+    /// The size of each replica. A new size triggers a rollout.
+    pub size: ReplicaSize,
     /// One warning for each Component with a setting that no longer differs for each pod.
     pub per_pod_warnings: Vec<String>,
-    /// Additional clients that may connect to the shared instance. The app's pods that use the
-    /// instance may always connect. If `None`, no `NetworkPolicy` is created.
-    pub peers: Option<Peers>,
-    /// The requests and limits without which the namespace rejects a container.
-    pub required_resources: ResourceFields,
+    /// The instance's `NetworkPolicies`.
+    pub network: Network,
+    /// The namespace's constraints on the requests and limits of a container.
+    pub resource_rules: ResourceRules,
     /// The instance's certificate, if the instance serves its API over TLS.
     pub tls: Option<Certificate>,
 }
@@ -58,22 +63,32 @@ impl TemplateInputs {
         let registry = app.registry;
         let namespace = &app.name.namespace;
         let digest = |name| registry.configuration_digest(namespace, name);
-        let lease = registry.object(app.name, ObjectKind::Lease, &plan.names.instance());
+        let workload = registry.object(app.name, plan.workload_kind(), &plan.names.instance());
+        let revision = workload.and_then(|workload| workload.revision.as_deref());
         let components = registry.components(namespace);
+        // An address can hide any number of pods.
+        let event_limits = registry
+            .components(namespace)
+            .filter(|_| plan.app_port().is_some())
+            .filter_map(|component| component.event_limit(app.id()));
         Self {
             mtls: registry.has_mtls(),
             kubernetes: registry.settings.kubernetes,
             secret_verbs: &[],
             configuration: plan.configuration().and_then(digest).map(str::to_owned),
-            revision: lease.and_then(|lease| lease.revision.clone()),
+            revision: Usage::new(app, &plan.names)
+                .next_revision(revision)
+                .map(Box::from),
             daprd_token: None,
             exclusive: ExclusiveBindings::of(components, app.id(), plan.exclusive_bindings()),
+            event_limits: EventLimits(event_limits.collect()),
+            size: plan.scaling.size,
             per_pod_warnings: registry
                 .components(namespace)
                 .filter_map(|component| component.per_pod_warning(app.id()))
                 .collect(),
-            peers: registry.settings.peers.clone(),
-            required_resources: registry.required_resources(namespace),
+            network: Network::new(app, plan),
+            resource_rules: registry.resource_rules(namespace),
             tls: None,
         }
     }

@@ -1,9 +1,9 @@
-//! Builds the Lease that the pods of a shared instance use to elect a leader. The leader delivers
-//! the events of exclusive bindings.
+//! Builds the Lease that the replicas of a shared instance use to elect a leader. The leader
+//! delivers the events of exclusive bindings.
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use trilby_proxy_core::exclusive::EXCLUSIVE;
+use trilby_proxy_core::{exclusive::EXCLUSIVE, lanes::EVENT_LIMITS};
 
 use super::inputs::TemplateInputs;
 use super::metadata::metadata;
@@ -11,9 +11,9 @@ use crate::plan::Plan;
 
 /// Builds the Lease of a shared instance, or returns `None` if the instance has no app to call.
 ///
-/// The spec is left empty, because the instance's pods record the leader there. An annotation on
-/// the Lease lists the exclusive bindings. The pods already watch the Lease, so they see changes to
-/// this list immediately. They need no restart and no extra permissions.
+/// The spec is left empty, because the replicas record the leader there. Annotations list the
+/// exclusive bindings and the limits of Components. The replicas already watch the Lease, so they see
+/// changes immediately. They need no restart and no extra permissions.
 pub(super) fn lease(
     plan: &Plan,
     inputs: &TemplateInputs,
@@ -22,9 +22,14 @@ pub(super) fn lease(
         return Ok(None);
     }
     let bindings = serde_json::to_string(&inputs.exclusive.routes)?;
+    let limits = serde_json::to_string(&inputs.event_limits)?;
+    let annotations = [
+        (EXCLUSIVE.to_owned(), bindings),
+        (EVENT_LIMITS.to_owned(), limits),
+    ];
     Ok(Some(Lease {
         metadata: ObjectMeta {
-            annotations: Some([(EXCLUSIVE.to_owned(), bindings)].into()),
+            annotations: Some(annotations.into()),
             ..metadata(plan, plan.names.instance())
         },
         spec: None,

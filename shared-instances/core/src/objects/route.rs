@@ -16,10 +16,9 @@ const GRPC_TYPES: [&str; 2] = ["application/grpc", "application/grpc+proto"];
 /// name, so one `HTTPRoute` carries both protocols and selects the backend port by content type.
 pub(super) fn http_route(plan: &Plan, route: &Route) -> Value {
     let gateway = &route.gateway;
-    let mut parent = json!({"name": gateway.name, "namespace": gateway.namespace});
-    if !gateway.section_name.is_empty() {
-        parent["sectionName"] = gateway.section_name.as_str().into();
-    }
+    let parent = json!({
+        "name": gateway.name, "namespace": gateway.namespace, "sectionName": gateway.section_name,
+    });
     let grpc = GRPC_TYPES.map(|kind| json!({"headers": [{"name": "content-type", "value": kind}]}));
     let rule = |matches: Value, port: u16| {
         json!({

@@ -8,7 +8,8 @@ use trilby_crds::shared_instance::{ServiceType, Strategy};
 use trilby_model::{
     service::{self, WorkloadSpec},
     shared::{
-        BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT, RELAY, RELAY_PORT, REPLICA_PORT,
+        BOUND_TO, GRPC_PORT, HTTP_PORT, KEY_GRPC_PORT, KEY_PORT, RELAY_PORT, RELAY_PORT_NAME,
+        RELEASED_RELAY_PORT, RELEASED_RELAY_PORT_NAME, REPLICA_PORT,
     },
 };
 
@@ -44,6 +45,7 @@ fn for_apps(plan: &Plan, inputs: &TemplateInputs) -> Service {
     let ports = [
         port("dapr-http", HTTP_PORT.into(), "http"),
         port("dapr-grpc", GRPC_PORT.into(), "grpc"),
+        declared_port(RELAY_PORT_NAME, RELAY_PORT, "tls"),
     ];
     Service {
         metadata: metadata(plan, plan.names.instance()),
@@ -115,8 +117,10 @@ fn for_daprds(plan: &Plan, inputs: &TemplateInputs) -> Service {
     let spec = service.spec.get_or_insert_default();
     spec.publish_not_ready_addresses = lists_terminating_pods.then_some(true);
     // A service mesh handles a connection to a pod's address only if a headless Service has its port.
-    let replicas = port("replicas", REPLICA_PORT.into(), "tls");
-    spec.ports.get_or_insert_default().push(replicas);
+    spec.ports.get_or_insert_default().extend([
+        port("replicas", REPLICA_PORT.into(), "tls"),
+        port("relays", RELAY_PORT.into(), "tls"),
+    ]);
     service
 }
 
@@ -136,13 +140,16 @@ fn workload_spec(plan: &Plan, selector: BTreeMap<String, String>) -> WorkloadSpe
 fn to_app(plan: &Plan) -> Option<Service> {
     let bound = || [(BOUND_TO.to_owned(), plan.names.app_id().to_owned())].into();
     let number = plan.app_port()?;
-    // Only the pods with a relay declare this port.
-    let relay = ServicePort {
-        target_port: Some(IntOrString::String(RELAY.to_owned())),
-        ..port(RELAY, RELAY_PORT.into(), protocol(plan))
-    };
+    let relays = [
+        declared_port(RELAY_PORT_NAME, RELAY_PORT, "tls"),
+        declared_port(
+            RELEASED_RELAY_PORT_NAME,
+            RELEASED_RELAY_PORT,
+            protocol(plan),
+        ),
+    ];
     let mut ports = vec![port("app", number, protocol(plan))];
-    ports.extend((number != relay.port).then_some(relay));
+    ports.extend(relays.into_iter().filter(|relay| relay.port != number));
     let selector = plan.app_selector().cloned().unwrap_or_else(bound);
     Some(headless(plan, plan.names.app_service(), selector, ports))
 }
@@ -169,7 +176,16 @@ fn protocol(plan: &Plan) -> &'static str {
     match plan.app_protocol() {
         "grpc" => "grpc",
         "h2c" => "kubernetes.io/h2c",
+        "https" | "grpcs" => "tls",
         _ => "http",
+    }
+}
+
+/// Returns a port that leads only to the pods that declare a port with this name.
+fn declared_port(name: &str, number: u16, protocol: &str) -> ServicePort {
+    ServicePort {
+        target_port: Some(IntOrString::String(name.to_owned())),
+        ..port(name, number.into(), protocol)
     }
 }
 

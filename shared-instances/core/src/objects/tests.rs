@@ -11,6 +11,8 @@ use crate::{AppliedObjects, ENTROPY_BYTES, ExclusiveBindings, ObservedObject, Pe
 
 fn inputs() -> TemplateInputs {
     TemplateInputs {
+        event_limits: trilby_proxy_core::lanes::EventLimits::default(),
+        size: trilby_sidecar::shared::ReplicaSize::ONE,
         daprd_token: None,
         mtls: true,
         kubernetes: (1, 36),
@@ -20,16 +22,17 @@ fn inputs() -> TemplateInputs {
         exclusive: ExclusiveBindings::default(),
         per_pod_warnings: Vec::new(),
         tls: None,
-        required_resources: crate::ResourceFields::default(),
-        peers: Some(peers()),
+        resource_rules: crate::ResourceRules::default(),
+        network: network(),
     }
 }
 
-fn peers() -> Peers {
-    let peers = json!({
-        "callers": [{"namespaceSelector": {}}], "monitoring": [{"podSelector": {}}],
-    });
-    serde_json::from_value(peers).unwrap()
+fn network() -> crate::Network {
+    let mut registry = crate::Registry::default();
+    registry.settings.peers = Some(Peers::default());
+    registry.apply_instance(crate::fixtures::instance(&json!({})));
+    let decision = crate::decide(&registry, &crate::fixtures::key(), at(0));
+    decision.inputs.network
 }
 
 fn build(spec: &Value, inputs: &TemplateInputs) -> Vec<DesiredObject> {
@@ -65,6 +68,7 @@ fn every_object_belongs_to_the_instance() {
         secret(
             &plan,
             &Tokens::new([0, 1, 2].map(|byte| [byte; ENTROPY_BYTES]), at(0)),
+            &RelayKeys::new([3, 4, 5].map(|byte| [byte; ENTROPY_BYTES]), at(0)),
         )
         .unwrap(),
     );
@@ -167,6 +171,19 @@ fn instance_gets_lease_and_may_update_only_that_lease() {
 }
 
 #[test]
+fn hold_timeout_reaches_the_proxy() {
+    let objects = build(&json!({"holdTimeout": "20s"}), &inputs());
+    let deployment = get(&objects, ObjectKind::Deployment);
+    let args = &deployment["spec"]["template"]["spec"]["initContainers"][0]["args"];
+    assert!(
+        args.as_array()
+            .unwrap()
+            .contains(&json!("--hold-timeout=20s")),
+        "{args}"
+    );
+}
+
+#[test]
 fn new_app_revision_changes_pod_template() {
     let annotation_for = |revision: Option<&str>| {
         let inputs = TemplateInputs {
@@ -228,7 +245,7 @@ fn service_prefers_nearest_pod(
         .iter()
         .map(|port| &port["port"])
         .collect();
-    assert_eq!(ports, [&json!(3500), &json!(50001)]);
+    assert_eq!(ports, [&json!(3500), &json!(50001), &json!(3525)]);
 }
 
 #[rstest]
@@ -329,69 +346,6 @@ fn uses_user_service_account_without_creating_one() {
     assert_eq!(pod["serviceAccountName"], "clerk");
 }
 
-/// Returns the ports and the allowed peers of each ingress rule.
-fn ingress_rules(policy: &Value) -> Vec<(Vec<i64>, Value)> {
-    let rules = policy["spec"]["ingress"].as_array().unwrap().iter();
-    let ports = |rule: &Value| {
-        let ports = rule["ports"].as_array().unwrap().iter();
-        ports.map(|port| port["port"].as_i64().unwrap()).collect()
-    };
-    rules
-        .map(|rule| (ports(rule), rule["from"].clone()))
-        .collect()
-}
-
-/// Checks that the network policy ignores port annotations. Annotations must not open ports in a
-/// namespace that denies ingress by default.
-#[test]
-fn network_policy_ignores_port_annotations() {
-    let annotations = json!({"annotations": {
-        "dapr.io/internal-grpc-port": "6000", "dapr.io/metrics-port": "8080",
-    }});
-    let policy = get(&build(&annotations, &inputs()), ObjectKind::NetworkPolicy);
-    assert_eq!(policy["spec"]["podSelector"]["matchLabels"], labels());
-    let bound = json!([{"podSelector": {"matchLabels": {"trilby.dev/bound-to": "checkout"}}}]);
-    let expected = [
-        (vec![3500, 50001], bound),
-        (
-            vec![3523, 50002],
-            json!([{"podSelector": {"matchLabels": labels()}}]),
-        ),
-        (vec![50002], json!([{"namespaceSelector": {}}])),
-        (vec![9090, 9091, 3511], json!([{"podSelector": {}}])),
-    ];
-    assert_eq!(ingress_rules(&policy), expected);
-}
-
-#[test]
-fn ambient_mode_opens_the_tunnel_to_all_peers_and_admits_probes() {
-    let peers = Some(Peers {
-        ambient: true,
-        ..peers()
-    });
-    let all = build(&json!({}), &TemplateInputs { peers, ..inputs() });
-    let policy = get(&all, ObjectKind::NetworkPolicy);
-    let rules = &policy["spec"]["ingress"];
-    let peers = [0, 1, 2, 3].map(|rule| rules[rule]["from"][0].clone());
-    assert_eq!(
-        rules[4],
-        json!({"from": peers, "ports": [{"port": 15008, "protocol": "TCP"}]})
-    );
-    assert_eq!(rules[5]["from"][0]["ipBlock"]["cidr"], "169.254.7.127/32");
-}
-
-#[test]
-fn empty_peer_lists_add_no_rules_and_unset_peers_disable_policy() {
-    let policy = |peers| {
-        let inputs = TemplateInputs { peers, ..inputs() };
-        let all = build(&json!({}), &inputs);
-        find(&all, ObjectKind::NetworkPolicy, "checkout-shared").cloned()
-    };
-    let closed = policy(Some(Peers::default())).unwrap();
-    assert_eq!(ingress_rules(&closed).len(), 2, "{closed}");
-    assert_eq!(policy(None), None);
-}
-
 #[test]
 fn new_configuration_changes_pod_template() {
     let pods = |digest: Option<&str>| {
@@ -413,15 +367,15 @@ fn new_configuration_changes_pod_template() {
     );
 }
 
-#[rstest]
-fn secret_round_trips_tokens_and_timestamps(#[values(false, true)] is_withheld: bool) {
+#[test]
+fn secret_round_trips_tokens_keys_and_timestamps() {
     let tokens = Tokens::new([0, 1, 2].map(|byte| [byte; ENTROPY_BYTES]), at(0));
-    let tokens = tokens.withheld(is_withheld);
-    let desired = secret(&plan(&json!({})), &tokens).unwrap();
-    assert_eq!(desired.body["data"]["token"].is_null(), is_withheld);
+    let keys = RelayKeys::new([3, 4, 5].map(|byte| [byte; ENTROPY_BYTES]), at(7));
+    let desired = secret(&plan(&json!({})), &tokens, &keys).unwrap();
     assert_eq!(&*desired.key.name, "checkout-shared-token");
     let read: Secret = serde_json::from_value(desired.body).unwrap();
     assert_eq!(Tokens::read(&read, Timestamp::MAX), Some(tokens));
+    assert_eq!(RelayKeys::read(&read), Some(keys));
 }
 
 proptest! {
@@ -451,7 +405,7 @@ proptest! {
                     uid: "uid".into(), owner: Some("uid-checkout".into()), ..ObservedObject::default()
                 };
                 observed.insert(desired.key.clone(), result.clone());
-                applied.insert(desired, result);
+                applied.insert(applied.with_account(desired), result);
             }
         }
     }

@@ -15,11 +15,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trilby_model::DAPRD;
 use trilby_model::shared::{APP_REVISION, HAS_API_KEYS, PROXY};
+use trilby_sidecar::shared::ReplicaSize;
 
 use super::inputs::TemplateInputs;
 use super::metadata::{metadata, selector};
+use crate::ResourceRules;
 use crate::plan::Plan;
-use crate::registry::quota::ResourceFields;
+use crate::registry::observed::REPLICA_SIZE;
 
 /// Proxy metric that counts in-flight requests to the app and to daprd. The autoscaler reads it
 /// through a metrics adapter.
@@ -30,6 +32,9 @@ const DEFAULT_TARGET_IN_FLIGHT: i32 = 100;
 const MIN_READY_SECONDS: i32 = 5;
 const REVISION_HISTORY_LIMIT: i32 = 3;
 
+/// The flag of daprd that holds the address of the operator.
+const OPERATOR_FLAG: &str = "--control-plane-address";
+
 /// Pod annotation that holds the digest of daprd's Configuration.
 const CONFIGURATION: &str = "trilby.dev/configuration";
 /// Pod annotation that holds the digest of the token that daprd requires.
@@ -38,7 +43,9 @@ const DAPRD_TOKEN: &str = "trilby.dev/daprd-token-digest";
 /// Annotates the pod template with the values that daprd reads only at startup. A change to any of
 /// them then triggers a rollout. Also adapts the pod to the namespace's quotas.
 pub(super) fn template(mut template: PodTemplateSpec, inputs: &TemplateInputs) -> PodTemplateSpec {
+    let size = (inputs.size > ReplicaSize::ONE).then(|| inputs.size.sidecars().to_string());
     let annotations = [
+        (REPLICA_SIZE, size.as_deref()),
         (CONFIGURATION, inputs.configuration.as_deref()),
         (DAPRD_TOKEN, inputs.daprd_token.as_deref()),
         (APP_REVISION, inputs.revision.as_deref()),
@@ -52,14 +59,23 @@ pub(super) fn template(mut template: PodTemplateSpec, inputs: &TemplateInputs) -
         .get_or_insert_default()
         .extend(annotations);
     if let Some(pod) = &mut template.spec {
-        add_proxy_resources(pod, &inputs.required_resources);
+        add_proxy_resources(pod, &inputs.resource_rules);
+        announce_size(pod, inputs.size);
     }
     template
 }
 
-/// Copies the `required` requests and limits from daprd to the proxy, unless the proxy has its own.
-/// The proxy gets no others, because a limit could throttle or terminate it.
-fn add_proxy_resources(pod: &mut PodSpec, required: &ResourceFields) {
+/// Makes daprd request its Components with the limits for this size.
+fn announce_size(pod: &mut PodSpec, size: ReplicaSize) {
+    let containers = pod.containers.iter_mut();
+    let args = containers.flat_map(|container| container.args.iter_mut().flatten());
+    if let Some(address) = args.skip_while(|arg| *arg != OPERATOR_FLAG).nth(1) {
+        *address = size.mark(address);
+    }
+}
+
+/// Gives the proxy its default resources, unless the `SharedInstance` sets them.
+fn add_proxy_resources(pod: &mut PodSpec, rules: &ResourceRules) {
     let daprd = pod
         .containers
         .iter()
@@ -68,7 +84,8 @@ fn add_proxy_resources(pod: &mut PodSpec, required: &ResourceFields) {
     if let Some(proxy) = init_containers.find(|container| container.name == PROXY)
         && proxy.resources.is_none()
     {
-        proxy.resources = daprd.and_then(|daprd| required.copy(daprd.resources.as_ref()?));
+        let of_daprd = daprd.and_then(|daprd| daprd.resources.clone());
+        proxy.resources = rules.for_proxy(&of_daprd.unwrap_or_default());
     }
 }
 
@@ -80,7 +97,7 @@ pub(super) fn deployment(plan: &Plan, template: PodTemplateSpec) -> Deployment {
     Deployment {
         metadata: workload_metadata(plan),
         spec: Some(DeploymentSpec {
-            replicas: Some(plan.spec.replicas.unwrap_or(1)),
+            replicas: Some(plan.scaling.replicas),
             selector: selector(plan),
             min_ready_seconds: Some(MIN_READY_SECONDS),
             revision_history_limit: Some(REVISION_HISTORY_LIMIT),
@@ -197,28 +214,54 @@ mod tests {
         ))
     }
 
+    /// The expected amounts are the requests for CPU and memory, followed by their limits.
     #[rstest]
-    #[case::no_compute_quota(json!({"pods": "9"}), json!({}), Value::Null)]
-    #[case::requests(
-        json!({"cpu": "9", "requests.memory": "9Gi"}), json!({}),
-        json!({"requests": {"cpu": "50m", "memory": "1Gi"}})
+    #[case::no_rule(json!({"pods": "9"}), json!({}), "10m 32Mi - -")]
+    #[case::quota_for_requests(json!({"cpu": "9", "requests.memory": "9Gi"}), json!({}), "10m 32Mi - -")]
+    #[case::quota_for_limits(json!({"limits.cpu": "9", "limits.memory": "9Gi"}), json!({}), "10m 32Mi 1 256Mi")]
+    #[case::large_defaults(
+        json!({}),
+        json!({"type": "Container", "default": {"memory": "1Gi"}, "defaultRequest": {"memory": "1Gi"}}),
+        "10m 32Mi - 256Mi"
     )]
-    #[case::limits(
-        json!({"limits.cpu": "9"}), json!({}),
-        json!({"requests": {"cpu": "50m"}, "limits": {"cpu": "1"}})
+    #[case::small_default(json!({}), json!({"type": "Container", "default": {"memory": "16Mi"}}), "10m 32Mi - 256Mi")]
+    #[case::minimum(
+        json!({"limits.memory": "9Gi"}),
+        json!({"type": "Container", "min": {"cpu": "50m", "memory": "0.5Gi"}}),
+        "50m 512Mi - 512Mi"
     )]
-    #[case::limit_range_has_defaults(
-        json!({"requests.cpu": "9", "limits.cpu": "9"}),
-        json!({"type": "Container", "default": {"cpu": "2"}, "defaultRequest": {"cpu": "1"}}),
-        Value::Null
+    #[case::maximum(json!({}), json!({"type": "Container", "max": {"memory": "24Mi"}}), "10m 24Mi - 24Mi")]
+    #[case::ratio(
+        json!({}),
+        json!({"type": "Container", "maxLimitRequestRatio": {"cpu": "30", "memory": "3"}}),
+        "34m 89478486 1 256Mi"
     )]
-    fn proxy_gets_only_the_resources_that_the_namespace_requires(
+    #[case::pod(
+        json!({}),
+        json!({"type": "Pod", "min": {"cpu": "200m"}, "max": {"memory": "1152Mi"}}),
+        "150m 32Mi - 128Mi"
+    )]
+    #[case::claims(json!({}), json!({"type": "PersistentVolumeClaim", "max": {"storage": "1Gi"}}), "10m 32Mi - -")]
+    fn proxy_gets_small_resources_that_the_namespace_admits(
         #[case] hard: Value,
         #[case] range: Value,
-        #[case] expected: Value,
+        #[case] expected: &str,
     ) {
         let template = template(&json!({"resources": daprd()}), &hard, &range);
-        assert_eq!(template["spec"]["initContainers"][0]["resources"], expected);
+        let resources = &template["spec"]["initContainers"][0]["resources"];
+        let amounts = ["requests", "limits"].map(|field| {
+            ["cpu", "memory"].map(|name| resources[field][name].as_str().unwrap_or("-"))
+        });
+        assert_eq!(amounts.concat().join(" "), expected);
+    }
+
+    #[test]
+    fn proxy_reserves_nothing_if_daprd_reserves_nothing() {
+        let template = template(&json!({}), &json!({}), &json!({}));
+        assert_eq!(
+            template["spec"]["initContainers"][0]["resources"],
+            Value::Null
+        );
     }
 
     #[test]

@@ -49,6 +49,9 @@ impl StatusInputs {
         let workload = app.registry.object(app.name, kind, &names.instance());
         let pods = app.registry.pods(app.name);
         let endpoints = app.registry.endpoints(app.name, &names.app_service());
+        let mut problems = Usage::new(app, names).problems();
+        // This matters only together with a limit, which the condition `Limited` reports.
+        problems.remove(&Problem::MessageStream);
         Self {
             conflict,
             workloads: app.shared_workloads().map(Binding::label).collect(),
@@ -62,7 +65,7 @@ impl StatusInputs {
             endpoints: endpoints.unwrap_or_default().ready,
             counts: workload.map(|workload| workload.counts),
             missing_pods: workload.and_then(|workload| workload.missing_pods.clone()),
-            problems: Usage::new(app, names).problems(),
+            problems,
             previous: instance.status.clone().unwrap_or_default(),
         }
     }

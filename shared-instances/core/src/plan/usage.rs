@@ -1,11 +1,11 @@
-//! Merges the usage reports of a shared instance's pods.
+//! Merges the reports of a shared instance's replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::Client;
-use trilby_model::shared::{Names, Problem, key::UsageReport};
+use trilby_model::shared::{Names, Problem, key::Load, key::UsageReport};
 
 use crate::app::App;
 use crate::kind::ObjectKind;
@@ -46,6 +46,27 @@ impl<'a> Usage<'a> {
         problems.copied().collect()
     }
 
+    /// Returns the total load of the existing pods.
+    pub(crate) fn load(&self) -> Load {
+        let sum = |of_load: fn(Load) -> u32| {
+            let loads = self.current().map(|report| of_load(report.load));
+            loads.fold(0, u32::saturating_add)
+        };
+        Load {
+            calls_per_second: sum(|load| load.calls_per_second),
+            in_flight: sum(|load| load.in_flight),
+        }
+    }
+
+    /// Returns the revision of the app's configuration that follows `current`. Only a replica that
+    /// has the current revision can request another one, so each request causes at most one
+    /// restart.
+    pub(crate) fn next_revision(&self, current: Option<&'a str>) -> Option<&str> {
+        let mut requests = self.current().filter_map(|report| report.restart.as_ref());
+        let request = requests.find(|request| request.from == current.unwrap_or_default());
+        request.map(|request| request.to.as_str()).or(current)
+    }
+
     pub(crate) fn last_used(&self, key: &ApiKey) -> Option<Timestamp> {
         let uid = key.metadata.uid.as_ref()?;
         let times = self
@@ -73,3 +94,6 @@ impl<'a> Usage<'a> {
         self.reports.into_iter().flatten()
     }
 }
+
+#[cfg(test)]
+mod tests;

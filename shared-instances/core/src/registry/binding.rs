@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use trilby_model::{
     APP_ID, ENABLED, ObjectKey, opt_in,
-    shared::{API_TLS_SECRET, FUNCTION_CONTEXTS, INSTANCE, function_app_id},
+    shared::{API_TLS_SECRET, INSTANCE},
 };
-use trilby_sidecar::TCP_KEEPALIVE;
+use trilby_sidecar::{TCP_KEEPALIVE, shared::PodProfile};
 
 use super::function;
 use super::knative::KnativeService;
@@ -23,15 +23,19 @@ use crate::kind::BoundKind;
 pub(crate) struct Binding {
     pub(crate) key: ObjectKey<BoundKind>,
     pub(crate) uid: Box<str>,
+    /// API version and kind of the workload, if it is the controller of a [`BoundKind::Pod`].
+    controller_type: Option<Box<(String, String)>>,
     pub(crate) created: Timestamp,
     /// The workload's app ID, or an empty string if it has none.
     pub(crate) app_id: Box<str>,
-    /// The mode (sidecar or shared) that the pod template selects, if any.
-    pub(crate) mode: Option<Box<str>>,
+    /// The fields that determine whether the pods use a shared instance.
+    pub(crate) profile: PodProfile,
     /// The annotations that configure daprd. These are `trilby.dev/api-tls-secret`,
     /// `trilby.dev/tcp-keepalive` and the `dapr.io/` annotations. `dapr.io/enabled` and
     /// `dapr.io/app-id` are excluded.
     pub(crate) settings: BTreeMap<String, String>,
+    /// The number of pods that the workload declares, or 0 if its kind has no such field.
+    pub(crate) replicas: u32,
     /// Service account of the workload's pods.
     pub(crate) account: Box<str>,
     /// Scheduling and image pull settings that the shared instance inherits from the workload.
@@ -48,6 +52,7 @@ struct MetadataOnly {
 
 /// Service account of pods that do not specify one.
 pub(crate) const DEFAULT_ACCOUNT: &str = "default";
+pub(super) const APP_PORT: &str = "dapr.io/app-port";
 const DAPR_PREFIX: &str = "dapr.io/";
 
 // === impl Binding ===
@@ -65,48 +70,75 @@ impl Binding {
         let template = kind.template(workload);
         let annotations = string_map(&template["metadata"]["annotations"]);
         let labels = &template["metadata"]["labels"];
-        let opt_in = opt_in(&annotations, |label| labels[label].is_string())?;
+        opt_in(&annotations, |label| labels[label].is_string())?;
         let is_instance = labels[INSTANCE].is_string();
         if is_instance || is_finished(kind, workload) || is_terminating_or_owned(&metadata) {
             return None;
         }
         let key = key(kind, &metadata)?;
-        let annotated = annotations.get(APP_ID).filter(|app_id| !app_id.is_empty());
-        let named = || {
-            if opt_in.is_function {
-                app_id_of_function(template, &key.namespace)
-            } else {
-                None
-            }
-        };
+        let profile = PodProfile::read(template, &key.namespace);
         let account = template["spec"]["serviceAccountName"].as_str();
         Some(Self {
             uid: metadata.uid?.into(),
             created: metadata
                 .creation_timestamp
                 .map_or(Timestamp::MIN, |time| time.0),
-            app_id: annotated.cloned().or_else(named).unwrap_or_default().into(),
-            mode: opt_in.mode.map(Into::into),
+            app_id: profile.app_id().into(),
+            profile,
+            controller_type: None,
+            replicas: u32::deserialize(&workload["spec"]["replicas"]).unwrap_or(0),
             account: account
                 .filter(|name| !name.is_empty())
                 .unwrap_or(DEFAULT_ACCOUNT)
                 .into(),
-            pods: PodSettings::read(&template["spec"]),
+            pods: PodSettings::read(template),
             settings: settings(&annotations),
             knative: (kind == BoundKind::KnativeService).then(|| KnativeService::read(workload)),
             key,
         })
     }
 
+    /// Derives the workload of a pod, which is the pod's controller or else the pod itself.
+    /// Returns `None` in the same cases as [`Self::read`].
+    pub(crate) fn of_pod(pod: &Value) -> Option<Self> {
+        let metadata = &pod["metadata"];
+        let mut workload = Self::read(BoundKind::Pod, pod)?;
+        // The pods of one controller must have equal workloads, regardless of their age.
+        workload.created = Timestamp::MAX;
+        let mut owners = metadata["ownerReferences"].as_array().into_iter().flatten();
+        if let Some(owner) = owners.find(|owner| owner["controller"] == true) {
+            let owner = OwnerReference::deserialize(owner).ok()?;
+            workload.key = ObjectKey::typed(BoundKind::Pod, &workload.key.namespace, &owner.name);
+            workload.uid = owner.uid.into();
+            workload.controller_type = Some(Box::new((owner.api_version, owner.kind)));
+        }
+        Some(workload)
+    }
+
+    /// Returns true if the workload's settings name a port on which daprd calls the app.
+    pub(crate) fn has_app_port(&self) -> bool {
+        is_app_port(self.settings.get(APP_PORT).map(String::as_str))
+    }
+
     /// Returns a reference to the workload for use in an Event.
     pub(crate) fn reference(&self) -> ObjectReference {
         let kind = self.key.kind.resource_type();
-        kind.object_ref(&self.key.namespace, &self.key.name, &self.uid)
+        let mut reference = kind.object_ref(&self.key.namespace, &self.key.name, &self.uid);
+        if let Some((api_version, kind)) = self.controller_type.as_deref() {
+            reference.api_version = Some(api_version.clone());
+            reference.kind = Some(kind.clone());
+        }
+        reference
     }
 
     /// Returns the workload's display name in the form `Kind/name`.
     pub(crate) fn label(&self) -> String {
-        format!("{}/{}", self.key.kind.resource_type().kind, self.key.name)
+        let own = self.key.kind.resource_type().kind;
+        let kind = self
+            .controller_type
+            .as_deref()
+            .map_or(own, |(_, kind)| kind);
+        format!("{kind}/{}", self.key.name)
     }
 
     /// Returns a key that sorts workloads oldest first. The UID breaks ties, so the order is
@@ -114,6 +146,11 @@ impl Binding {
     pub(crate) fn oldest_first_key(&self) -> (Timestamp, &str) {
         (self.created, &self.uid)
     }
+}
+
+/// Returns true if a value of [`APP_PORT`] names a port.
+pub(super) fn is_app_port(value: Option<&str>) -> bool {
+    value.is_some_and(|port| port.trim().parse::<u16>().is_ok_and(|port| port > 0))
 }
 
 fn key(kind: BoundKind, metadata: &ObjectMeta) -> Option<ObjectKey<BoundKind>> {
@@ -134,23 +171,6 @@ fn settings(annotations: &BTreeMap<String, String>) -> BTreeMap<String, String> 
     settings
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect()
-}
-
-/// Returns the app ID of an `OpenFunction` function. The ID is derived from the function's context,
-/// which is stored in an environment variable of a container.
-fn app_id_of_function(template: &Value, namespace: &str) -> Option<String> {
-    let containers = template["spec"]["containers"].as_array()?;
-    let variables = containers
-        .iter()
-        .filter_map(|container| container["env"].as_array())
-        .flatten();
-    let is_context = |variable: &&Value| {
-        FUNCTION_CONTEXTS
-            .iter()
-            .any(|name| variable["name"] == *name)
-    };
-    let mut contexts = variables.filter(is_context);
-    contexts.find_map(|context| function_app_id(context["value"].as_str()?, namespace))
 }
 
 /// Returns true if the workload is a Job that completed or failed. Such a Job has no running pods

@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use trilby_model::is_in_scope;
+use trilby_proxy_core::lanes::EventLimit;
+use trilby_sidecar::shared::{ComponentLimits, ComponentProfile};
 
 use super::per_pod;
 
@@ -43,7 +45,7 @@ const SINGLE_READER_TYPES: [&str; 15] = [
     "zeebe.jobworker",
 ];
 
-/// A Component that is a binding, or that has a setting for each daprd.
+/// A Component that is a binding, has a setting for each daprd, or needs a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Component {
     name: Box<str>,
@@ -51,6 +53,10 @@ pub(crate) struct Component {
     type_: Option<Box<str>>,
     /// The warning about a setting that differs for each daprd.
     per_pod: Option<Box<str>>,
+    /// The settings that keep apps from using a shared instance.
+    pub(crate) profile: Option<ComponentProfile>,
+    /// The settings whose effect depends on the number of replicas.
+    pub(crate) limits: Option<ComponentLimits>,
     route: Box<str>,
     /// App IDs that may use the Component. An empty list allows all apps.
     scopes: Vec<Box<str>>,
@@ -76,13 +82,30 @@ impl Component {
         let scopes = object["scopes"].as_array().into_iter().flatten();
         let type_ = spec["type"].as_str()?.strip_prefix("bindings.");
         let per_pod = per_pod::warning(object);
-        (type_.is_some() || per_pod.is_some()).then(|| Self {
-            name: name.into(),
-            type_: type_.map(Box::from),
-            per_pod,
-            route: route(name, spec).into(),
-            scopes: scopes.filter_map(Value::as_str).map(Box::from).collect(),
+        let profile = ComponentProfile::read(object);
+        let limits = ComponentLimits::read(object);
+        (type_.is_some() || per_pod.is_some() || profile.is_some() || limits.is_some()).then(|| {
+            Self {
+                name: name.into(),
+                type_: type_.map(Box::from),
+                per_pod,
+                profile,
+                limits,
+                route: route(name, spec).into(),
+                scopes: scopes.filter_map(Value::as_str).map(Box::from).collect(),
+            }
         })
+    }
+
+    /// Returns the Component's name and its limit on the events of one pod, if the app has one.
+    pub(crate) fn event_limit(&self, app_id: &str) -> Option<(String, EventLimit)> {
+        let limits = self.limits.as_ref()?.for_app(app_id, true)?;
+        let limit = EventLimit {
+            events: limits.concurrent_events()?.try_into().ok()?,
+            is_per_topic: limits.is_per_topic(),
+            route: self.type_.is_some().then(|| self.route.to_string()),
+        };
+        Some((self.name.to_string(), limit))
     }
 
     /// Returns the warning about a setting that differs for each daprd, if the app loads the Component.

@@ -98,7 +98,10 @@ mod tests {
     fn function_has_same_mode_as_its_pods(#[case] annotations: Value, #[case] mode: Option<&str>) {
         let triggers = json!({"dapr": [{"name": "queue"}]});
         let binding = read(&json!({"annotations": annotations, "triggers": triggers}));
-        assert_eq!(binding.and_then(|binding| binding.mode).as_deref(), mode);
+        assert_eq!(
+            binding.as_ref().and_then(|binding| binding.profile.mode()),
+            mode
+        );
     }
 
     #[rstest]

@@ -1,5 +1,7 @@
 //! Reduces watched Kubernetes objects to the fields that affect shared instances.
 
+use std::sync::Arc;
+
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -8,16 +10,20 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::shared_instance::SharedInstance;
-use trilby_model::shared::{BOUND_TO, INSTANCE, MODE, Names};
+use trilby_model::shared::{BOUND_TO, INSTANCE, Names};
 use trilby_model::{NamespacedName, ObjectKey};
-use trilby_sidecar::Defaults;
+use trilby_sidecar::{Defaults, shared::ResourceRules};
 
-use super::binding::Binding;
+use super::binding::{APP_PORT, Binding, is_app_port};
 use super::exclusive::Component;
+use super::network_policy::{ApiServers, Labels, UserPolicy};
 use super::observed::ObservedObject;
-use super::quota::ResourceFields;
+use crate::derived::owns_replicas;
 use crate::instance::{CONFIGURATION, workload_configuration};
 use crate::watched::WatchedKind;
+
+/// The preview feature with which any daprd accepts the results of a workflow worker.
+pub(crate) const CLUSTERED_WORKFLOWS: &str = "WorkflowsClusteredDeployment";
 
 /// A watched Kubernetes object, reduced to the fields that affect shared instances.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,25 +36,37 @@ pub(crate) enum Item {
     Pod {
         app_id: Box<str>,
         pod: BoundPod,
+        labels: Labels,
+        has_app_port: bool,
+        /// The workload of the pod, unless the controller watches that workload itself.
+        owner: Option<Arc<Binding>>,
+    },
+    /// A pod that has a sidecar instead of its default mode, and whose workload is not watched.
+    FallbackPod {
+        created: Timestamp,
+        owner: Arc<Binding>,
     },
     Slice(Slice),
     Object {
         app_id: Box<str>,
         observed: ObservedObject,
     },
-    /// The default mode and daprd settings that a namespace sets for its pods.
-    Namespace {
-        mode: Option<String>,
-        defaults: Defaults,
-    },
+    ApiServers(ApiServers),
+    /// The default mode and daprd settings that a namespace sets for its pods, and its labels.
+    Namespace(Defaults, Labels),
     Configuration {
         /// Digest of the Configuration's spec.
         digest: String,
         mtls: bool,
+        /// True if any daprd accepts the results of a workflow worker.
+        has_clustered_workflows: bool,
+        /// The limits for each daprd, by the name of their field without its prefix `max`.
+        workflow_limits: Vec<(&'static str, u64)>,
     },
-    Component(Component),
-    /// The fields that a `ResourceQuota` requires, or that a `LimitRange` provides.
-    Resources(ResourceFields),
+    Component(Box<Component>),
+    NetworkPolicy(Box<UserPolicy>),
+    /// The constraints of a `ResourceQuota` or a `LimitRange`.
+    Resources(ResourceRules),
 }
 
 /// A pod that uses a shared instance.
@@ -89,7 +107,16 @@ impl Item {
         }
     }
 
-    pub(crate) const fn resources(&self) -> Option<&ResourceFields> {
+    /// Returns the creation time and the workload of a pod whose workload is not watched.
+    pub(crate) fn owner(&self) -> Option<(Timestamp, &Arc<Binding>)> {
+        match self {
+            Self::Pod { pod, owner, .. } => Some((pod.created, owner.as_ref()?)),
+            Self::FallbackPod { created, owner } => Some((*created, owner)),
+            _ => None,
+        }
+    }
+
+    pub(crate) const fn resources(&self) -> Option<&ResourceRules> {
         match self {
             Self::Resources(fields) => Some(fields),
             _ => None,
@@ -101,6 +128,9 @@ impl Item {
         let is_named = |found: Option<&String>| found.is_some_and(|found| found == name);
         match self {
             Self::Workload(workload) => is_named(workload.settings.get(CONFIGURATION)),
+            Self::Pod {
+                owner: Some(owner), ..
+            } => is_named(owner.settings.get(CONFIGURATION)),
             Self::Instance(instance) => {
                 let annotations = instance
                     .spec
@@ -120,10 +150,13 @@ impl Item {
             Self::Instance(instance) => instance.app_id(),
             Self::Key(api_key) => &api_key.spec.app_id,
             Self::Pod { app_id, .. } | Self::Object { app_id, .. } => app_id,
+            Self::FallbackPod { owner, .. } => &owner.app_id,
             Self::Slice(slice) => &slice.app_id,
-            Self::Namespace { .. }
+            Self::Namespace(..)
+            | Self::ApiServers(_)
             | Self::Configuration { .. }
             | Self::Component(_)
+            | Self::NetworkPolicy(_)
             | Self::Resources(_) => {
                 return None;
             }
@@ -142,24 +175,37 @@ pub(crate) fn read(watched: WatchedKind, object: &Value) -> Option<Item> {
         WatchedKind::Pods => Item::Pod {
             app_id: app_id(BOUND_TO)?,
             pod: pod(object)?,
+            labels: Labels::deserialize(&object["metadata"]["labels"]).ok()?,
+            has_app_port: is_app_port(object["metadata"]["annotations"][APP_PORT].as_str()),
+            owner: Binding::of_pod(object)
+                .filter(|owner| Some(&owner.app_id) == app_id(BOUND_TO).as_ref())
+                .map(Arc::new),
+        },
+        WatchedKind::FallbackPods => Item::FallbackPod {
+            created: pod(object)?.created,
+            owner: Arc::new(Binding::of_pod(object)?),
         },
         WatchedKind::ApiKeys => Item::Key(Box::new(key(object)?)),
         WatchedKind::EndpointSlices => Item::Slice(slice(app_id(INSTANCE)?, object)?),
+        WatchedKind::ApiServers => Item::ApiServers(ApiServers::read(object)?),
         WatchedKind::Objects(kind) => Item::Object {
             app_id: app_id(INSTANCE)?,
             observed: ObservedObject::read(kind, object)?,
         },
         WatchedKind::Namespaces => namespace(&object["metadata"])?,
         WatchedKind::Configurations => configuration(&object["spec"]),
-        WatchedKind::Components => Item::Component(Component::read(object)?),
-        WatchedKind::Quotas => Item::Resources(ResourceFields::of_quota(object)),
-        WatchedKind::LimitRanges => Item::Resources(ResourceFields::of_limit_range(object)),
+        WatchedKind::Components => Item::Component(Box::new(Component::read(object)?)),
+        WatchedKind::NetworkPolicies => Item::NetworkPolicy(Box::new(UserPolicy::read(object)?)),
+        WatchedKind::Quotas => Item::Resources(ResourceRules::of_quota(object)),
+        WatchedKind::LimitRanges => Item::Resources(ResourceRules::of_limit_range(object)),
     })
 }
 
 fn instance(object: &Value) -> Option<SharedInstance> {
     let mut instance = SharedInstance::deserialize(object).ok()?;
-    instance.metadata.managed_fields = None;
+    if let Some(entries) = &mut instance.metadata.managed_fields {
+        entries.retain(owns_replicas);
+    }
     Some(instance)
 }
 
@@ -220,10 +266,11 @@ fn ready_endpoints(slice: &EndpointSlice) -> usize {
 fn namespace(metadata: &Value) -> Option<Item> {
     let metadata = ObjectMeta::deserialize(metadata).ok()?;
     let annotations = metadata.annotations.unwrap_or_default();
-    Some(Item::Namespace {
-        mode: annotations.get(MODE).cloned(),
-        defaults: Defaults::of_namespace(annotations).0,
-    })
+    let labels = metadata.labels.unwrap_or_default();
+    Some(Item::Namespace(
+        Defaults::of_namespace(annotations).0,
+        labels,
+    ))
 }
 
 /// Summarizes the spec of a Configuration. mTLS is enabled unless the spec disables it.
@@ -232,8 +279,20 @@ fn configuration(spec: &Value) -> Item {
     let half = digest
         .first_chunk()
         .map_or(0, |half| u64::from_be_bytes(*half));
+    let limit = |field| {
+        let limit = spec["workflow"][format!("max{field}")].as_u64();
+        Some((field, limit.filter(|limit| *limit > 0)?))
+    };
+    let fields = [
+        "ConcurrentWorkflowInvocations",
+        "ConcurrentActivityInvocations",
+    ];
+    let mut features = spec["features"].as_array().into_iter().flatten();
     Item::Configuration {
+        has_clustered_workflows: features
+            .any(|feature| feature["name"] == CLUSTERED_WORKFLOWS && feature["enabled"] == true),
         digest: format!("{half:016x}"),
+        workflow_limits: fields.into_iter().filter_map(limit).collect(),
         mtls: spec["mtls"]["enabled"].as_bool().unwrap_or(true),
     }
 }

@@ -6,13 +6,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
-use trilby_model::shared::key::UsageReport;
-use trilby_proxy_core::app_config_drift::REVISION;
+use trilby_model::shared::{APP_REVISION, key::UsageReport};
+use trilby_sidecar::shared::ReplicaSize;
 
 use super::gateway::GatewayObject;
 use crate::kind::ObjectKind;
 use crate::manager::FIELD_MANAGER;
 use crate::ownership::controller;
+
+/// Pod annotation with the number of sidecars whose limits a replica has. Absent if that is 1.
+pub(crate) const REPLICA_SIZE: &str = "trilby.dev/replica-size";
 
 /// An existing Kubernetes object, reduced to the fields that reconciliation needs.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -28,9 +31,10 @@ pub struct ObservedObject {
     pub(crate) counts: Counts,
     /// `None` unless a Deployment or DaemonSet lacks pods that it should have created.
     pub(crate) missing_pods: Option<MissingPods>,
-    /// The revision of the app's configuration. The instance's pods write a new revision to their
-    /// Lease to request a restart. Only that Lease has this value.
+    /// The revision of the app's configuration in the pod template of a Deployment or DaemonSet.
     pub(crate) revision: Option<Box<str>>,
+    /// The size of the replicas in the pod template of a Deployment or DaemonSet.
+    pub(crate) size: ReplicaSize,
     /// The reports in the usage `ConfigMap`, by pod. An invalid report counts as empty.
     pub(crate) reports: BTreeMap<String, UsageReport>,
     /// The state of an `HTTPRoute` or a `BackendTLSPolicy`.
@@ -46,6 +50,10 @@ pub(crate) struct Counts {
     pub(crate) current: i32,
     /// Desired number of pods.
     pub(crate) desired: i32,
+    /// Number of pods that have the current pod template.
+    pub(crate) updated: i32,
+    /// True if a Deployment has exceeded its progress deadline. A DaemonSet has none.
+    pub(crate) is_stalled: bool,
 }
 
 /// The reason why a Deployment or DaemonSet has not created all of its pods.
@@ -66,6 +74,8 @@ impl ObservedObject {
         Some(Self {
             counts: Counts::read(kind, object),
             missing_pods: MissingPods::read(kind, object),
+            revision: revision(object),
+            size: size(object).unwrap_or_default(),
             reports: reports(kind, object),
             gateway: GatewayObject::read(kind, object).map(Box::new),
             ..Self::of(&metadata)?
@@ -80,7 +90,6 @@ impl ObservedObject {
             created: metadata.creation_timestamp.as_ref().map(|time| time.0),
             owner: controller(metadata).map(|owner| owner.uid.as_str().into()),
             fields: fields(metadata),
-            revision: revision(metadata),
             ..Self::default()
         })
     }
@@ -103,11 +112,15 @@ impl Counts {
                 ready: number(&status["readyReplicas"]),
                 current: number(&status["replicas"]),
                 desired: number(&spec["replicas"]),
+                updated: number(&status["updatedReplicas"]),
+                is_stalled: condition(status, "ProgressDeadlineExceeded").is_some(),
             },
             ObjectKind::DaemonSet => Self {
                 ready: number(&status["numberReady"]),
                 current: number(&status["currentNumberScheduled"]),
                 desired: number(&status["desiredNumberScheduled"]),
+                updated: number(&status["updatedNumberScheduled"]),
+                is_stalled: false,
             },
             _ => Self::default(),
         }
@@ -121,10 +134,8 @@ impl MissingPods {
         let status = &object["status"];
         match kind {
             ObjectKind::Deployment => {
-                let mut conditions = status["conditions"].as_array()?.iter();
-                let failure = conditions.find(|condition| {
-                    condition["reason"] == "FailedCreate" && condition["status"] == "True"
-                })?;
+                let failure = condition(status, "FailedCreate");
+                let failure = failure.filter(|condition| condition["status"] == "True")?;
                 Some(Self::Rejected(failure["message"].as_str()?.into()))
             }
             ObjectKind::DaemonSet => {
@@ -136,6 +147,11 @@ impl MissingPods {
             _ => None,
         }
     }
+}
+
+fn condition<'a>(status: &'a Value, reason: &str) -> Option<&'a Value> {
+    let mut conditions = status["conditions"].as_array()?.iter();
+    conditions.find(|condition| condition["reason"] == reason)
 }
 
 fn reports(kind: ObjectKind, object: &Value) -> BTreeMap<String, UsageReport> {
@@ -150,11 +166,15 @@ fn reports(kind: ObjectKind, object: &Value) -> BTreeMap<String, UsageReport> {
         .collect()
 }
 
-fn revision(metadata: &ObjectMeta) -> Option<Box<str>> {
-    let annotations = metadata.annotations.as_ref()?;
-    annotations
-        .get(REVISION)
-        .map(|revision| revision.as_str().into())
+fn revision(object: &Value) -> Option<Box<str>> {
+    let annotations = &object["spec"]["template"]["metadata"]["annotations"];
+    annotations[APP_REVISION].as_str().map(Box::from)
+}
+
+fn size(object: &Value) -> Option<ReplicaSize> {
+    let annotations = &object["spec"]["template"]["metadata"]["annotations"];
+    let sidecars = annotations[REPLICA_SIZE].as_str()?.parse().ok()?;
+    Some(ReplicaSize::covering(sidecars))
 }
 
 fn fields(metadata: &ObjectMeta) -> Option<Value> {

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{SecretVolumeSource, Toleration};
+use k8s_openapi::api::core::v1::Toleration;
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_sidecar::shared::AppVolume;
+
+use super::network_policy::Labels;
 
 /// Scheduling, image pull and volume settings of a workload's pods. A sidecar would get these settings
 /// automatically, because it runs in the same pod.
@@ -12,8 +15,10 @@ use serde_json::Value;
 pub(crate) struct PodSettings {
     /// Names of the image pull secrets.
     pub(crate) pull_secrets: Vec<String>,
-    /// The volumes that hold a Secret, by name.
-    pub(crate) secret_volumes: BTreeMap<String, SecretVolumeSource>,
+    /// The volumes that daprd can mount in another pod, by name.
+    pub(crate) volumes: BTreeMap<String, AppVolume>,
+    /// The labels by which `NetworkPolicies` select the pods. The replicas do not get them.
+    pub(crate) labels: Labels,
     pub(crate) priority_class: Option<String>,
     pub(crate) tolerations: Vec<Toleration>,
     pub(crate) node_selector: BTreeMap<String, String>,
@@ -22,9 +27,10 @@ pub(crate) struct PodSettings {
 // === impl PodSettings ===
 
 impl PodSettings {
-    /// Reads the settings from a pod spec. Malformed fields are ignored, because validation is left
-    /// to the API server.
-    pub(crate) fn read(spec: &Value) -> Self {
+    /// Reads the settings from a pod template. Malformed fields are ignored, because validation is
+    /// left to the API server.
+    pub(crate) fn read(template: &Value) -> Self {
+        let spec = &template["spec"];
         let secrets = spec["imagePullSecrets"].as_array().into_iter().flatten();
         let names = secrets.filter_map(|secret| secret["name"].as_str());
         Self {
@@ -32,7 +38,8 @@ impl PodSettings {
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned)
                 .collect(),
-            secret_volumes: secret_volumes(&spec["volumes"]),
+            volumes: volumes(&spec["volumes"]),
+            labels: Labels::deserialize(&template["metadata"]["labels"]).unwrap_or_default(),
             priority_class: spec["priorityClassName"].as_str().map(str::to_owned),
             tolerations: Vec::deserialize(&spec["tolerations"]).unwrap_or_default(),
             node_selector: BTreeMap::deserialize(&spec["nodeSelector"]).unwrap_or_default(),
@@ -57,13 +64,15 @@ impl PodSettings {
     }
 }
 
-fn secret_volumes(volumes: &Value) -> BTreeMap<String, SecretVolumeSource> {
-    let secret = |volume: &Value| {
-        let source = SecretVolumeSource::deserialize(volume.get("secret")?).ok()?;
-        Some((volume["name"].as_str()?.to_owned(), source))
+fn volumes(volumes: &Value) -> BTreeMap<String, AppVolume> {
+    let read = |volume: &Value| {
+        Some((
+            volume["name"].as_str()?.to_owned(),
+            AppVolume::read(volume)?,
+        ))
     };
     let volumes = volumes.as_array().into_iter().flatten();
-    volumes.filter_map(secret).collect()
+    volumes.filter_map(read).collect()
 }
 
 #[cfg(test)]
@@ -79,7 +88,7 @@ mod tests {
                 "tolerations": [{"key": "gpu"}], "nodeSelector": {"zone": "a"}}),
             json!({"imagePullSecrets": [{"name": "b"}, {"name": "a"}], "priorityClassName": "low"}),
         ]
-        .map(|spec| PodSettings::read(&spec));
+        .map(|spec| PodSettings::read(&json!({"spec": spec})));
         let all = PodSettings::of([&old, &new].into_iter());
         assert_eq!(
             all,
@@ -91,16 +100,22 @@ mod tests {
     }
 
     #[test]
-    fn reads_only_secret_volumes() {
-        let keys = json!({"name": "keys", "secret": {"secretName": "crypto"}});
-        let spec = json!({"volumes": [keys, {"name": "cache", "emptyDir": {}}]});
-        let volumes = PodSettings::read(&spec).secret_volumes;
-        assert_eq!(json!(volumes), json!({"keys": keys["secret"]}));
+    fn reads_only_secret_and_config_map_volumes() {
+        let volumes = json!([
+            {"name": "keys", "secret": {"secretName": "crypto"}},
+            {"name": "certificates", "configMap": {"name": "ca"}},
+            {"name": "cache", "emptyDir": {}},
+        ]);
+        let volumes = PodSettings::read(&json!({"spec": {"volumes": volumes}})).volumes;
+        assert_eq!(volumes.keys().collect::<Vec<_>>(), ["certificates", "keys"]);
     }
 
     #[test]
     fn ignores_malformed_fields() {
         let spec = json!({"imagePullSecrets": "a", "tolerations": 1, "nodeSelector": [], "priorityClassName": null});
-        assert_eq!(PodSettings::read(&spec), PodSettings::default());
+        assert_eq!(
+            PodSettings::read(&json!({"spec": spec})),
+            PodSettings::default()
+        );
     }
 }

@@ -57,6 +57,11 @@ fn condition(status: &SharedInstanceStatus, type_: &str) -> (String, String, Str
 #[case::no_ready_replicas(Some(json!({"spec": {"replicas": 1}})), "False", "InstancesNotReady")]
 #[case::zero_replicas(Some(json!({"spec": {"replicas": 0}})), "False", "NoInstances")]
 #[case::ready(Some(json!({"spec": {"replicas": 2}, "status": {"readyReplicas": 1}})), "True", "InstancesReady")]
+#[case::updating(Some(json!({"status": {"replicas": 2, "readyReplicas": 1, "updatedReplicas": 1}})), "True", "Updating")]
+#[case::stalled(Some(json!({"status": {
+    "replicas": 2, "readyReplicas": 1, "updatedReplicas": 1,
+    "conditions": [{"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"}],
+}})), "True", "UpdateStalled")]
 fn ready_condition_reflects_instance_pods(
     #[case] deployment: Option<Value>,
     #[case] status: &str,
@@ -103,7 +108,7 @@ fn quotes_why_pods_are_rejected(#[case] ready: i32, #[case] status: &str, #[case
         "spec": {"replicas": 2}, "status": {"readyReplicas": ready, "conditions": [failure]},
     });
     let reported = plan(&json!({}), Some(&deployment), &[]).status(&outcome(), at(5));
-    let message = "failed to create a pod of the shared instance: exceeded quota";
+    let message = "failed to create a replica of the shared instance: exceeded quota";
     let expected = (status.to_owned(), reason.to_owned(), message.to_owned());
     assert_eq!(condition(&reported, "Ready"), expected);
 }
@@ -225,29 +230,22 @@ fn transition_time_changes_only_with_condition_status() {
 }
 
 #[rstest]
-#[case::defaults(json!({}), json!([{"podSelector": {}}]), json!([]), Some("other namespaces and requests for metrics;"))]
-#[case::all_allowed(json!({}), json!([{"namespaceSelector": {}}]), json!([{"namespaceSelector": {}}]), None)]
-#[case::other_port(
-    json!({"dapr.io/internal-grpc-port": "4000"}),
-    json!([{"namespaceSelector": {}}]),
-    json!([{"namespaceSelector": {}}]),
-    Some("blocks all calls from other daprd processes to port 4000;"),
-)]
-fn names_the_traffic_that_only_a_sidecar_would_receive(
-    #[case] annotations: Value,
-    #[case] callers: Value,
-    #[case] monitoring: Value,
-    #[case] expected: Option<&str>,
+#[case(Problem::MissingToken, "False", "CallsFailing")]
+#[case(Problem::InvalidToken, "False", "CallsFailing")]
+#[case(Problem::PodAtLimit, "False", "CallsFailing")]
+#[case(Problem::ReplicaUnreachable, "False", "CallsFailing")]
+#[case(Problem::CustomMetadata, "True", "InstancesReady")]
+fn is_not_ready_while_calls_fail(
+    #[case] problem: Problem,
+    #[case] status: &str,
+    #[case] reason: &str,
 ) {
-    let plan = plan(&json!({"annotations": annotations}), None, &[]);
-    let peers = json!({"callers": callers, "monitoring": monitoring});
-    let outcome = Outcome {
-        network_restrictions: plan.network_restrictions(&serde_json::from_value(peers).unwrap()),
-        ..outcome()
-    };
-    let conditions = plan.status(&outcome, at(0)).conditions.unwrap();
-    let isolated = conditions.iter().find(|found| found.type_ == "Isolated");
-    assert_eq!(isolated.is_some(), expected.is_some());
-    let message = isolated.map_or("", |condition| &condition.message);
-    assert!(message.contains(expected.unwrap_or_default()), "{message}");
+    let deployment = json!({"spec": {"replicas": 1}, "status": {"readyReplicas": 1}});
+    let mut plan = plan(&json!({}), Some(&deployment), &[true]);
+    plan.inputs.problems.insert(problem);
+    let expected = (status.to_owned(), reason.to_owned(), problem.to_string());
+    assert_eq!(
+        condition(&plan.status(&outcome(), at(5)), "Ready"),
+        expected
+    );
 }

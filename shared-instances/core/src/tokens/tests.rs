@@ -123,8 +123,18 @@ fn keeps_accepted_tokens_despite_bad_timestamps(#[case] times: &str) {
 #[test]
 fn read_returns_none_for_secret_without_token() {
     let mut secret = secret(&Tokens::new(entropy(1), at(0)));
-    secret.data.as_mut().unwrap().remove(TOKEN);
+    let data = secret.data.as_mut().unwrap();
+    data.retain(|key, _| key != TOKEN && key != ACCEPTED);
     assert_eq!(Tokens::read(&secret, at(0)), None);
+}
+
+/// The previous release renamed that key while an instance was starting.
+#[test]
+fn keeps_all_tokens_if_the_key_for_new_pods_is_missing() {
+    let tokens = Tokens::new(entropy(1), at(0));
+    let mut secret = secret(&tokens);
+    secret.data.as_mut().unwrap().remove(TOKEN);
+    assert_eq!(Tokens::read(&secret, at(0)), Some(tokens));
 }
 
 #[test]

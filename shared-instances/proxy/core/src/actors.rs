@@ -12,7 +12,9 @@
 //! A deactivation request from daprd goes to the endpoint that hosts the actor, even if the owner
 //! has changed.
 
-use std::{collections::HashMap, net::SocketAddr};
+use std::collections::HashMap;
+
+use crate::endpoint::Destination;
 
 /// Maximum number of tracked actors. At 40 bytes each, they use less than 4 MiB.
 const MAX_ACTORS: usize = 65_536;
@@ -27,7 +29,7 @@ pub struct Actors {
 
 #[derive(Debug)]
 struct Actor {
-    at: SocketAddr,
+    at: Destination,
     calls: u32,
     moving: bool,
 }
@@ -60,13 +62,13 @@ pub enum Presence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallStep {
     /// Send the call to this endpoint, and call [`Actors::done`] when it completes.
-    Send(SocketAddr),
+    Send(Destination),
     /// Retry after another call to this actor has completed.
     Wait,
     /// Deactivate the actor at its old endpoint, then call [`Actors::moved`] and retry.
     Move {
         /// The endpoint that currently hosts the actor.
-        from: SocketAddr,
+        from: Destination,
     },
 }
 
@@ -89,7 +91,7 @@ impl Actors {
     }
 
     /// Decides the next step for a call to `actor`, whose current owner is `owner`.
-    pub fn begin(&mut self, actor: u64, owner: SocketAddr, turn: Turn) -> CallStep {
+    pub fn begin(&mut self, actor: u64, owner: Destination, turn: Turn) -> CallStep {
         if self.actors.len() >= self.max && !self.actors.contains_key(&actor) {
             self.actors.retain(|_, actor| actor.is_busy());
         }
@@ -118,7 +120,7 @@ impl Actors {
     /// Records that the actor has moved to the endpoint `to`. The move counts even if the
     /// deactivation at the old endpoint failed. If `to` is `None`, the move was canceled and must
     /// be repeated.
-    pub fn moved(&mut self, actor: u64, to: Option<SocketAddr>) {
+    pub fn moved(&mut self, actor: u64, to: Option<Destination>) {
         if let Some(known) = self.actors.get_mut(&actor) {
             known.moving = false;
             known.at = to.unwrap_or(known.at);
@@ -135,7 +137,7 @@ impl Actors {
     }
 
     /// Forgets the idle actors whose endpoint is no longer listed.
-    pub fn retain(&mut self, listed: impl Fn(SocketAddr) -> bool) {
+    pub fn retain(&mut self, listed: impl Fn(Destination) -> bool) {
         self.actors
             .retain(|_, actor| actor.is_busy() || listed(actor.at));
     }
@@ -144,7 +146,7 @@ impl Actors {
 // === impl Actor ===
 
 impl Actor {
-    fn begin(&mut self, owner: SocketAddr, turn: Turn) -> CallStep {
+    fn begin(&mut self, owner: Destination, turn: Turn) -> CallStep {
         let stays = self.at == owner
             || turn == Turn::Deactivation
             || (turn == Turn::Reentrant && self.calls > 0);

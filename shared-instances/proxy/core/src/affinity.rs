@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The characters that a segment of a path must not contain unencoded (RFC 3986, section 2.3).
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
     .remove(b'.')

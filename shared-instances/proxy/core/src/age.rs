@@ -1,4 +1,4 @@
-//! Limits the age of connections, so that clients periodically rebalance across instances.
+//! Limits the age of connections, so that clients periodically rebalance across replicas.
 
 use std::time::Duration;
 

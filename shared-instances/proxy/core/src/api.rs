@@ -3,7 +3,7 @@
 //! The proxy and daprd must agree on the meaning of a request. A request is therefore refused if the
 //! [`table`] lacks it, or if daprd could read it in another way.
 
-mod message;
+pub(crate) mod message;
 mod operation;
 mod path;
 mod refusal;

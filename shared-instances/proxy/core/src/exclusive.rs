@@ -1,7 +1,7 @@
 //! Recognizes events of exclusive bindings.
 //!
-//! An exclusive binding is an input binding that sends a copy of each event to every instance. Only
-//! one instance should deliver the event to the app.
+//! An exclusive binding is an input binding that sends a copy of each event to every replica. Only
+//! one replica should deliver the event to the app.
 
 use std::collections::BTreeMap;
 

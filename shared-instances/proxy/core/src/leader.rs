@@ -1,19 +1,19 @@
-//! Decides which instance delivers an event when every instance receives a copy of the event.
+//! Decides which replica delivers an event when every replica receives a copy of the event.
 //!
 //! ```text
-//! this instance leads     deliver the copy
-//! another instance leads  wait until that leader renews the Lease again, then drop the copy
-//! no instance leads       wait
+//! this replica leads     deliver the copy
+//! another replica leads  wait until that leader renews the Lease again, then drop the copy
+//! no replica leads       wait
 //! ```
 //!
-//! An instance drops its copy only if the leader was alive after that copy arrived. In that case,
-//! the leader has received a copy too. Otherwise the instance keeps its copy, and the next leader
+//! A replica drops its copy only if the leader was alive after that copy arrived. In that case,
+//! the leader has received a copy too. Otherwise the replica keeps its copy, and the next leader
 //! delivers the event. An event may be delivered more than once, because a leader keeps delivering
 //! while the API server is unreachable.
 
 use std::time::{Duration, Instant};
 
-/// Maximum difference between the times at which two instances receive the same event. The
+/// Maximum difference between the times at which two replicas receive the same event. The
 /// difference comes from clock skew and latency.
 pub const MAX_SKEW: Duration = Duration::from_millis(500);
 
@@ -28,25 +28,25 @@ pub enum Decision {
     Wait,
 }
 
-/// One instance's view of the leader election.
+/// One replica's view of the leader election.
 #[derive(Debug, Default)]
 pub struct Leadership {
     leads: bool,
     /// When another leader last renewed the Lease.
     other_alive: Option<Instant>,
-    /// When this instance lost its leadership.
+    /// When this replica lost its leadership.
     lost: Option<Instant>,
 }
 
 // === impl Leadership ===
 
 impl Leadership {
-    /// Returns true if this instance was the leader when it last observed the Lease.
+    /// Returns true if this replica was the leader when it last observed the Lease.
     pub fn leads(&self) -> bool {
         self.leads
     }
 
-    /// Records the observed state of the Lease. `leads` is true if this instance is the leader.
+    /// Records the observed state of the Lease. `leads` is true if this replica is the leader.
     /// `other_alive` is the time at which another leader last renewed the Lease.
     pub fn observe(&mut self, leads: bool, other_alive: Option<Instant>, now: Instant) {
         if self.leads && !leads {
@@ -56,14 +56,14 @@ impl Leadership {
         self.other_alive = other_alive;
     }
 
-    /// Decides what to do with this instance's copy of an event. `arrived` is the time at which the
+    /// Decides what to do with this replica's copy of an event. `arrived` is the time at which the
     /// copy was received.
     pub fn decide(&self, arrived: Instant) -> Decision {
-        // The other instances may have dropped their copies before this instance lost its
+        // The other replicas may have dropped their copies before this replica lost its
         // leadership.
         let came_in_time = |lost: Instant| arrived < lost + MAX_SKEW;
         let alive_after_arrival = |alive: Instant| arrived + MAX_SKEW <= alive;
-        // Drop the copy even if this instance leads now, because the previous leader received its
+        // Drop the copy even if this replica leads now, because the previous leader received its
         // own.
         if self.other_alive.is_some_and(alive_after_arrival) {
             Decision::Drop

@@ -2,15 +2,14 @@
 
 use std::{
     cmp::Reverse,
-    net::{IpAddr, SocketAddr},
+    net::IpAddr,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use crate::{
-    endpoint::{Endpoint, State},
+    endpoint::{Destination, Endpoint, State},
     rendezvous,
-    tunnels::is_tunnel,
 };
 
 /// How long an endpoint receives no calls after it refuses a connection. The kubelet's next probe
@@ -58,7 +57,7 @@ pub struct Counts {
     pub terminating: usize,
 }
 
-/// The endpoints, ordered by address.
+/// The endpoints, ordered by destination.
 #[derive(Debug)]
 pub struct Pool {
     locality: Locality,
@@ -93,7 +92,7 @@ impl Pool {
 
     /// Replaces the endpoints. Endpoints that remain keep their load, health and backoff.
     pub fn update(&mut self, mut endpoints: Vec<Endpoint>) {
-        endpoints.sort_by_key(|endpoint| endpoint.address);
+        endpoints.sort_by_key(|endpoint| endpoint.destination);
         let zone = self.zone(&endpoints);
         let mut before = std::mem::take(&mut self.members);
         self.members = endpoints
@@ -102,7 +101,7 @@ impl Pool {
                 let distance = self.locality.distance(zone.as_deref(), &endpoint);
                 let known = before
                     .iter()
-                    .position(|member| member.endpoint.address == endpoint.address)
+                    .position(|member| member.endpoint.destination == endpoint.destination)
                     .map(|index| before.swap_remove(index));
                 Member::new(endpoint, distance, known, !self.checked)
             })
@@ -121,7 +120,7 @@ impl Pool {
             .map(|member| member.distance)
             .min();
         for member in &mut self.members {
-            if is_tunnel(member.endpoint.address) {
+            if member.endpoint.destination.is_tunnel() {
                 member.distance = nearest.unwrap_or(member.distance);
             }
         }
@@ -145,7 +144,7 @@ impl Pool {
     ///
     /// # Errors
     /// Fails if no endpoint is ready, or all ready endpoints are refusing connections.
-    pub fn choose(&mut self, now: Instant) -> Result<SocketAddr, Unavailable> {
+    pub fn choose(&mut self, now: Instant) -> Result<Destination, Unavailable> {
         let spill = self.locality.spill;
         let available = || self.members.iter().filter(|member| member.takes_calls(now));
         let Some(cheapest) = available().min_by_key(|member| member.cost(spill)) else {
@@ -168,27 +167,49 @@ impl Pool {
         let Some(index) = index else {
             return Err(self.unavailable());
         };
-        self.next = (index + 1) % count;
-        let member = &mut self.members[index];
-        member.outstanding += 1;
-        Ok(member.endpoint.address)
+        Ok(self.take_turn(index))
     }
 
     /// Like [`Self::choose`], but chooses the least busy pod that is not ready if no endpoint is ready.
     ///
     /// # Errors
     /// Fails if there is no such pod either, or if all of them are refusing connections.
-    pub fn choose_for_event(&mut self, now: Instant) -> Result<SocketAddr, Unavailable> {
+    pub fn choose_for_event(&mut self, now: Instant) -> Result<Destination, Unavailable> {
         if self.members.iter().any(Member::is_ready) {
             return self.choose(now);
         }
         let starting = self.members.iter().filter(|member| member.is_starting());
         let refused_until = |member: &Member| member.refused_until.filter(|until| *until > now);
         let best = starting.min_by_key(|member| (refused_until(member), member.outstanding));
-        let address = best.ok_or(Unavailable::Empty)?.endpoint.address;
-        self.is_open(address, now)?;
-        self.begin(address);
-        Ok(address)
+        let destination = best.ok_or(Unavailable::Empty)?.endpoint.destination;
+        self.is_open(destination, now)?;
+        self.begin(destination);
+        Ok(destination)
+    }
+
+    /// Like [`Self::choose_for_event`], but chooses round-robin among the ready endpoints with the
+    /// lowest `load`.
+    pub(crate) fn choose_least(
+        &mut self,
+        load: impl Fn(Destination) -> u32,
+        now: Instant,
+    ) -> Result<Destination, Unavailable> {
+        let count = self.members.len();
+        let least = (self.next..self.next + count)
+            .map(|index| index % count)
+            .filter(|index| self.members[*index].takes_calls(now))
+            .min_by_key(|index| load(self.members[*index].endpoint.destination));
+        match least {
+            Some(index) => Ok(self.take_turn(index)),
+            None => self.choose_for_event(now),
+        }
+    }
+
+    fn take_turn(&mut self, index: usize) -> Destination {
+        self.next = (index + 1) % self.members.len();
+        let member = &mut self.members[index];
+        member.outstanding += 1;
+        member.endpoint.destination
     }
 
     fn unavailable(&self) -> Unavailable {
@@ -204,7 +225,7 @@ impl Pool {
         }
         let starting = self.members.iter().filter(|member| member.is_starting());
         starting
-            .map(|member| member.endpoint.address.ip())
+            .filter_map(|member| member.endpoint.destination.ip())
             .collect()
     }
 
@@ -212,11 +233,11 @@ impl Pool {
     ///
     /// # Errors
     /// Fails if there is no such endpoint, or if it recently refused a connection.
-    pub fn choose_pod(&mut self, ip: IpAddr, now: Instant) -> Result<SocketAddr, Unavailable> {
-        let address = self.address_of(ip).ok_or(Unavailable::Empty)?;
-        self.is_open(address, now)?;
-        self.begin(address);
-        Ok(address)
+    pub fn choose_pod(&mut self, ip: IpAddr, now: Instant) -> Result<Destination, Unavailable> {
+        let destination = self.destination_of(ip).ok_or(Unavailable::Empty)?;
+        self.is_open(destination, now)?;
+        self.begin(destination);
+        Ok(destination)
     }
 
     /// Returns the endpoint that owns `key`, by rendezvous hashing over the ready endpoints that
@@ -230,29 +251,32 @@ impl Pool {
     pub fn owner(
         &self,
         key: u64,
-        may_host: impl Fn(SocketAddr) -> bool,
+        may_host: impl Fn(Destination) -> bool,
         now: Instant,
-    ) -> Result<SocketAddr, Unavailable> {
+    ) -> Result<Destination, Unavailable> {
         let members = self.members.iter();
         let hosts = members.filter(|member| {
-            (member.is_ready() || member.is_starting()) && may_host(member.endpoint.address)
+            (member.is_ready() || member.is_starting()) && may_host(member.endpoint.destination)
         });
-        // Only tunnels can have the same name. The oldest of them has the lowest address.
+        // Only tunnels can have the same name. The oldest of them has the lowest ID.
         let owner = hosts.max_by_key(|member| {
             (
                 member.is_ready(),
                 rendezvous::weight(key, member.hash),
-                Reverse(member.endpoint.address),
+                Reverse(member.endpoint.destination),
             )
         });
-        let address = owner.ok_or(Unavailable::Empty)?.endpoint.address;
-        self.is_open(address, now).map(|()| address)
+        let destination = owner.ok_or(Unavailable::Empty)?.endpoint.destination;
+        self.is_open(destination, now).map(|()| destination)
     }
 
-    /// Returns the address of the endpoint with this IP address, in any state.
-    pub fn address_of(&self, ip: IpAddr) -> Option<SocketAddr> {
-        let mut addresses = self.members.iter().map(|member| member.endpoint.address);
-        addresses.find(|address| address.ip() == ip)
+    /// Returns the destination of the endpoint with this IP address, in any state.
+    pub fn destination_of(&self, ip: IpAddr) -> Option<Destination> {
+        let mut destinations = self
+            .members
+            .iter()
+            .map(|member| member.endpoint.destination);
+        destinations.find(|destination| destination.ip() == Some(ip))
     }
 
     /// Returns true if there are ready endpoints, and all of them have just refused a connection.
@@ -261,14 +285,14 @@ impl Pool {
         ready().next().is_some() && ready().all(|member| !member.takes_calls(now))
     }
 
-    /// Checks whether the proxy is allowed to connect to `address`. This check ignores the
+    /// Checks whether the proxy is allowed to connect to `destination`. This check ignores the
     /// readiness of the endpoint.
     ///
     /// # Errors
     /// Fails if the endpoint recently refused a connection.
-    pub fn is_open(&self, address: SocketAddr, now: Instant) -> Result<(), Unavailable> {
+    pub fn is_open(&self, destination: Destination, now: Instant) -> Result<(), Unavailable> {
         let member = self
-            .index(address)
+            .index(destination)
             .and_then(|index| self.members.get(index));
         match (member, member.and_then(|member| member.refused_until)) {
             (Some(member), Some(until)) if until > now && member.is_starting() => {
@@ -279,31 +303,31 @@ impl Pool {
         }
     }
 
-    /// Counts a new call to `address`, regardless of the endpoint's readiness.
-    pub fn begin(&mut self, address: SocketAddr) {
-        if let Some(member) = self.member(address) {
+    /// Counts a new call to `destination`, regardless of the endpoint's readiness.
+    pub fn begin(&mut self, destination: Destination) {
+        if let Some(member) = self.member(destination) {
             member.outstanding += 1;
         }
     }
 
-    /// Records that a call to `address` has completed.
-    pub fn end(&mut self, address: SocketAddr) {
-        if let Some(member) = self.member(address) {
+    /// Records that a call to `destination` has completed.
+    pub fn end(&mut self, destination: Destination) {
+        if let Some(member) = self.member(destination) {
             member.outstanding = member.outstanding.saturating_sub(1);
         }
     }
 
-    /// Records a failed connection to `address`, which then receives no calls for
+    /// Records a failed connection to `destination`, which then receives no calls for
     /// [`REFUSED_BACKOFF`].
-    pub fn refused(&mut self, address: SocketAddr, now: Instant) {
-        if let Some(member) = self.member(address) {
+    pub fn refused(&mut self, destination: Destination, now: Instant) {
+        if let Some(member) = self.member(destination) {
             member.refused_until = Some(now + REFUSED_BACKOFF);
         }
     }
 
-    /// Records the result of a health check of `address`. Returns true if its health changed.
-    pub fn set_health(&mut self, address: SocketAddr, healthy: bool) -> bool {
-        self.member(address)
+    /// Records the result of a health check of `destination`. Returns true if its health changed.
+    pub fn set_health(&mut self, destination: Destination, healthy: bool) -> bool {
+        self.member(destination)
             .is_some_and(|member| std::mem::replace(&mut member.healthy, healthy) != healthy)
     }
 
@@ -313,32 +337,33 @@ impl Pool {
     }
 
     /// Returns true if the endpoint is in the pool, in any state.
-    pub fn knows(&self, address: SocketAddr) -> bool {
-        self.index(address).is_some()
+    pub fn knows(&self, destination: Destination) -> bool {
+        self.index(destination).is_some()
     }
 
     /// Returns the endpoints that are ready, including those that fail their health checks.
-    pub fn ready(&self) -> Vec<SocketAddr> {
+    pub fn ready(&self) -> Vec<Destination> {
         let ready = |member: &&Member| member.endpoint.state == State::Ready;
         let members = self.members.iter().filter(ready);
-        members.map(|member| member.endpoint.address).collect()
+        members.map(|member| member.endpoint.destination).collect()
     }
 
-    /// Returns the endpoints that need health checks: those that are ready, and pods that are starting.
-    pub fn to_check(&self) -> Vec<SocketAddr> {
+    /// Returns the endpoints in which the app may be running: those that are ready, and pods that
+    /// are starting.
+    pub fn running(&self) -> Vec<Destination> {
         let endpoints = self.members.iter().map(|member| &member.endpoint);
         let running = endpoints.filter(|endpoint| match endpoint.state {
             State::Ready => true,
-            State::Unready => !is_tunnel(endpoint.address),
+            State::Unready => !endpoint.destination.is_tunnel(),
             State::Terminating => false,
         });
-        running.map(|endpoint| endpoint.address).collect()
+        running.map(|endpoint| endpoint.destination).collect()
     }
 
     /// Returns true if a tunnel can receive calls.
     pub fn has_ready_tunnel(&self) -> bool {
         let mut ready = self.members.iter().filter(|member| member.is_ready());
-        ready.any(|member| is_tunnel(member.endpoint.address))
+        ready.any(|member| member.endpoint.destination.is_tunnel())
     }
 
     /// Returns the result for daprd's health check of the app. An app that is scaled to zero counts
@@ -361,14 +386,16 @@ impl Pool {
         counts
     }
 
-    fn member(&mut self, address: SocketAddr) -> Option<&mut Member> {
-        let index = self.index(address)?;
+    fn member(&mut self, destination: Destination) -> Option<&mut Member> {
+        let index = self.index(destination)?;
         self.members.get_mut(index)
     }
 
-    fn index(&self, address: SocketAddr) -> Option<usize> {
-        let by_address = |member: &Member| member.endpoint.address;
-        self.members.binary_search_by_key(&address, by_address).ok()
+    fn index(&self, destination: Destination) -> Option<usize> {
+        let by_destination = |member: &Member| member.endpoint.destination;
+        self.members
+            .binary_search_by_key(&destination, by_destination)
+            .ok()
     }
 }
 
@@ -400,7 +427,9 @@ impl Member {
 
     /// Returns true for a pod that is not ready, but would get calls from a sidecar.
     fn is_starting(&self) -> bool {
-        self.endpoint.state == State::Unready && self.healthy && !is_tunnel(self.endpoint.address)
+        self.endpoint.state == State::Unready
+            && self.healthy
+            && !self.endpoint.destination.is_tunnel()
     }
 
     fn takes_calls(&self, now: Instant) -> bool {

@@ -9,6 +9,7 @@ use crate::{
     actors::Turn,
     api::{table::TASK_HUB, target},
     hold_queue::CallKind,
+    lanes::Lane,
     rendezvous,
 };
 
@@ -66,7 +67,7 @@ pub fn worker_call(path: &str) -> Option<WorkerCall> {
 }
 
 /// Returns true if a request from an app to daprd ends only after a worker has returned results.
-pub(crate) fn waits_for_worker(path: &str) -> bool {
+pub fn waits_for_worker(path: &str) -> bool {
     let method = path.strip_prefix(TASK_HUB);
     matches!(
         method,
@@ -101,7 +102,7 @@ pub enum Route<'a> {
     Once,
     /// Any endpoint, or a pod that is not ready if no endpoint is. A sidecar delivers events without
     /// regard to readiness, and a job is lost after a few failed deliveries.
-    Event,
+    Event(Option<Lane>),
     /// The pod with this address, whether or not it is ready.
     Pod(IpAddr),
     /// The endpoint that hosts the actor.
@@ -184,16 +185,22 @@ fn is_health_check(method: &str, path: &str, health: Option<&str>) -> bool {
     health.is_some_and(|health| path == GRPC_HEALTH || (method == "GET" && path == health))
 }
 
-fn is_configuration_update(method: &str, path: &str) -> bool {
+/// Returns true if a request from daprd to the app has the form of an update of a configuration store.
+pub fn is_configuration_update(method: &str, path: &str) -> bool {
     let store_and_key = path.strip_prefix(CONFIGURATION);
     method == "POST" && store_and_key.is_some_and(|rest| rest.contains('/'))
 }
 
 fn is_sent_once(method: &str, path: &str) -> bool {
-    let callback = path.strip_prefix(CALLBACK);
+    precedes_all_work(method, path) || path.strip_prefix(CALLBACK) == Some("ListInputBindings")
+}
+
+/// Returns true if daprd takes no work until it has the response to this startup request. That does
+/// not hold for its requests about bindings, which have a timeout and can follow the start of other
+/// bindings.
+pub fn precedes_all_work(method: &str, path: &str) -> bool {
     (method == "GET" && (path == CONFIG || path == SUBSCRIBE))
-        || callback
-            .is_some_and(|name| matches!(name, "ListTopicSubscriptions" | "ListInputBindings"))
+        || path.strip_prefix(CALLBACK) == Some("ListTopicSubscriptions")
 }
 
 /// Parses `PUT /actors/{type}/{id}/method/...`, or `DELETE /actors/{type}/{id}` for a deactivation
@@ -226,7 +233,7 @@ impl Route<'_> {
     pub fn call_kind(&self) -> CallKind {
         match self {
             Self::Once => CallKind::Once,
-            Self::Event => CallKind::Event,
+            Self::Event(_) => CallKind::Event,
             Self::Actor(call) if call.is_reminder => CallKind::Event,
             Self::Any | Self::Pod(_) | Self::Actor(_) => CallKind::Request,
         }
@@ -276,6 +283,13 @@ pub fn api_call(method: &str, path: &str) -> ApiCall {
     } else {
         ApiCall::Call
     }
+}
+
+/// Returns true if a call to the app counts toward `dapr.io/app-max-concurrency`. Over gRPC, daprd
+/// limits only invocations and jobs (Dapr: `pkg/channel/grpc/grpc_channel.go`).
+pub fn is_limited(path: &str, is_grpc: bool) -> bool {
+    let is_job = || path.starts_with("/dapr.proto.runtime.v1.") && path.contains("/OnJobEvent");
+    !is_grpc || path == GRPC_ON_INVOKE || is_job()
 }
 
 /// Returns true if `matches` accepts the segments of `path` in any form in which daprd may route it.

@@ -18,21 +18,19 @@ pub struct Subscription {
     /// True once `subscriber` has been the address of one of the app's pods. A mesh or a NAT hides
     /// that address.
     pub is_pod: bool,
+    /// True if the pod's relay moves the subscription to another replica, so this replica must not.
+    pub is_resumed: bool,
 }
 
 /// The subscriptions in one daprd, by daprd's ID.
 #[derive(Debug, Default)]
 pub struct Subscriptions(HashMap<String, Subscription>);
 
-// === impl Subscription ===
-
-impl Subscription {
-    /// Returns the path that cancels the subscription, given its ID in daprd.
-    pub fn cancellation(&self, daprd_id: &str) -> String {
-        let path = self.request.split('?').next().unwrap_or_default();
-        let store = path.trim_end_matches('/').trim_end_matches("subscribe");
-        format!("{store}{daprd_id}/unsubscribe")
-    }
+/// Returns the path that cancels the subscription with this ID, given the request that has created it.
+pub fn cancellation(request: &str, id: &str) -> String {
+    let path = request.split('?').next().unwrap_or_default();
+    let store = path.trim_end_matches('/').trim_end_matches("subscribe");
+    format!("{store}{id}/unsubscribe")
 }
 
 // === impl Subscriptions ===

@@ -1,29 +1,21 @@
 //! Tracks the clients that are connected through tunnels, and merges them with the app's pods.
 
-use std::{
-    collections::BTreeMap,
-    net::{IpAddr, Ipv6Addr, SocketAddr},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use trilby_crds::shared_instance::Client;
 
 use crate::{
     access::ActorTypes,
-    endpoint::{Endpoint, State},
+    endpoint::{Destination, Endpoint, State, TunnelId},
 };
 
 /// Maximum number of tunnels per key. All clients that use a kubeconfig count as one key.
 const MAX_TUNNELS_PER_KEY: usize = 10;
 
-/// A tunnel has no socket address, but the pool identifies endpoints by address. Each tunnel
-/// therefore gets an address in the discard prefix `100::/64` (RFC 6666), which no pod can have.
-const DISCARD_PREFIX: u128 = 0x0100 << 112;
-
 /// The open tunnels, oldest first.
 #[derive(Debug, Default)]
 pub struct Tunnels {
-    open: BTreeMap<SocketAddr, Tunnel>,
+    open: BTreeMap<TunnelId, Tunnel>,
     opened: u64,
 }
 
@@ -41,15 +33,10 @@ struct Tunnel {
 #[error("{MAX_TUNNELS_PER_KEY} clients are already connected with these credentials")]
 pub struct TooManyTunnels;
 
-/// Returns true if `address` identifies a tunnel.
-pub fn is_tunnel(address: SocketAddr) -> bool {
-    matches!(address.ip(), IpAddr::V6(ip) if ip.to_bits() >> 64 == DISCARD_PREFIX >> 64)
-}
-
 // === impl Tunnels ===
 
 impl Tunnels {
-    /// Adds a tunnel, and returns its address and the client's unique name. An earlier tunnel of
+    /// Adds a tunnel, and returns its ID and the client's unique name. An earlier tunnel of
     /// the same session and key is removed, because the client has given up on it.
     ///
     /// # Errors
@@ -59,7 +46,7 @@ impl Tunnels {
         mut client: Client,
         session: &str,
         actor_types: ActorTypes,
-    ) -> Result<(SocketAddr, String), TooManyTunnels> {
+    ) -> Result<(TunnelId, String), TooManyTunnels> {
         self.open
             .retain(|_, tunnel| tunnel.session != session || tunnel.client.key != client.key);
         let of_key = self.clients().filter(|other| other.key == client.key);
@@ -67,8 +54,7 @@ impl Tunnels {
             return Err(TooManyTunnels);
         }
         self.opened += 1;
-        let ip = Ipv6Addr::from_bits(DISCARD_PREFIX | u128::from(self.opened));
-        let address = SocketAddr::new(ip.into(), 0);
+        let id = TunnelId(self.opened);
         let name = self.unique(&client.name);
         let tunnel = Tunnel {
             requested_name: std::mem::replace(&mut client.name, name.clone()),
@@ -76,8 +62,8 @@ impl Tunnels {
             client,
             actor_types,
         };
-        self.open.insert(address, tunnel);
-        Ok((address, name))
+        self.open.insert(id, tunnel);
+        Ok((id, name))
     }
 
     fn unique(&self, name: &str) -> String {
@@ -89,28 +75,29 @@ impl Tunnels {
     }
 
     /// Removes a tunnel.
-    pub fn close(&mut self, address: SocketAddr) {
-        self.open.remove(&address);
+    pub fn close(&mut self, id: TunnelId) {
+        self.open.remove(&id);
     }
 
     /// Returns true if the tunnel has not been closed or replaced.
-    pub fn is_open(&self, address: SocketAddr) -> bool {
-        self.open.contains_key(&address)
+    pub fn is_open(&self, id: TunnelId) -> bool {
+        self.open.contains_key(&id)
     }
 
-    /// Returns the actor types that the endpoint with this address may host. A closed tunnel may
-    /// host none.
-    pub fn actor_types(&self, address: SocketAddr) -> ActorTypes {
-        match self.open.get(&address) {
+    /// Returns the actor types that an endpoint may host. A closed tunnel may host none.
+    pub fn actor_types(&self, endpoint: Destination) -> ActorTypes {
+        let Destination::Tunnel(id) = endpoint else {
+            return ActorTypes::All;
+        };
+        match self.open.get(&id) {
             Some(tunnel) => tunnel.actor_types.clone(),
-            None if is_tunnel(address) => ActorTypes::Only(Arc::default()),
-            None => ActorTypes::All,
+            None => ActorTypes::Only(Arc::default()),
         }
     }
 
     /// Records whether the client's process accepts connections.
-    pub fn set_ready(&mut self, address: SocketAddr, ready: bool) {
-        if let Some(tunnel) = self.open.get_mut(&address) {
+    pub fn set_ready(&mut self, id: TunnelId, ready: bool) {
+        if let Some(tunnel) = self.open.get_mut(&id) {
             tunnel.client.ready = ready;
         }
     }
@@ -137,7 +124,7 @@ impl Tunnels {
             },
             ..pod.clone()
         });
-        let tunnels = self.open.iter().map(|(address, tunnel)| {
+        let tunnels = self.open.iter().map(|(id, tunnel)| {
             let is_ready = tunnel.client.ready && tunnel.client.replaces_pods == is_replaced;
             Endpoint {
                 // Actors are assigned by name, and the oldest tunnel with a name wins.
@@ -147,7 +134,7 @@ impl Tunnels {
                 } else {
                     State::Unready
                 },
-                ..Endpoint::bare(*address)
+                ..Endpoint::bare(*id)
             }
         });
         pods.chain(tunnels).collect()

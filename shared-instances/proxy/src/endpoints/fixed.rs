@@ -1,13 +1,11 @@
 //! Discovers the endpoints of an app outside the cluster by periodically resolving its hostname.
 
-use std::{collections::BTreeSet, net::SocketAddr, str::FromStr, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, net::SocketAddr, str::FromStr, time::Duration};
 
+use futures::{Stream, stream};
 use http::uri::Authority;
 use tokio::net::lookup_host;
-use tokio_util::sync::CancellationToken;
 use trilby_proxy_core::endpoint::Endpoint;
-
-use crate::forwarder::Forwarder;
 
 /// A host and a port, such as `orders.example.org:8080`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,28 +37,23 @@ impl Host {
     }
 }
 
-/// Resolves `host` periodically and updates the forwarder's endpoints, until `stopping` is
-/// canceled. If a lookup fails, the previous addresses are kept.
-pub async fn follow(
-    forwarder: Arc<Forwarder>,
-    host: Host,
-    interval: Duration,
-    stopping: CancellationToken,
-) {
-    let mut known = BTreeSet::new();
-    let mut ticks = tokio::time::interval(interval);
-    while stopping.run_until_cancelled(ticks.tick()).await.is_some() {
-        match lookup_host(host.0.as_str()).await {
-            Ok(addresses) => {
-                let found: BTreeSet<SocketAddr> = addresses.collect();
-                if found != known {
-                    forwarder.set_endpoints(found.iter().copied().map(Endpoint::bare).collect());
-                    known = found;
-                }
-            }
-            Err(error) => {
-                tracing::warn!(%error, host = %host.0, "failed to resolve the app's host");
+/// Resolves `host` periodically, and streams all of its addresses after each change. If a lookup
+/// fails, the previous addresses are kept. The stream never ends.
+pub fn host_endpoints(host: Host, interval: Duration) -> impl Stream<Item = Vec<Endpoint>> {
+    let state = (host, tokio::time::interval(interval), BTreeSet::new());
+    stream::unfold(state, async |(host, mut ticks, known)| {
+        loop {
+            ticks.tick().await;
+            if let Some(found) = resolve(&host).await.filter(|found| *found != known) {
+                let endpoints = found.iter().copied().map(Endpoint::bare).collect();
+                return Some((endpoints, (host, ticks, found)));
             }
         }
-    }
+    })
+}
+
+async fn resolve(Host(host): &Host) -> Option<BTreeSet<SocketAddr>> {
+    let found = lookup_host(host.as_str()).await;
+    let warn = |error: &_| tracing::warn!(%error, %host, "failed to resolve the app's host");
+    found.inspect_err(warn).ok().map(Iterator::collect)
 }

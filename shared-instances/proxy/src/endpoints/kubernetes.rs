@@ -9,17 +9,16 @@ use trilby_proxy_core::{endpoint::Endpoint, slices::Slices};
 /// Label that names the Service to which an `EndpointSlice` belongs.
 const SERVICE: &str = "kubernetes.io/service-name";
 
-/// Streams all endpoints of a Service after each change. Endpoints use `port`, or their slice's port if
-/// `port` is `None`. The stream never ends.
+/// Streams all endpoints of a Service after each change. `slices` chooses their ports. The stream
+/// never ends.
 pub fn service_endpoints(
     client: Client,
     namespace: &str,
     service: &str,
-    port: Option<u16>,
+    mut slices: Slices,
 ) -> impl Stream<Item = Vec<Endpoint>> + use<> {
     let api = Api::<EndpointSlice>::namespaced(client, namespace);
     let params = ListParams::default().labels(&format!("{SERVICE}={service}"));
-    let mut slices = Slices::new(port);
     watch(api, params).map(move |event| {
         match event {
             Event::Reset(all) => slices.reset(&all),

@@ -1,7 +1,11 @@
 //! Detects changes in the app's configuration. daprd requests this configuration only once, so the
 //! proxy repeats daprd's requests for each new endpoint.
 
-use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use http::{
@@ -13,12 +17,16 @@ use http::{
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::Notify,
+    time::{sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     access::ActorTypes,
     app_config_drift::{AppConfigDrift, Digest, deciding},
+    endpoint::Destination,
     route,
 };
 use trilby_runtime::{BoxError, chain};
@@ -26,8 +34,8 @@ use trilby_runtime::{BoxError, chain};
 use super::{balancer::Balancer, dispatcher::Delivered, failure::Failure};
 use crate::{
     body::{Body, MAX_RESPONSE_BYTES, ReplayBody},
-    exclusive::Exclusive,
     headers,
+    report::Report,
     upstream::Upstream,
 };
 
@@ -44,10 +52,21 @@ const MAX_REQUESTS: usize = 1_024;
 pub(super) struct AppConfig {
     balancer: Arc<Balancer>,
     upstream: Upstream,
+    report: Report,
     /// False if the endpoints cannot keep an actor in one pod.
     may_host_actors: bool,
     requests: Mutex<BTreeMap<String, Parts>>,
     drift: Mutex<AppConfigDrift<String>>,
+    recorded: Notify,
+}
+
+/// Records the outcome of one of daprd's requests when it is dropped, which includes a
+/// cancellation.
+struct Recording<'a> {
+    config: &'a AppConfig,
+    request: &'a Parts,
+    /// `None` if the app itself has returned an error.
+    digest: Option<Digest>,
 }
 
 /// A response with its whole body.
@@ -91,58 +110,61 @@ impl FullResponse {
 // === impl AppConfig ===
 
 impl AppConfig {
-    pub(super) fn new(balancer: Arc<Balancer>, upstream: Upstream, may_host_actors: bool) -> Self {
+    pub(super) fn new(
+        balancer: Arc<Balancer>,
+        upstream: Upstream,
+        report: Report,
+        may_host_actors: bool,
+    ) -> Self {
         Self {
             balancer,
             upstream,
+            report,
             may_host_actors,
             requests: Mutex::default(),
             drift: Mutex::default(),
+            recorded: Notify::new(),
         }
     }
 
-    /// Records the result of a request for the app's configuration, and returns the response for
-    /// daprd. daprd does not repeat a failed request. A failure is therefore recorded too, so that
-    /// daprd restarts when the app responds.
+    /// Awaits the delivery of a request for the app's configuration, records its outcome, and
+    /// returns the response for daprd. daprd does not repeat a request that has failed or timed
+    /// out. Such a request is recorded as unanswered, so that daprd restarts when the app responds.
     pub(super) async fn record(
         &self,
-        parts: &Parts,
-        delivered: Result<Delivered, Failure>,
+        request: &Parts,
+        delivery: impl Future<Output = Result<Delivered, Failure>>,
     ) -> Result<Response<Body>, Failure> {
-        let is_unanswered = delivered.as_ref().map_or(true, Delivered::is_gateway_error);
-        let read = match delivered {
-            Ok(Delivered { response, permit }) => self
-                .read_config(permit.address, parts, response)
-                .await
-                .map_err(Failure::Broken),
-            Err(failure) => Err(failure),
+        self.drift
+            .lock()
+            .forget_daprd(&request.uri.path().to_owned());
+        let mut recording = Recording {
+            config: self,
+            request,
+            digest: Some(Digest::UNANSWERED),
         };
-        let digest = match &read {
-            Ok(response) if !is_unanswered => response.digest(parts),
-            _ => Some(Digest::UNANSWERED),
-        };
-        let has_room = self.requests.lock().len() < MAX_REQUESTS;
-        if let Some(digest) = digest
-            && has_room
-        {
-            let path = parts.uri.path().to_owned();
-            self.requests.lock().insert(path.clone(), parts.clone());
-            self.drift.lock().record_daprd(path, digest);
-            self.balancer.notify();
+        let delivered = delivery.await?;
+        let is_from_app = !delivered.is_gateway_error();
+        let read = self.read_config(delivered.permit.destination(), request, delivered.response);
+        let response = read.await.map_err(Failure::Broken)?;
+        if is_from_app {
+            recording.digest = response.digest(request);
         }
-        read.map(FullResponse::into_response)
+        drop(recording);
+        Ok(response.into_response())
     }
 
     /// Reads an endpoint's response, without the actor types that the endpoint may not host.
     async fn read_config(
         &self,
-        endpoint: SocketAddr,
+        endpoint: Destination,
         request: &Parts,
         response: Response<Incoming>,
     ) -> Result<FullResponse, BoxError> {
         let mut response = FullResponse::read(response).await?;
         let actor_types = if self.may_host_actors {
-            self.balancer.lock().tunnels.actor_types(endpoint)
+            self.balancer
+                .read(|routing| routing.tunnels().actor_types(endpoint))
         } else {
             ActorTypes::Only(Arc::default())
         };
@@ -151,7 +173,7 @@ impl AppConfig {
         }
         let (config, removed) = actor_types.restrict_config(&response.bytes);
         if removed > 0 && !self.may_host_actors {
-            self.balancer.problems.add(Problem::ActorsOnKnative);
+            self.report.add(Problem::ActorsOnKnative);
         } else if removed > 0 {
             tracing::warn!(
                 removed,
@@ -166,25 +188,28 @@ impl AppConfig {
 
     /// Replays daprd's configuration requests to every endpoint until `stopping` is canceled.
     /// Requests a restart of daprd when all endpoints agree on a new configuration.
-    pub(super) async fn watch(&self, exclusive: &Exclusive, stopping: CancellationToken) {
+    pub(super) async fn watch(&self, stopping: CancellationToken) {
         let mut changes = self.balancer.changes();
         loop {
-            let ready = deciding(self.balancer.lock().pool.ready());
+            let ready = deciding(self.balancer.read(|routing| routing.pool().ready()));
             let polled = self.poll_all(&ready);
             let Some(is_complete) = stopping.run_until_cancelled(polled).await else {
                 return;
             };
             let drift = self.drift.lock().drift(&ready);
-            let is_postponed = self.balancer.expects_replacing_client();
-            if let Some(responses) = drift
+            let is_postponed = self
+                .balancer
+                .read(|routing| routing.expects_replacing_client(Instant::now()));
+            if let Some(drift) = drift
                 && !is_postponed
             {
-                exclusive.request_restart(responses);
+                self.report.request_restart(drift);
             }
             tokio::select! {
                 () = stopping.cancelled() => return,
                 // This cannot fail, because the balancer owns the sender.
                 _ = changes.changed() => {}
+                () = self.recorded.notified() => {}
                 () = sleep(RETRY_INTERVAL), if !is_complete || is_postponed => {}
             }
         }
@@ -192,7 +217,7 @@ impl AppConfig {
 
     /// Sends the unanswered configuration requests to each endpoint in `ready`. Returns true if all
     /// of these endpoints responded.
-    async fn poll_all(&self, ready: &[SocketAddr]) -> bool {
+    async fn poll_all(&self, ready: &[Destination]) -> bool {
         let missing = self.drift.lock().missing(ready);
         let mut is_complete = true;
         for (endpoint, path) in missing {
@@ -222,7 +247,7 @@ impl AppConfig {
         is_complete
     }
 
-    async fn poll(&self, endpoint: SocketAddr, parts: &Parts) -> Option<Digest> {
+    async fn poll(&self, endpoint: Destination, parts: &Parts) -> Option<Digest> {
         let body = ReplayBody::without_content(&parts.headers);
         let request = async {
             let response = self.upstream.send(endpoint, parts, body).await?;
@@ -238,6 +263,22 @@ impl AppConfig {
             tracing::debug!(%endpoint, path = parts.uri.path(), error = chain(&**error), "failed to read the app's configuration");
         }
         polled.ok()
+    }
+}
+
+// === impl Recording ===
+
+impl Drop for Recording<'_> {
+    fn drop(&mut self) {
+        let mut requests = self.config.requests.lock();
+        let path = self.request.uri.path().to_owned();
+        if let Some(digest) = self.digest
+            && (requests.len() < MAX_REQUESTS || requests.contains_key(&path))
+        {
+            requests.insert(path.clone(), self.request.clone());
+            self.config.drift.lock().record_daprd(path, digest);
+            self.config.recorded.notify_one();
+        }
     }
 }
 

@@ -1,150 +1,121 @@
-//! Tracks the app's endpoints, their load, and the calls that wait for an endpoint.
+//! Shares the [`Routing`] state between calls and background tasks, and announces its changes.
 
-use std::{sync::Arc, time::Duration};
+mod guards;
 
-use parking_lot::{Mutex, MutexGuard};
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout_at},
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
 };
-use trilby_crds::shared_instance::Client;
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::{broadcast, watch},
+    time::timeout,
+};
 use trilby_model::shared::Problem;
 use trilby_proxy_core::{
-    actors::Actors,
-    endpoint::Endpoint,
-    hold_queue::{Bounds, HoldQueue},
-    pool::{Counts, Pool},
-    route::Route,
-    streams::Streams,
+    endpoint::{Destination, Endpoint},
+    lifecycle::Input,
+    pool::Counts,
+    routing::Routing,
     tunnels::Tunnels,
 };
 
-use crate::{metrics::Metrics, problems::Problems};
+use crate::{metrics::Metrics, report::Report};
 
-/// Time for which daprd keeps the configuration of a client that replaced the app's pods and left.
-const RETURN_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) use guards::{ActorMove, CallPermit, HeldCall, Step};
 
-/// The state from which endpoints are chosen, and the notifications of its changes.
+/// Other modules can [read](Self::read) the state, but change it only through the methods and
+/// guards of this module. The metrics, the report and the waiting calls therefore follow each
+/// change.
 #[derive(Debug)]
 pub(super) struct Balancer {
-    state: Mutex<State>,
+    routing: Mutex<Routing>,
     changes: watch::Sender<()>,
-    clients: watch::Sender<Vec<Client>>,
-    /// True if daprd takes events that the app cannot receive, because no pod listens.
-    pub(super) is_stranded: watch::Sender<bool>,
-    pub(super) metrics: Metrics,
-    pub(super) problems: Problems,
+    /// Receives the events that expire while no pod listens.
+    observations: broadcast::Sender<Input>,
+    metrics: Metrics,
+    report: Report,
 }
-
-/// The parts of the core that must change together.
-#[derive(Debug)]
-pub(super) struct State {
-    /// The endpoints other than tunnels.
-    pods: Vec<Endpoint>,
-    /// The last time at which a client was known to replace the pods.
-    last_replaced: Option<Instant>,
-    pub(super) tunnels: Tunnels,
-    pub(super) pool: Pool,
-    pub(super) streams: Streams,
-    pub(super) actors: Actors,
-    pub(super) hold_queue: HoldQueue,
-}
-
-// === impl State ===
-
-impl State {
-    /// Returns true if an event that must wait shows that no pod listens. A reminder can also wait for
-    /// one pod of many, and daprd takes no work by itself while the app is unhealthy.
-    pub(super) fn lacks_pod_for(&self, route: &Route<'_>) -> bool {
-        (*route == Route::Event || self.pool.is_empty()) && self.pool.app_is_healthy()
-    }
-}
-
-// === impl Balancer ===
 
 impl Balancer {
-    pub(super) fn new(pool: Pool, hold: Bounds, metrics: Metrics) -> Arc<Self> {
-        let state = State {
-            pods: Vec::new(),
-            last_replaced: None,
-            tunnels: Tunnels::default(),
-            pool,
-            streams: Streams::default(),
-            actors: Actors::default(),
-            hold_queue: HoldQueue::new(hold),
-        };
+    pub(super) fn new(
+        routing: Routing,
+        observations: broadcast::Sender<Input>,
+        metrics: Metrics,
+        report: Report,
+    ) -> Arc<Self> {
         metrics.endpoints(Counts::default());
         Arc::new(Self {
-            state: Mutex::new(state),
+            routing: Mutex::new(routing),
             changes: watch::Sender::new(()),
-            clients: watch::Sender::default(),
-            is_stranded: watch::Sender::default(),
+            observations,
             metrics,
-            problems: Problems::default(),
+            report,
         })
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
+    /// Runs a query on the current state. The query must not call the balancer.
+    pub(super) fn read<T>(&self, query: impl FnOnce(&Routing) -> T) -> T {
+        query(&self.routing.lock())
     }
 
-    /// Wakes the waiting calls and the background tasks. The state must not be locked, because
-    /// [`Self::wait_for_client`] locks it while it reads the channel.
-    pub(super) fn notify(&self) {
-        self.changes.send_replace(());
-    }
-
-    /// Subscribes to [`Self::notify`]. The channel stays open as long as the balancer exists.
+    /// Subscribes to the changes of the endpoints and actors. The channel stays open as long as the
+    /// balancer exists.
     pub(super) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
-    /// Subscribes to the list of connected clients.
-    pub(super) fn clients(&self) -> watch::Receiver<Vec<Client>> {
-        self.clients.subscribe()
+    /// Waits until `condition` holds. The caller must limit the time.
+    pub(super) async fn until(&self, condition: impl Fn(&Routing) -> bool) {
+        let mut changes = self.changes();
+        while !self.read(&condition) {
+            // This cannot fail, because the balancer owns the sender.
+            let _ = changes.changed().await;
+        }
     }
 
-    pub(super) fn has_clients(&self) -> bool {
-        !self.clients.borrow().is_empty()
+    /// Waits until a client is ready, for at most `limit`.
+    pub(super) async fn wait_for_client(&self, limit: Duration) {
+        let has_client = self.until(|routing| routing.pool().has_ready_tunnel());
+        // Without a client, the caller uses the app's pods or fails.
+        if timeout(limit, has_client).await.is_err() {
+            tracing::debug!("no client became ready before daprd's startup request was due");
+        }
     }
 
+    /// Replaces the endpoints other than tunnels.
     pub(super) fn set_pods(&self, pods: Vec<Endpoint>) {
-        let mut state = self.lock();
-        state.pods = pods;
-        self.update_pool(state);
+        self.change_endpoints(|routing| routing.set_pods(pods));
     }
 
-    /// Changes the tunnels, and publishes the resulting clients and endpoints.
+    /// Changes the tunnels, and reports the resulting clients.
     pub(super) fn change_tunnels<T>(&self, change: impl FnOnce(&mut Tunnels) -> T) -> T {
-        let mut state = self.lock();
-        if state.tunnels.replaces_pods() {
-            state.last_replaced = Some(Instant::now());
-        }
-        let result = change(&mut state.tunnels);
-        self.clients
-            .send_replace(state.tunnels.clients().cloned().collect());
-        self.update_pool(state);
-        result
+        self.change_endpoints(|routing| {
+            let result = routing.change_tunnels(Instant::now(), change);
+            self.report.set_clients(routing.tunnels().clients());
+            result
+        })
     }
 
-    fn update_pool(&self, mut state: MutexGuard<'_, State>) {
-        let State {
-            pods,
-            tunnels,
-            pool,
-            actors,
-            ..
-        } = &mut *state;
-        pool.update(tunnels.endpoints(pods));
-        actors.retain(|address| pool.knows(address));
-        let counts = pool.counts();
-        self.metrics.endpoints(counts);
-        if !pool.is_refusing(std::time::Instant::now()) {
-            self.problems.remove(Problem::AppPortClosed);
+    /// Records the result of a health check.
+    pub(super) fn set_health(&self, endpoint: Destination, is_healthy: bool) {
+        let mut routing = self.routing.lock();
+        if routing.set_health(endpoint, is_healthy) {
+            self.metrics.endpoints(routing.pool().counts());
+            self.notify();
         }
-        // The new pods may have a relay.
-        self.problems.remove(Problem::MissingToken);
-        drop(state);
+    }
+
+    fn change_endpoints<T>(&self, change: impl FnOnce(&mut Routing) -> T) -> T {
+        let mut routing = self.routing.lock();
+        let result = change(&mut routing);
+        let counts = routing.pool().counts();
+        self.metrics.endpoints(counts);
+        if !routing.pool().is_refusing(Instant::now()) {
+            self.report.remove(Problem::AppPortClosed);
+        }
+        drop(routing);
         let Counts {
             ready,
             unready,
@@ -152,28 +123,11 @@ impl Balancer {
         } = counts;
         tracing::debug!(ready, unready, terminating, "updated the app's endpoints");
         self.notify();
+        result
     }
 
-    /// Returns true shortly after a client has stopped replacing the app's pods. Its process is
-    /// probably restarting, and a return to the pods' configuration would cost two restarts of daprd.
-    pub(super) fn expects_replacing_client(&self) -> bool {
-        let state = self.lock();
-        let is_recent = state
-            .last_replaced
-            .is_some_and(|time| time.elapsed() < RETURN_TIMEOUT);
-        is_recent && !state.tunnels.replaces_pods()
-    }
-
-    /// Waits until a client is ready, or until `deadline`.
-    pub(super) async fn wait_for_client(&self, deadline: Instant) {
-        let mut changes = self.changes();
-        let has_client = |(): &()| self.lock().pool.has_ready_tunnel();
-        // Without a client, the caller uses the app's pods or fails.
-        if timeout_at(deadline, changes.wait_for(has_client))
-            .await
-            .is_err()
-        {
-            tracing::debug!("no client became ready before daprd's startup request was due");
-        }
+    /// Wakes the waiting calls and the background tasks.
+    fn notify(&self) {
+        self.changes.send_replace(());
     }
 }

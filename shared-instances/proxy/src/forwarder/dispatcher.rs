@@ -1,32 +1,29 @@
 //! Sends a call to an endpoint, and retries the call if the connection cannot be established.
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{borrow::Cow, net::IpAddr, sync::Arc, time::Duration};
 
 use http::{Method, Response, StatusCode, header::CONTENT_TYPE, request::Parts};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio::time::timeout;
-use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     actors::{Presence, Turn},
+    endpoint::Destination,
     hold_queue::HoldError,
+    lanes,
     route::{ActorCall, Route, TOKEN},
-    tunnels::is_tunnel,
 };
 use trilby_runtime::{BoxError, chain};
 
 use super::{
-    balancer::Balancer,
-    call_permit::{ActorMove, CallPermit, HeldCall, Step},
+    balancer::{ActorMove, Balancer, CallPermit, HeldCall, Step},
     failure::Failure,
 };
 use crate::{
     body::{Body, GuardedBody, ReplayBody},
+    concurrency::{ConcurrencyLimit, LaneLimits, Slot},
     headers,
+    metrics::Metrics,
     response::GRPC_STATUS,
     upstream::{SendError, Upstream, own_request},
 };
@@ -49,22 +46,36 @@ pub(super) struct Dispatcher {
     upstream: Upstream,
     /// Clients for forwarded calls. Each client has its own HTTP/2 connection to every endpoint.
     connections: Mutex<Vec<Upstream>>,
+    /// The limit on the calls to endpoints without a relay.
+    limit: ConcurrencyLimit,
+    /// The limits on the events for each endpoint without a relay.
+    lanes: LaneLimits<Destination>,
+    metrics: Metrics,
 }
 
 /// An endpoint's response to a call that still counts as in flight.
 pub(super) struct Delivered {
     pub(super) response: Response<Incoming>,
     pub(super) permit: CallPermit,
+    slots: [Slot; 2],
 }
 
 // === impl Dispatcher ===
 
 impl Dispatcher {
-    pub(super) fn new(balancer: Arc<Balancer>, upstream: Upstream) -> Self {
+    pub(super) fn new(
+        balancer: Arc<Balancer>,
+        upstream: Upstream,
+        limit: ConcurrencyLimit,
+        metrics: Metrics,
+    ) -> Self {
         Self {
             balancer,
             upstream,
             connections: Mutex::default(),
+            limit,
+            lanes: LaneLimits::new(),
+            metrics,
         }
     }
 
@@ -81,18 +92,19 @@ impl Dispatcher {
         &self,
         parts: &Parts,
         body: &ReplayBody,
+        route: &Route<'_>,
     ) -> Result<Delivered, Failure> {
         let read = body.repeatable(MAX_REPEATED_BYTES).await;
         let Some(body) = read.map_err(|error| Failure::Broken(error.into()))? else {
-            return self.deliver(parts, body, &Route::Event).await;
+            return self.deliver(parts, body, route).await;
         };
         for _ in 0..MAX_REPETITIONS {
-            match self.deliver(parts, &body, &Route::Event).await {
-                Err(Failure::TunnelBroken) => self.balancer.metrics.retries.inc(),
+            match self.deliver(parts, &body, route).await {
+                Err(Failure::TunnelBroken) => self.metrics.retries.inc(),
                 delivered => return delivered,
             };
         }
-        self.deliver(parts, &body, &Route::Event).await
+        self.deliver(parts, &body, route).await
     }
 
     /// Sends a call to the app. Retries only if the request was not sent. If no endpoint is
@@ -105,16 +117,29 @@ impl Dispatcher {
     ) -> Result<Delivered, Failure> {
         let mut held: Option<HeldCall> = None;
         loop {
-            match (Step::next(&self.balancer, route), &mut held) {
+            match (self.balancer.begin(route), &mut held) {
                 (Ok(Step::Send(permit)), _) => {
-                    let upstream = self.connection(permit.connection);
-                    match upstream.send(permit.address, parts, body.clone()).await {
+                    let (parts, slots) = self.limit(permit.destination(), parts, route).await;
+                    let upstream = self.connection(permit.connection());
+                    match upstream
+                        .send(permit.destination(), &parts, body.clone())
+                        .await
+                    {
                         Ok(response) => {
-                            self.balancer.problems.remove(Problem::AppPortClosed);
-                            return Ok(Delivered { response, permit });
+                            permit.responded();
+                            return Ok(Delivered {
+                                response,
+                                permit,
+                                slots,
+                            });
                         }
-                        Err(SendError::NotSent) => self.refused(&permit)?,
-                        Err(SendError::Broken(error)) => return Err(broken(permit.address, error)),
+                        Err(SendError::NotSent) => {
+                            self.metrics.retries.inc();
+                            permit.refused()?;
+                        }
+                        Err(SendError::Broken(error)) => {
+                            return Err(broken(permit.destination(), error));
+                        }
                     }
                 }
                 (Ok(Step::Move(call, actor_move)), _) => {
@@ -128,10 +153,34 @@ impl Dispatcher {
                 // missed.
                 (Err(reason), None) => {
                     tracing::debug!(%reason, "a call waits for an endpoint");
-                    held = Some(HeldCall::new(&self.balancer, route.call_kind())?);
+                    held = Some(self.balancer.hold(route.call_kind())?);
                 }
             }
         }
+    }
+
+    /// Waits until an endpoint without a relay may receive the call. A relay enforces the limits for
+    /// all replicas together, so it gets the lane in a header instead.
+    async fn limit<'a>(
+        &self,
+        endpoint: Destination,
+        parts: &'a Parts,
+        route: &Route<'_>,
+    ) -> (Cow<'a, Parts>, [Slot; 2]) {
+        let lane = match route {
+            Route::Event(lane) => *lane,
+            _ => None,
+        };
+        let mut parts = Cow::Borrowed(parts);
+        if !matches!(endpoint, Destination::Relay(_)) {
+            let lane_slot = self.lanes.acquire(endpoint, lane).await;
+            let slot = self.limit.acquire(&parts).await;
+            return (parts, [lane_slot, slot]);
+        }
+        if let Some(value) = lane.and_then(|lane| lane.to_string().try_into().ok()) {
+            parts.to_mut().headers.insert(lanes::HEADER, value);
+        }
+        (parts, [None, None])
     }
 
     /// Sends a request to the pod with this address, without waiting or retrying.
@@ -141,12 +190,19 @@ impl Dispatcher {
         parts: &Parts,
         body: ReplayBody,
     ) -> Option<Delivered> {
-        let Ok(Step::Send(permit)) = Step::next(&self.balancer, &Route::Pod(ip)) else {
+        let Ok(Step::Send(permit)) = self.balancer.begin(&Route::Pod(ip)) else {
             return None;
         };
-        let upstream = self.connection(permit.connection);
-        let response = upstream.send(permit.address, parts, body).await.ok()?;
-        Some(Delivered { response, permit })
+        let upstream = self.connection(permit.connection());
+        let response = upstream
+            .send(permit.destination(), parts, body)
+            .await
+            .ok()?;
+        Some(Delivered {
+            response,
+            permit,
+            slots: [None, None],
+        })
     }
 
     /// daprd waits for its deactivations before it exits, so they must not wait for a new pod.
@@ -155,51 +211,31 @@ impl Dispatcher {
             return false;
         };
         call.turn == Turn::Deactivation
-            && self.balancer.lock().actors.presence(call.actor) == Presence::Absent
+            && self.balancer.read(|routing| routing.presence(call.actor)) == Presence::Absent
     }
 
     fn connection(&self, number: usize) -> Upstream {
         let mut connections = self.connections.lock();
         if connections.len() <= number {
-            connections.resize_with(number + 1, || self.upstream.with_own_http2());
+            connections.resize_with(number + 1, || self.upstream.for_daprds_calls());
         }
         connections[number].clone()
-    }
-
-    /// Records a refused connection.
-    ///
-    /// # Errors
-    /// Fails if the call continues an actor's turn at an endpoint that is no longer listed. That
-    /// endpoint will not come back, and no other endpoint can continue the turn.
-    fn refused(&self, permit: &CallPermit) -> Result<(), HoldError> {
-        self.balancer.metrics.retries.inc();
-        let mut state = self.balancer.lock();
-        let now = Instant::now();
-        state.pool.refused(permit.address, now);
-        if state.pool.is_refusing(now) {
-            self.balancer.problems.add(Problem::AppPortClosed);
-        }
-        let is_bound = permit.actor.is_some_and(|(_, turn)| turn != Turn::New);
-        if is_bound && !state.pool.knows(permit.address) {
-            return Err(HoldError::ActorGone);
-        }
-        Ok(())
     }
 
     /// Deactivates the actor at its old endpoint, then moves the actor. The actor moves even if the
     /// deactivation fails. Such a failure means that the old endpoint has terminated or is about to
     /// terminate.
     async fn move_actor(&self, parts: &Parts, call: &ActorCall<'_>, actor_move: ActorMove) {
-        let from = actor_move.from;
+        let (from, to) = actor_move.endpoints();
         if let Err(error) = self.deactivate(from, &deactivation(parts, call)).await {
             tracing::debug!(%from, error = chain(&*error), "failed to deactivate actor at its previous endpoint");
         }
-        tracing::debug!(actor_type = &*call.actor_type(), %from, to = %actor_move.to, "moved an actor to another endpoint");
-        self.balancer.metrics.actor_moves.inc();
+        tracing::debug!(actor_type = &*call.actor_type(), %from, %to, "moved an actor to another endpoint");
+        self.metrics.actor_moves.inc();
         actor_move.complete();
     }
 
-    async fn deactivate(&self, endpoint: SocketAddr, request: &Parts) -> Result<(), BoxError> {
+    async fn deactivate(&self, endpoint: Destination, request: &Parts) -> Result<(), BoxError> {
         let sending = self.upstream.send(endpoint, request, ReplayBody::empty());
         let status = timeout(DEACTIVATION_TIMEOUT, sending).await??.status();
         if !status.is_success() {
@@ -215,7 +251,7 @@ impl Delivered {
     /// Returns the response for daprd. The call counts as in flight until the body has ended.
     pub(super) fn into_response(self) -> Response<Body> {
         self.response
-            .map(|body| GuardedBody::boxed(body, self.permit))
+            .map(|body| GuardedBody::boxed(body, (self.permit, self.slots)))
     }
 
     /// Returns true if the responding server has no route for the request.
@@ -239,9 +275,9 @@ impl Delivered {
 }
 
 /// Returns the failure of a call whose connection to `endpoint` was lost.
-fn broken(endpoint: SocketAddr, error: BoxError) -> Failure {
+fn broken(endpoint: Destination, error: BoxError) -> Failure {
     tracing::debug!(%endpoint, error = chain(&*error), "lost the connection to an endpoint");
-    if is_tunnel(endpoint) {
+    if endpoint.is_tunnel() {
         Failure::TunnelBroken
     } else {
         Failure::Broken(error)

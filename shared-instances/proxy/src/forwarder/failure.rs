@@ -21,7 +21,7 @@ pub(super) enum Failure {
     #[error("the app's endpoint has no route for the event")]
     NotFound,
     /// An event of an exclusive binding found no leader in time.
-    #[error("failed to deliver the event: the instances of this app have no leader")]
+    #[error("failed to deliver the event: the replicas of this instance have no leader")]
     NoLeader,
 }
 

@@ -3,7 +3,6 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    net::SocketAddr,
     time::Duration,
 };
 
@@ -17,7 +16,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use trilby_proxy_core::{pool::REFUSED_BACKOFF, route::GRPC_HEALTH};
+use trilby_proxy_core::{endpoint::Destination, pool::REFUSED_BACKOFF, route::GRPC_HEALTH};
 use trilby_runtime::{BoxError, chain};
 
 use super::balancer::Balancer;
@@ -88,7 +87,8 @@ impl Checks {
         // Dropping the guard of an endpoint ends its monitor.
         let mut guards = HashMap::new();
         loop {
-            let endpoints = HashSet::<_>::from_iter(balancer.lock().pool.to_check());
+            let endpoints =
+                HashSet::<_>::from_iter(balancer.read(|routing| routing.pool().running()));
             guards.retain(|endpoint, _| endpoints.contains(endpoint));
             for endpoint in endpoints {
                 guards.entry(endpoint).or_insert_with(|| {
@@ -108,7 +108,7 @@ impl Checks {
     }
 
     /// Checks one endpoint immediately, and then periodically. Never returns.
-    async fn monitor(&self, balancer: &Balancer, upstream: &Upstream, endpoint: SocketAddr) {
+    async fn monitor(&self, balancer: &Balancer, upstream: &Upstream, endpoint: Destination) {
         let mut failures = 0_u32;
         // A sidecar makes its first check as soon as the app listens (Dapr: `blockUntilAppIsReady`
         // in pkg/runtime/runtime.go), so the interval applies only after the first response.
@@ -122,7 +122,7 @@ impl Checks {
                 failures.saturating_add(1)
             };
             if is_healthy || failures >= self.threshold {
-                set_health(balancer, endpoint, is_healthy);
+                balancer.set_health(endpoint, is_healthy);
             }
             if outcome != Outcome::NoResponse {
                 delay = self.interval;
@@ -131,7 +131,7 @@ impl Checks {
         }
     }
 
-    async fn check(&self, upstream: &Upstream, endpoint: SocketAddr) -> Outcome {
+    async fn check(&self, upstream: &Upstream, endpoint: Destination) -> Outcome {
         let request = self.request();
         let body = ReplayBody::without_content(&request.headers);
         let mut failure = Outcome::NoResponse;
@@ -166,15 +166,6 @@ impl Checks {
             request.headers.insert(TE, trailers);
         }
         request
-    }
-}
-
-fn set_health(balancer: &Balancer, endpoint: SocketAddr, is_healthy: bool) {
-    let has_changed = balancer.lock().pool.set_health(endpoint, is_healthy);
-    if has_changed {
-        let counts = balancer.lock().pool.counts();
-        balancer.metrics.endpoints(counts);
-        balancer.notify();
     }
 }
 

@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use http::{header::CONTENT_LENGTH, request::Parts};
 use parking_lot::Mutex;
 use serde_json::Value;
-use tokio::time::timeout;
+use tokio::{sync::watch, time::timeout};
 use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     route::Route,
@@ -13,7 +13,7 @@ use trilby_proxy_core::{
 };
 
 use super::{balancer::Balancer, failure::Failure};
-use crate::body::ReplayBody;
+use crate::{body::ReplayBody, report::Report};
 
 /// Maximum size of an update that the proxy reads, in bytes.
 const MAX_UPDATE_BYTES: usize = 16 << 20;
@@ -25,14 +25,18 @@ const SUBSCRIPTION_WAIT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Subscriptions {
     balancer: Arc<Balancer>,
+    report: Report,
     table: Mutex<Table>,
+    insertions: watch::Sender<()>,
 }
 
 impl Subscriptions {
-    pub(super) fn new(balancer: Arc<Balancer>) -> Self {
+    pub(super) fn new(balancer: Arc<Balancer>, report: Report) -> Self {
         Self {
             balancer,
+            report,
             table: Mutex::default(),
+            insertions: watch::Sender::default(),
         }
     }
 
@@ -43,7 +47,7 @@ impl Subscriptions {
             ..subscription
         };
         self.table.lock().insert(daprd_id, subscription);
-        self.balancer.notify();
+        self.insertions.send_replace(());
     }
 
     pub(crate) fn remove(&self, id: &str) -> Option<(String, Subscription)> {
@@ -57,13 +61,17 @@ impl Subscriptions {
     /// Waits until a pod with subscriptions is gone. Removes and returns these subscriptions.
     pub(crate) async fn orphans(&self) -> Vec<(String, Subscription)> {
         let mut changes = self.balancer.changes();
+        let mut insertions = self.insertions.subscribe();
         loop {
             let orphans = self.table.lock().remove_orphans(|ip| self.is_listed(ip));
             if !orphans.is_empty() {
                 return orphans;
             }
-            // This cannot fail, because the balancer owns the sender.
-            let _ = changes.changed().await;
+            // Neither can fail, because `self` owns the senders.
+            tokio::select! {
+                _ = changes.changed() => {}
+                _ = insertions.changed() => {}
+            }
         }
     }
 
@@ -84,7 +92,7 @@ impl Subscriptions {
         let route = if subscription.is_pod {
             Route::Pod(subscription.subscriber)
         } else {
-            self.balancer.problems.add(Problem::UnknownSubscriber);
+            self.report.add(Problem::UnknownSubscriber);
             Route::Any
         };
         if update["id"] == subscription.id {
@@ -98,13 +106,18 @@ impl Subscriptions {
     async fn find(&self, daprd_id: Option<&str>) -> Option<Subscription> {
         let daprd_id = daprd_id?;
         let known = || self.table.lock().get(daprd_id).cloned();
-        let mut changes = self.balancer.changes();
+        let mut insertions = self.insertions.subscribe();
         // Without a subscription, the update goes to any pod.
-        let _ = timeout(SUBSCRIPTION_WAIT, changes.wait_for(|()| known().is_some())).await;
+        let _ = timeout(
+            SUBSCRIPTION_WAIT,
+            insertions.wait_for(|()| known().is_some()),
+        )
+        .await;
         known()
     }
 
     fn is_listed(&self, ip: IpAddr) -> bool {
-        self.balancer.lock().pool.address_of(ip).is_some()
+        self.balancer
+            .read(|routing| routing.pool().destination_of(ip).is_some())
     }
 }

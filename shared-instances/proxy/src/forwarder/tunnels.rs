@@ -1,9 +1,9 @@
 //! Adds the tunnels of connected clients to the app's endpoints.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::sync::Arc;
 
 use trilby_crds::shared_instance::Client;
-use trilby_proxy_core::{access::ActorTypes, tunnels::TooManyTunnels};
+use trilby_proxy_core::{access::ActorTypes, endpoint::TunnelId, tunnels::TooManyTunnels};
 
 use super::balancer::Balancer;
 use crate::upstream::{TunnelSender, Upstream};
@@ -13,7 +13,7 @@ use crate::upstream::{TunnelSender, Upstream};
 pub(crate) struct TunnelEndpoint {
     balancer: Arc<Balancer>,
     upstream: Upstream,
-    address: SocketAddr,
+    id: TunnelId,
     /// The client's unique name.
     pub(crate) name: String,
 }
@@ -27,40 +27,38 @@ impl TunnelEndpoint {
         session: &str,
         actor_types: ActorTypes,
     ) -> Result<Self, TooManyTunnels> {
-        let (address, name) =
+        let (id, name) =
             balancer.change_tunnels(|tunnels| tunnels.open(client, session, actor_types))?;
         Ok(Self {
             balancer: balancer.clone(),
             upstream: upstream.clone(),
-            address,
+            id,
             name,
         })
     }
 
     /// Sets the HTTP/2 connection on which the tunnel's calls are sent.
     pub(crate) fn attach(&self, sender: TunnelSender) {
-        self.upstream.set_tunnel(self.address, Some(sender));
+        self.upstream.set_tunnel(self.id, Some(sender));
     }
 
     pub(crate) fn set_ready(&self, ready: bool) {
         self.balancer
-            .change_tunnels(|tunnels| tunnels.set_ready(self.address, ready));
+            .change_tunnels(|tunnels| tunnels.set_ready(self.id, ready));
     }
 
     /// Waits until a newer tunnel of the same client has replaced this one.
     pub(crate) async fn replaced(&self) {
-        let mut clients = self.balancer.clients();
-        while self.balancer.lock().tunnels.is_open(self.address) {
-            // This cannot fail, because the balancer owns the sender.
-            let _ = clients.changed().await;
-        }
+        self.balancer
+            .until(|routing| !routing.tunnels().is_open(self.id))
+            .await;
     }
 }
 
 impl Drop for TunnelEndpoint {
     fn drop(&mut self) {
         self.balancer
-            .change_tunnels(|tunnels| tunnels.close(self.address));
-        self.upstream.set_tunnel(self.address, None);
+            .change_tunnels(|tunnels| tunnels.close(self.id));
+        self.upstream.set_tunnel(self.id, None);
     }
 }

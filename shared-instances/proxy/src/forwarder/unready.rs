@@ -27,7 +27,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) async fn ask(balancer: &Balancer, dispatcher: &Dispatcher, parts: &Parts) -> Delivered {
     let body = ReplayBody::without_content(&parts.headers);
     loop {
-        let pods = balancer.lock().pool.starting();
+        let pods = balancer.read(|routing| routing.pool().starting());
         let ask = |ip| timeout(TIMEOUT, dispatcher.try_pod(ip, parts, body.clone()));
         let mut responses: FuturesUnordered<_> = pods.into_iter().take(MAX_PODS).map(ask).collect();
         while let Some(response) = responses.next().await {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use http::{HeaderValue, Request};
+use http::{HeaderMap, HeaderValue, Request};
 use hyper::body::Incoming;
 use tower::ServiceExt;
 use tracing::Span;
@@ -32,6 +32,11 @@ pub(super) async fn authenticate(
     request: ClientRequest,
     inner: Stack<KeyRequest>,
 ) -> Outcome {
+    if came_without_tls(request.http.headers()) {
+        let message = "the request reached the Gateway without TLS; use an HTTPS listener, and \
+                       replace the API key";
+        return Err(Rejected::new(Rejection::Denied, message));
+    }
     let key = hosted.keys.find(request.http.headers())?;
     let call = classify(&request);
     let grant = key.grant();
@@ -67,6 +72,16 @@ pub(super) async fn require_preface_token(
         return Err(Rejected::new(Rejection::Unauthenticated, message));
     }
     inner.oneshot(request).await
+}
+
+/// Returns true if a Gateway reports that its client used no TLS. A route cannot require TLS, because
+/// it selects its listener only by name. A mesh sidecar also sets `X-Forwarded-Proto`, but not
+/// `X-Forwarded-For`.
+fn came_without_tls(headers: &HeaderMap) -> bool {
+    let values = headers.get_all("x-forwarded-proto").iter();
+    let mut schemes = values.flat_map(|value| value.to_str().unwrap_or_default().split(','));
+    let is_plain = |scheme: &str| ["http", "ws"].contains(&&*scheme.trim().to_lowercase());
+    headers.contains_key("x-forwarded-for") && schemes.any(is_plain)
 }
 
 fn classify(request: &ClientRequest) -> Call {

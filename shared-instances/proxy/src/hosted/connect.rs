@@ -20,10 +20,9 @@ use trilby_tunnel::{ClientState, Hello, Link, Welcome};
 use super::{
     keys::KeyPermit,
     rejected::{REVOKED, Rejected},
-    settings::HostedApp,
     state::Hosted,
 };
-use crate::{body::Body, forwarder::TunnelEndpoint, response::Rejection};
+use crate::{body::Body, forwarder::TunnelEndpoint, location::AppLocation, response::Rejection};
 
 /// Timeout for sending the response that upgrades the connection.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,26 +78,27 @@ impl Hosted {
     /// Returns the response to a client, without the client's name.
     fn welcome(&self, hello: &Hello) -> Result<Welcome, Rejected> {
         let pod = self.settings.pod.clone();
-        match &self.settings.app {
+        match &self.settings.location {
             _ if hello.connected.contains(&pod) => Err(Rejected::new(
                 Rejection::Duplicate,
                 "the client already has a tunnel to this pod",
             )),
-            HostedApp::Endpoints { protocol, has_pods } => Ok(Welcome {
+            location @ (AppLocation::Pods { .. } | AppLocation::Clients) => Ok(Welcome {
                 pod,
                 name: String::new(),
-                protocol: (*protocol).to_owned(),
-                app_has_pods: *has_pods,
+                protocol: self.settings.protocol.as_str().to_owned(),
+                app_has_pods: *location != AppLocation::Clients,
             }),
-            HostedApp::Address(address) => Err(Rejected::new(
+            AppLocation::Host(host) | AppLocation::Knative(host) => Err(Rejected::new(
                 Rejection::Invalid,
                 format_args!(
-                    "calls go to {address}, which is a Knative Service or the app.host of the \
-                     SharedInstance; remove app.host to receive them here"
+                    "calls go to {}, which is a Knative Service or the app.host of the \
+                     SharedInstance; remove app.host to receive them here",
+                    host.authority()
                 ),
             )),
             // The client retries, because a key with `spec.receive` causes this pod to be replaced.
-            HostedApp::None => Err(Rejected::new(
+            AppLocation::None => Err(Rejected::new(
                 Rejection::Unavailable,
                 "the shared instance does not deliver calls yet; create a key for the app with \
                  `trilby key create --receive http`, or set dapr.io/app-port on the app's pods",

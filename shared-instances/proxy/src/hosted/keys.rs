@@ -15,10 +15,7 @@ use http::{HeaderMap, HeaderValue};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, api::ListParams};
 use parking_lot::{Mutex, RwLock};
-use tokio::{
-    sync::{Semaphore, watch},
-    time::sleep,
-};
+use tokio::{sync::Semaphore, time::sleep};
 use tokio_util::sync::CancellationToken;
 use trilby_crds::api_key::ApiKey;
 use trilby_k8s::{Event, watch_reduced};
@@ -33,6 +30,7 @@ use super::rejected::Rejected;
 use crate::{
     body::Body,
     metrics::{KeyMeter, KeyMetrics},
+    report::Report,
     response::Rejection,
     upstream::Upstream,
 };
@@ -55,8 +53,7 @@ pub(super) type Revocable = Mutex<Option<Body>>;
 pub struct Keys {
     /// `None` until the keys have been listed.
     by_digest: RwLock<Option<HashMap<TokenDigest, Arc<Key>>>>,
-    /// The start of the last hour in which each key was used, by UID.
-    last_used: watch::Sender<BTreeMap<String, Timestamp>>,
+    report: Report,
     upstream: Upstream,
     metrics: KeyMetrics,
 }
@@ -88,10 +85,10 @@ pub(super) struct KeyPermit {
 // === impl Keys ===
 
 impl Keys {
-    pub(super) fn new(upstream: Upstream, metrics: KeyMetrics) -> Arc<Self> {
+    pub(super) fn new(upstream: Upstream, report: Report, metrics: KeyMetrics) -> Arc<Self> {
         Arc::new(Self {
             by_digest: RwLock::default(),
-            last_used: watch::Sender::default(),
+            report,
             upstream,
             metrics,
         })
@@ -169,10 +166,7 @@ impl Keys {
             }
         }
         *by_digest = Some(after);
-        self.last_used.send_if_modified(|used| {
-            used.retain(|uid, _| grants.contains_key(uid));
-            false
-        });
+        self.report.retain_keys(|uid| grants.contains_key(uid));
     }
 
     fn key(&self, uid: &str, grant: &Grant) -> Arc<Key> {
@@ -233,14 +227,7 @@ impl Keys {
     fn record_use(&self, uid: &str, now: Timestamp) {
         let hour = now.as_second() - now.as_second().rem_euclid(HOUR_SECONDS);
         let hour = Timestamp::from_second(hour).unwrap_or(now);
-        if self.last_used.borrow().get(uid) != Some(&hour) {
-            self.last_used
-                .send_modify(|used| _ = used.insert(uid.to_owned(), hour));
-        }
-    }
-
-    pub(super) fn last_used(&self) -> watch::Receiver<BTreeMap<String, Timestamp>> {
-        self.last_used.subscribe()
+        self.report.set_last_used(uid, hour);
     }
 }
 

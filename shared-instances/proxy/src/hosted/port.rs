@@ -20,14 +20,15 @@ use crate::{
     body::Body,
     metrics::{GaugeGuard, Side},
     request_protocol::RequestProtocol,
-    server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
+    server::{ConnectionLifetime, FIRST_CALL_TIMEOUT, Handler, Server},
 };
 
 /// The window of a stream is small, because it bounds the memory that an untrusted client can occupy.
 const WINDOWS: Windows = Windows::streaming(64 << 10, MAX_STREAMS);
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 struct HostedPort {
+    tls: Option<TlsAcceptor>,
     hosted: Arc<Hosted>,
     authorization: Authorization,
     stack: Stack<ClientRequest>,
@@ -54,12 +55,12 @@ impl Hosted {
         lifetime: ConnectionLifetime,
     ) {
         let server = Server {
-            app: HostedPort {
+            handler: HostedPort {
                 stack: stack::build(&self, authorization),
                 hosted: self,
                 authorization,
+                tls,
             },
-            tls,
             windows: WINDOWS,
             first_call: FIRST_CALL_TIMEOUT,
             lifetime,
@@ -70,10 +71,12 @@ impl Hosted {
 
 // === impl HostedPort ===
 
-impl App for HostedPort {
+impl Handler for HostedPort {
     type Connection = Connection;
 
-    const IS_MULTIPLEXED: bool = true;
+    fn tls(&self) -> Option<TlsAcceptor> {
+        self.tls.clone()
+    }
 
     fn accept(&self, ip: IpAddr) -> Option<Connection> {
         let hosted = &self.hosted;

@@ -33,7 +33,11 @@ impl Hosted {
     /// Creates the server. It rejects all keys until [`Self::keys`] has been loaded.
     pub fn new(settings: Settings, replicas: Arc<Replicas>, metrics: Metrics) -> Arc<Self> {
         Arc::new(Self {
-            keys: Keys::new(replicas.upstream().clone(), metrics.keys.clone()),
+            keys: Keys::new(
+                replicas.upstream().clone(),
+                replicas.forwarder().report().clone(),
+                metrics.keys.clone(),
+            ),
             peers: Arc::default(),
             connections: Quota::new(MAX_CONNECTIONS),
             buffers: Quota::new(settings.max_body.min(1 << 30) * 2),

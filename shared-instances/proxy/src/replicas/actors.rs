@@ -14,14 +14,10 @@ use http::{Method, request::Parts};
 use tokio::time::{sleep, timeout};
 use trilby_model::shared::Problem;
 use trilby_proxy_core::{
-    actors::Presence,
-    affinity::Actor,
-    api::table::Affinity,
-    endpoint::{Endpoint, State},
-    route::LOCATE,
+    actors::Presence, affinity::Actor, api::table::Affinity, endpoint::State, route::LOCATE,
 };
 
-use super::{PEER_TIMEOUT, Replicas};
+use super::{PEER_TIMEOUT, Peer, Replicas};
 use crate::{
     body::{ReplayBody, read_whole},
     headers,
@@ -46,7 +42,7 @@ impl Replicas {
         let Some(own) = self.settings.own.filter(|_| self.settings.forwards_actors) else {
             return;
         };
-        let introduce = async |peer: Endpoint| {
+        let introduce = async |peer: Peer| {
             let knows = || {
                 timeout(
                     INTRODUCTION_INTERVAL,
@@ -126,9 +122,9 @@ impl Replicas {
 
     /// Only a ready replica is reported, because the others may not listen.
     fn report_unreachable(&self, address: SocketAddr) {
-        let is_ready = |peer: &Endpoint| peer.address == address && peer.state == State::Ready;
+        let is_ready = |peer: &Peer| peer.address == address && peer.state == State::Ready;
         if self.peers().iter().any(is_ready) {
-            self.forwarder.problems().add(Problem::ReplicaUnreachable);
+            self.forwarder.report().add(Problem::ReplicaUnreachable);
         }
     }
 

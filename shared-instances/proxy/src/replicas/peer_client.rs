@@ -3,21 +3,17 @@
 use std::{
     iter::once,
     net::{IpAddr, SocketAddr},
-    sync::Arc,
     time::Duration,
 };
 
-use http::{HeaderValue, Method, StatusCode, header::HOST, request::Parts, uri::Scheme};
-use hyper_rustls::{FixedServerNameResolver, HttpsConnector};
-use hyper_util::client::legacy::{Client, connect::HttpConnector};
-use rustls::ClientConfig;
-use trilby_proxy_core::{actors::Presence, streams::MAX_STREAMS};
+use http::{HeaderValue, Method, StatusCode, Version, header::HOST, request::Parts};
+use trilby_proxy_core::actors::Presence;
 
-use super::{Sent, tls};
+use super::Sent;
 use crate::{
     body::{Body, ReplayBody},
-    headers,
-    upstream::{self, SendError, own_request},
+    tls::ClientTls,
+    upstream::{Pool, Security, SendError, Timeouts, own_request},
 };
 
 /// Header of a request that asks for the [`Presence`] of the actor with this key.
@@ -30,7 +26,7 @@ pub(super) const SUBSCRIBER: &str = "trilby-subscriber";
 pub(super) const SUBSCRIPTION: &str = "trilby-subscription";
 
 /// Pooled connections to the other replicas.
-pub(super) struct PeerClient(Client<HttpsConnector<HttpConnector>, ReplayBody>);
+pub(super) struct PeerClient(Pool);
 
 /// Returns the status with which a replica reports the presence of an actor.
 pub(super) const fn status_of(presence: Presence) -> StatusCode {
@@ -42,20 +38,19 @@ pub(super) const fn status_of(presence: Presence) -> StatusCode {
 }
 
 impl PeerClient {
-    pub(super) fn new(tls: ClientConfig, connect_timeout: Duration) -> Self {
-        let mut tcp = upstream::connector(connect_timeout, upstream::REPLICA_TCP_TIMEOUT);
-        tcp.enforce_http(false);
-        let name = Arc::new(FixedServerNameResolver::new(tls::server_name()));
-        let connector = HttpsConnector::new(tcp, tls, true, name);
-        let mut builder = upstream::windows(MAX_STREAMS).client();
-        Self(builder.http2_only(true).build(connector))
+    pub(super) fn new(tls: ClientTls, connect_timeout: Duration) -> Self {
+        Self(Pool::new(
+            Security::Replica(tls),
+            connect_timeout,
+            Timeouts::TRILBY,
+        ))
     }
 
     /// Asks a replica whether it has an actor. Returns `None` if the replica cannot be reached.
     pub(super) async fn presence(&self, peer: SocketAddr, actor: u64) -> Option<Presence> {
         let mut request = own_request(Method::HEAD, "/");
         request.headers.insert(ACTOR, actor.into());
-        let response = self.exchange(peer, &request, ReplayBody::empty()).await;
+        let response = self.exchange(peer, request, ReplayBody::empty()).await;
         let status = response.ok()?.status();
         let mut present = [Presence::InTurn, Presence::Idle].into_iter();
         let found = present.find(|presence| status_of(*presence) == status);
@@ -67,7 +62,7 @@ impl PeerClient {
         let mut request = own_request(Method::HEAD, "/");
         let own = HeaderValue::from_str(&own.to_string()).ok()?;
         request.headers.insert(REPLICA, own);
-        let response = self.exchange(peer, &request, ReplayBody::empty()).await;
+        let response = self.exchange(peer, request, ReplayBody::empty()).await;
         Some(response.ok()?.status().is_success())
     }
 
@@ -87,7 +82,7 @@ impl PeerClient {
             let value = HeaderValue::from_str(value).map_err(|_| SendError::NotSent)?;
             request.headers.insert(name, value);
         }
-        self.exchange(peer, &request, ReplayBody::empty()).await
+        self.exchange(peer, request, ReplayBody::empty()).await
     }
 
     /// Sends a client's call to the daprd of a replica.
@@ -96,15 +91,12 @@ impl PeerClient {
         for name in [ACTOR, REPLICA, SUBSCRIBER, SUBSCRIPTION, HOST.as_str()] {
             parts.headers.remove(name);
         }
-        self.exchange(peer, &parts, body).await
+        self.exchange(peer, parts, body).await
     }
 
-    async fn exchange(&self, peer: SocketAddr, parts: &Parts, body: ReplayBody) -> Sent {
-        let mut request = upstream::request(None, parts, body, true);
-        *request.uri_mut() = upstream::uri(Scheme::HTTPS, upstream::authority(peer), &parts.uri);
-        let sent = self.0.request(request).await;
-        let mut response = sent.map_err(|error| SendError::new(peer, error))?;
-        headers::strip(response.headers_mut());
+    async fn exchange(&self, peer: SocketAddr, mut parts: Parts, body: ReplayBody) -> Sent {
+        parts.version = Version::HTTP_2;
+        let response = self.0.send(peer, parts, body).await?;
         Ok(response.map(Body::new))
     }
 }

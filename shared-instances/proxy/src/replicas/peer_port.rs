@@ -4,6 +4,7 @@ use std::{net::IpAddr, str::FromStr, sync::Arc};
 
 use http::{Request, Response, StatusCode, request::Parts};
 use hyper::body::Incoming;
+use tokio_rustls::TlsAcceptor;
 use trilby_net::Listener;
 use trilby_proxy_core::streams::MAX_STREAMS;
 
@@ -16,7 +17,7 @@ use crate::{
     daprd,
     request_protocol::RequestProtocol,
     response,
-    server::{App, ConnectionLifetime, FIRST_CALL_TIMEOUT, Server},
+    server::{ConnectionLifetime, FIRST_CALL_TIMEOUT, Handler, Server},
     upstream,
 };
 
@@ -24,8 +25,7 @@ impl Replicas {
     /// Serves the other replicas on `listener` until shutdown.
     pub async fn serve(self: Arc<Self>, listener: Listener, lifetime: ConnectionLifetime) {
         let server = Server {
-            tls: Some(self.acceptor.clone()),
-            app: self,
+            handler: self,
             windows: upstream::windows(MAX_STREAMS),
             first_call: FIRST_CALL_TIMEOUT,
             lifetime,
@@ -34,8 +34,12 @@ impl Replicas {
     }
 }
 
-impl App for Arc<Replicas> {
+impl Handler for Arc<Replicas> {
     type Connection = ();
+
+    fn tls(&self) -> Option<TlsAcceptor> {
+        Some(self.acceptor.clone())
+    }
 
     fn accept(&self, _client: IpAddr) -> Option<()> {
         Some(())

@@ -3,11 +3,15 @@
 use std::{net::IpAddr, time::Duration};
 
 use futures::future::join;
-use http::{Method, Response, request::Parts};
+use http::{HeaderValue, Method, Response, request::Parts};
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use trilby_proxy_core::{endpoint::State, subscriptions::Subscription};
+use trilby_proxy_core::{
+    endpoint::State,
+    resume::RESUMED,
+    subscriptions::{Subscription, cancellation},
+};
 
 use super::{PEER_TIMEOUT, Replicas, Sent, has_succeeded};
 use crate::{
@@ -27,8 +31,12 @@ impl Replicas {
     /// that has existed before its app replaces its replicas while the app's first pods start.
     pub(super) async fn subscribe_in_any_replica(&self, parts: Parts, subscriber: IpAddr) -> Sent {
         let path = parts.uri.path_and_query().map(ToString::to_string);
-        let (response, content) = self.subscribe(parts, subscriber, None).await?;
-        if let Some(path) = path.filter(|_| content["errorCode"] == NO_APP) {
+        let resumed = parts.headers.get(RESUMED).and_then(|id| id.to_str().ok());
+        let id = resumed.filter(|id| !id.is_empty()).map(str::to_owned);
+        // A relay keeps trying to move an existing subscription.
+        let is_new = id.is_none();
+        let (response, content) = self.subscribe(parts, subscriber, id).await?;
+        if let Some(path) = path.filter(|_| is_new && content["errorCode"] == NO_APP) {
             let accepted = timeout(STARTUP_TIMEOUT, self.subscribe_in_peer(&path, subscriber));
             if let Ok(Some(response)) = accepted.await {
                 return Ok(response);
@@ -61,8 +69,8 @@ impl Replicas {
         }
     }
 
-    /// Subscribes in this replica's daprd. `id` is the ID that the pod knows, if another replica has
-    /// passed the subscription on. Returns daprd's response and its parsed body.
+    /// Subscribes in this replica's daprd. `id` is the ID that the pod knows, if the subscription
+    /// comes from another replica. Returns daprd's response and its parsed body.
     pub(super) async fn subscribe(
         &self,
         parts: Parts,
@@ -70,19 +78,29 @@ impl Replicas {
         id: Option<String>,
     ) -> Result<(Response<Body>, Value), SendError> {
         let request = parts.uri.path_and_query().map(ToString::to_string);
+        let is_resumed = parts.headers.contains_key(RESUMED);
         let response = self.handle_locally(parts, ReplayBody::empty()).await?;
-        let (head, body) = response.into_parts();
+        let (mut head, body) = response.into_parts();
         let body = read_whole(body).await.map_err(SendError::Broken)?;
         let content: Value = serde_json::from_slice(&body).unwrap_or_default();
         if let (Some(daprd_id), Some(request)) = (content["id"].as_str(), request) {
             let subscription = Subscription {
-                is_pod: id.is_some(),
+                is_pod: id.is_some() && !is_resumed,
+                is_resumed,
                 id: id.unwrap_or_else(|| daprd_id.to_owned()),
                 request,
                 subscriber,
             };
+            if is_resumed && let Ok(id) = HeaderValue::from_str(&subscription.id) {
+                head.headers.insert(RESUMED, id);
+            }
             let subscriptions = self.forwarder.subscriptions();
+            // A relay returns to a replica whose daprd has restarted, or whose connection was lost.
+            let earlier = is_resumed.then(|| subscriptions.remove(&subscription.id));
             subscriptions.insert(daprd_id.to_owned(), subscription);
+            if let Some((daprd_id, earlier)) = earlier.flatten() {
+                self.cancel(&daprd_id, &earlier).await;
+            }
         }
         Ok((Response::from_parts(head, Body::from(body)), content))
     }
@@ -93,7 +111,7 @@ impl Replicas {
         let path = parts.uri.path().strip_suffix("/unsubscribe");
         let id = path.and_then(|path| path.rsplit('/').next());
         if let Some((daprd_id, known)) = id.and_then(|id| self.forwarder.subscriptions().remove(id))
-            && let Ok(uri) = known.cancellation(&daprd_id).parse()
+            && let Ok(uri) = cancellation(&known.request, &daprd_id).parse()
         {
             parts.uri = uri;
         }
@@ -114,7 +132,10 @@ impl Replicas {
             loop {
                 let all = self.forwarder.subscriptions().all();
                 // A subscription without a known pod would never end.
-                for (daprd_id, subscription) in all.iter().filter(|(_, known)| known.is_pod) {
+                let movable = all
+                    .iter()
+                    .filter(|(_, known)| known.is_pod && !known.is_resumed);
+                for (daprd_id, subscription) in movable {
                     self.hand_over(daprd_id, subscription).await;
                 }
                 sleep(HANDOVER_INTERVAL).await;
@@ -146,7 +167,7 @@ impl Replicas {
     }
 
     async fn cancel(&self, daprd_id: &str, subscription: &Subscription) {
-        let request = own_request(Method::GET, &subscription.cancellation(daprd_id));
+        let request = own_request(Method::GET, &cancellation(&subscription.request, daprd_id));
         let to = self.settings.daprd_http;
         let sent = self.send_to_daprd(&self.upstream, to, request, ReplayBody::empty());
         if !matches!(timeout(PEER_TIMEOUT, sent).await, Ok(Ok(response)) if has_succeeded(&response))

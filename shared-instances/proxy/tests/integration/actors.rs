@@ -30,11 +30,11 @@ fn addresses(pods: &[Backend]) -> Vec<std::net::SocketAddr> {
 #[tokio::test]
 async fn all_instances_route_actor_to_same_pod() {
     let pods = pods().await;
-    let instances = [
+    let replicas = [
         forwarder_for(&addresses(&pods)).await,
         forwarder_for(&addresses(&pods)).await,
     ];
-    let callers = instances
+    let callers = replicas
         .each_ref()
         .map(|proxy| Caller::new(proxy.address, Http::One));
     for round in 0..6 {
@@ -237,8 +237,8 @@ async fn actor_state_is_in_one_pod_while_readiness_changes() {
     for memory in &memories {
         pods.push(counting(memory).await);
     }
-    let instances = [forwarder_for(&[]).await, forwarder_for(&[]).await];
-    let callers = instances
+    let replicas = [forwarder_for(&[]).await, forwarder_for(&[]).await];
+    let callers = replicas
         .each_ref()
         .map(|proxy| Caller::new(proxy.address, Http::One));
     for call in 0..4_000_usize {
@@ -254,7 +254,7 @@ async fn actor_state_is_in_one_pod_while_readiness_changes() {
                 ..Endpoint::bare(pod.address)
             });
             let endpoints: Vec<_> = endpoints.collect();
-            for proxy in &instances {
+            for proxy in &replicas {
                 proxy.forwarder.set_endpoints(endpoints.clone());
             }
         }

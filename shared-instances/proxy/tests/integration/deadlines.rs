@@ -1,14 +1,14 @@
 //! Tests that the expiry of a gRPC call's deadline does not become an error that clients retry.
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use rstest::rstest;
 use tokio::net::TcpListener;
-use trilby_proxy::relay::Relay;
 
 use crate::{
     client::{Caller, Http},
-    setup::{forwarder_for, guarding, no_max_age, open_guard, port},
+    relay::{to_app, to_daprd},
+    setup::{forwarder_for, guarding, no_max_age, open_guard},
 };
 
 /// Starts a server that resets each stream with `reason`.
@@ -28,14 +28,6 @@ async fn resetting(reason: h2::Reason) -> SocketAddr {
     address
 }
 
-fn relay_to(server: SocketAddr) -> SocketAddr {
-    let relay = Relay::to_instance("127.0.0.1", server.port(), None, Duration::from_secs(1));
-    let listener = port(100);
-    let address = listener.address().unwrap();
-    tokio::spawn(relay.serve(listener, no_max_age()));
-    address
-}
-
 #[rstest]
 #[case::deadline_exceeded(h2::Reason::CANCEL, "4")]
 #[case::unavailable(h2::Reason::INTERNAL_ERROR, "14")]
@@ -44,7 +36,8 @@ async fn only_a_canceled_call_has_expired(#[case] reason: h2::Reason, #[case] st
     let server = resetting(reason).await;
     let forwarder = forwarder_for(&[server]).await;
     let guard = guarding(open_guard(), server, no_max_age()).await;
-    for proxy in [forwarder.address, guard, relay_to(server)] {
+    let relayed = to_app(server).await;
+    for proxy in [forwarder.address, guard, relayed, to_daprd(server)] {
         let headers = [("content-type", "application/grpc")];
         let caller = Caller::new(proxy, Http::Two);
         let response = caller.call("POST", "/a.Service/Slow", &headers, "").await;

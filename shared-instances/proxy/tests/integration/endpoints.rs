@@ -1,3 +1,5 @@
+use std::net::SocketAddr;
+
 use futures::StreamExt;
 use http::{Request, Response};
 use http_body_util::{BodyExt, StreamBody};
@@ -5,9 +7,8 @@ use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
-use tokio_util::sync::CancellationToken;
 use trilby_proxy::endpoints;
-use trilby_proxy_core::pool::Counts;
+use trilby_proxy_core::{endpoint::Endpoint, pool::Counts};
 
 use crate::{
     backend::{Backend, Reply, reply, unused_address},
@@ -72,7 +73,12 @@ async fn watches_endpoint_slices_of_service() {
     let client = kube::Client::try_from(config).unwrap();
     let proxy = forwarder_for(&[]).await;
     let forwarder = proxy.forwarder.clone();
-    let updates = endpoints::service_endpoints(client, "shop", "orders", None);
+    let updates = endpoints::service_endpoints(
+        client,
+        "shop",
+        "orders",
+        trilby_proxy_core::slices::Slices::of_app(None),
+    );
     tokio::spawn(updates.for_each(move |pods| {
         forwarder.set_endpoints(pods);
         std::future::ready(())
@@ -104,27 +110,21 @@ async fn watches_endpoint_slices_of_service() {
     until("the watch starts", async || server.requests().len() >= 2).await;
     event.send_replace(json!({ "type": "MODIFIED", "object": slice(&changed, 2) }));
     counts(2, 0, 1).await;
-    event.send_replace(json!({ "type": "DELETED", "object": slice(&changed, 3) }));
-    counts(0, 0, 0).await;
+    let mut second = slice(&json!([{ "addresses": ["10.0.0.4"] }]), 3);
+    second["metadata"]["name"] = "orders-2".into();
+    event.send_replace(json!({ "type": "ADDED", "object": second }));
+    counts(3, 0, 1).await;
+    event.send_replace(json!({ "type": "DELETED", "object": slice(&changed, 4) }));
+    counts(1, 0, 0).await;
 }
 
 #[tokio::test]
 async fn resolves_a_host() {
-    let proxy = forwarder_for(&[]).await;
-    let host = format!("localhost:{}", unused_address().await.port());
-    let pause = std::time::Duration::from_secs(1);
-    let stopping = CancellationToken::new();
-    let following = endpoints::follow_host(
-        proxy.forwarder.clone(),
-        host.parse().unwrap(),
-        pause,
-        stopping,
-    );
-    tokio::spawn(following);
-    until("the host is resolved", async || {
-        proxy.forwarder.counts().ready > 0
-    })
-    .await;
+    let port = unused_address().await.port();
+    let host = format!("localhost:{port}").parse().unwrap();
+    let mut updates = endpoints::host_endpoints(host, std::time::Duration::from_secs(1)).boxed();
+    let loopback = Endpoint::bare(SocketAddr::from(([127, 0, 0, 1], port)));
+    assert!(updates.next().await.unwrap().contains(&loopback));
 }
 
 #[rstest::rstest]

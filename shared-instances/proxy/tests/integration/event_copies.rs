@@ -1,4 +1,4 @@
-//! Tests events that all instances receive. The Lease alone must determine which instance delivers
+//! Tests events that all replicas receive. The Lease alone must determine which replica delivers
 //! such an event.
 
 use std::{
@@ -11,18 +11,18 @@ use proptest::prelude::*;
 use trilby_k8s::lease::{Candidate, Step};
 use trilby_proxy_core::leader::{Decision, Leadership, MAX_SKEW};
 
-/// How long after the last renewal of the Lease another instance may become the leader.
+/// How long after the last renewal of the Lease another replica may become the leader.
 const DURATION: Duration = Duration::from_secs(10);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// One instance's view of the leader election.
-struct Instance {
+/// One replica's view of the leader election.
+struct Replica {
     name: String,
     candidate: Candidate,
     leadership: Leadership,
 }
 
-impl Instance {
+impl Replica {
     fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -55,7 +55,7 @@ fn lease(holder: &str, renewed: usize) -> LeaseSpec {
 
 #[test]
 fn drops_copy_only_if_leader_was_alive_after_it_arrived() {
-    let mut other = Instance::new("other");
+    let mut other = Replica::new("other");
     let started = Instant::now();
     assert_eq!(
         other.decide(started),
@@ -92,7 +92,7 @@ fn drops_copy_only_if_leader_was_alive_after_it_arrived() {
 
 #[test]
 fn former_leader_delivers_late_copies() {
-    let mut one = Instance::new("one");
+    let mut one = Replica::new("one");
     let started = Instant::now();
     one.observe(&lease("one", 1), started);
     one.observe(&lease("", 2), started + 3 * SECOND);
@@ -100,10 +100,10 @@ fn former_leader_delivers_late_copies() {
     assert_eq!(one.decide(started + 3 * SECOND + MAX_SKEW), Decision::Wait);
 }
 
-/// A simulated host with one instance. The instance sees both Lease changes and events after a
+/// A simulated host with one replica. The replica sees both Lease changes and events after a
 /// delay.
 struct SimulatedHost {
-    instance: Instance,
+    replica: Replica,
     lease_delay: u64,
     event_delay: u64,
     ends: Option<(u64, bool)>,
@@ -115,7 +115,7 @@ const STEP: u64 = 50;
 const EVENT: u64 = 1_000;
 const LENGTH: u64 = 60_000;
 
-/// Runs the simulation and returns how often each event was delivered. At most one instance is
+/// Runs the simulation and returns how often each event was delivered. At most one replica is
 /// terminating.
 fn simulate(mut hosts: Vec<SimulatedHost>) -> BTreeMap<u64, usize> {
     let started = Instant::now();
@@ -134,10 +134,10 @@ fn simulate(mut hosts: Vec<SimulatedHost>) -> BTreeMap<u64, usize> {
                 .rev()
                 .find(|(at, _)| *at == 0 || at + host.lease_delay <= time);
             let observed = observed.unwrap().1.clone();
-            host.instance.observe(&observed, instant);
+            host.replica.observe(&observed, instant);
             let leaves = host.ends.is_some_and(|(end, _)| end <= time);
-            let holder = match host.instance.candidate.next(!leaves, instant) {
-                Step::Hold => Some(host.instance.name.clone()),
+            let holder = match host.replica.candidate.next(!leaves, instant) {
+                Step::Hold => Some(host.replica.name.clone()),
                 Step::Release => Some(String::new()),
                 Step::Wait(_) => None,
             };
@@ -146,8 +146,8 @@ fn simulate(mut hosts: Vec<SimulatedHost>) -> BTreeMap<u64, usize> {
                 && newest == observed
             {
                 let written = lease(&holder, history.len());
-                host.instance.observe(&written, instant);
-                host.instance.candidate.renewed(instant);
+                host.replica.observe(&written, instant);
+                host.replica.candidate.renewed(instant);
                 history.push((time, written));
             }
             // daprd stops accepting events shortly after it is asked to terminate.
@@ -156,7 +156,7 @@ fn simulate(mut hosts: Vec<SimulatedHost>) -> BTreeMap<u64, usize> {
                 host.held.push((time - host.event_delay, instant));
             }
             let SimulatedHost {
-                instance: current,
+                replica: current,
                 held,
                 delivered,
                 ..
@@ -182,7 +182,7 @@ fn simulate(mut hosts: Vec<SimulatedHost>) -> BTreeMap<u64, usize> {
 
 fn host(name: &str, late: (u64, u64), ends: Option<(u64, bool)>) -> SimulatedHost {
     SimulatedHost {
-        instance: Instance::new(name),
+        replica: Replica::new(name),
         lease_delay: late.0 * STEP,
         event_delay: late.1 * STEP,
         ends,

@@ -1,4 +1,4 @@
-//! Tests events that all instances receive. Only one instance may deliver such an event.
+//! Tests events that all replicas receive. Only one replica may deliver such an event.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,15 +11,12 @@ use serde_json::{Value, json};
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_stream::{StreamExt, wrappers::WatchStream};
 use tokio_util::sync::CancellationToken;
-use trilby_proxy::{
-    exclusive::{self, Bounds, Exclusive},
-    metrics::Metrics,
-};
+use trilby_proxy::{exclusive::Exclusive, lease};
 
 use crate::{
     backend::{Backend, Reply, reply},
     client::{Caller, FullResponse, Http},
-    setup::{ForwarderOptions, Forwarding, bare, forwarding, until},
+    setup::{Forwarding, forwarder_for, until},
 };
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/shop/leases";
@@ -28,8 +25,8 @@ const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/shop/leases";
 #[derive(Clone)]
 struct Store(watch::Sender<Value>);
 
-/// A proxy instance that forwards to an app.
-struct Instance {
+/// A replica that forwards to an app.
+struct Replica {
     proxy: Forwarding,
     exclusive: Arc<Exclusive>,
     draining: CancellationToken,
@@ -104,28 +101,26 @@ impl Store {
     }
 }
 
-impl Instance {
+impl Replica {
     async fn start(name: &str, server: &Backend, app: &Backend) -> Self {
         trilby_identity::install_crypto_provider();
-        let bounds = Bounds {
-            events: 10,
-            event: Duration::from_secs(20),
-        };
-        let exclusive = Exclusive::new(name, String::new(), bounds, Metrics::default());
-        let proxy = forwarding(ForwarderOptions {
-            endpoints: bare(&[app.address]),
-            exclusive: Some(exclusive.clone()),
-            ..ForwarderOptions::default()
-        })
-        .await;
+        let proxy = forwarder_for(&[app.address]).await;
+        let exclusive = proxy.forwarder.exclusive().clone();
         let config = kube::Config::new(format!("http://{}", server.address).parse().unwrap());
         let api: Api<Lease> = Api::namespaced(Client::try_from(config).unwrap(), "shop");
         let draining = CancellationToken::new();
         let stopping = CancellationToken::new();
-        let known = exclusive.clone();
-        let name = "orders-shared".to_owned();
+        let lease = "orders-shared".to_owned();
         let health = trilby_runtime::Health::default();
-        let following = exclusive::follow(known, api, name, health, draining.clone(), stopping);
+        let following = lease::follow(
+            proxy.forwarder.clone(),
+            api,
+            lease,
+            name.to_owned(),
+            health,
+            draining.clone(),
+            stopping,
+        );
         Self {
             proxy,
             exclusive,
@@ -135,14 +130,11 @@ impl Instance {
     }
 
     async fn leads(&self) {
-        until("the instance is the leader", async || {
-            self.exclusive.leads()
-        })
-        .await;
+        until("the replica is the leader", async || self.exclusive.leads()).await;
     }
 
     async fn wait_for_lease(&self) {
-        until("the instance has read the Lease", async || {
+        until("the replica has read the Lease", async || {
             !self.exclusive.bindings().is_empty()
         })
         .await;
@@ -157,7 +149,7 @@ impl Instance {
 
 const GRPC: [(&str, &str); 2] = [("content-type", "application/grpc"), ("te", "trailers")];
 
-impl Instance {
+impl Replica {
     async fn grpc_event(&self, message: &'static [u8]) -> FullResponse {
         let path = "/dapr.proto.runtime.v1.AppCallback/OnBindingEvent";
         Caller::new(self.proxy.address, Http::Two)
@@ -170,9 +162,9 @@ impl Instance {
 async fn leader_delivers_event_and_follower_acknowledges_it() {
     let (_, server) = Store::start().await;
     let app = Backend::echo().await;
-    let one = Instance::start("one", &server, &app).await;
+    let one = Replica::start("one", &server, &app).await;
     one.leads().await;
-    let other = Instance::start("other", &server, &app).await;
+    let other = Replica::start("other", &server, &app).await;
     other.wait_for_lease().await;
     let (from_one, from_other) = tokio::join!(
         one.event("/every/second", &[]),
@@ -205,9 +197,9 @@ async fn leader_delivers_event_and_follower_acknowledges_it() {
 async fn follower_delivers_other_requests() {
     let (_, server) = Store::start().await;
     let app = Backend::echo().await;
-    let one = Instance::start("one", &server, &app).await;
+    let one = Replica::start("one", &server, &app).await;
     one.leads().await;
-    let other = Instance::start("other", &server, &app).await;
+    let other = Replica::start("other", &server, &app).await;
     other.wait_for_lease().await;
     for (path, headers) in [
         ("/tick", &[][..]),
@@ -231,9 +223,9 @@ async fn follower_delivers_other_requests() {
 async fn next_leader_delivers_event_that_dead_leader_missed() {
     let (store, server) = Store::start().await;
     let app = Backend::echo().await;
-    let one = Instance::start("one", &server, &app).await;
+    let one = Replica::start("one", &server, &app).await;
     one.leads().await;
-    let other = Instance::start("other", &server, &app).await;
+    let other = Replica::start("other", &server, &app).await;
     other.wait_for_lease().await;
     // The leader dies without releasing the Lease, and receives no copy of the event.
     one.following.abort();
@@ -248,9 +240,9 @@ async fn next_leader_delivers_event_that_dead_leader_missed() {
 async fn draining_leader_hands_over_immediately() {
     let (_, server) = Store::start().await;
     let app = Backend::echo().await;
-    let one = Instance::start("one", &server, &app).await;
+    let one = Replica::start("one", &server, &app).await;
     one.leads().await;
-    let other = Instance::start("other", &server, &app).await;
+    let other = Replica::start("other", &server, &app).await;
     other.wait_for_lease().await;
     one.draining.cancel();
     let started = std::time::Instant::now();
@@ -274,94 +266,7 @@ async fn draining_leader_hands_over_immediately() {
 async fn delivers_events_while_lease_is_unreadable() {
     let app = Backend::echo().await;
     let dead = Backend::start(async |_| reply(500, "")).await;
-    let one = Instance::start("one", &dead, &app).await;
+    let one = Replica::start("one", &dead, &app).await;
     // The exclusive bindings are unknown too, and a duplicate event is better than a lost one.
     assert_eq!(one.event("/every/second", &[]).await.status, 207);
-}
-
-fn subscribing(topic: &str) -> impl Future<Output = Backend> {
-    let subscriptions = json!([{"pubsubname": "broker", "topic": topic, "route": "/in"}]);
-    Backend::start(move |request: Request<Incoming>| {
-        let subscriptions = subscriptions.to_string();
-        async move {
-            match request.uri().path() {
-                "/dapr/subscribe" => reply(200, subscriptions),
-                _ => reply(404, ""),
-            }
-        }
-    })
-}
-
-impl Store {
-    fn revision(&self) -> Option<String> {
-        let lease = self.0.borrow();
-        let revision = lease["metadata"]["annotations"]["trilby.dev/app-revision"].as_str();
-        revision.map(str::to_owned)
-    }
-}
-
-#[tokio::test]
-async fn requests_restart_when_all_pods_change_subscriptions() {
-    let (store, server) = Store::start().await;
-    let old = subscribing("orders").await;
-    let one = Instance::start("one", &server, &old).await;
-    let get = async |path: &str| Caller::new(one.proxy.address, Http::One).get(path).await;
-    let subscriptions = get("/dapr/subscribe").await;
-    assert!(
-        String::from_utf8_lossy(&subscriptions.body).contains("orders"),
-        "daprd still receives the recorded response"
-    );
-    assert_eq!(get("/dapr/config").await.status, 404);
-
-    // No restart is requested during a rollout, or after a rollout that changed nothing.
-    let new = subscribing("refunds").await;
-    let same = subscribing("orders").await;
-    for app in [&[&old, &new][..], &[&same][..]] {
-        let addresses: Vec<_> = app.iter().map(|app| app.address).collect();
-        one.proxy.forwarder.set_endpoints(bare(&addresses));
-        let polled = async || app.iter().all(|app| app.requests().len() >= 4);
-        until("all pods are polled", polled).await;
-    }
-    assert_eq!(store.revision(), None);
-
-    one.proxy.forwarder.set_endpoints(bare(&[new.address]));
-    until("a restart is requested", async || {
-        store.revision().is_some()
-    })
-    .await;
-    let requested = store.revision();
-    // Observing the same new configuration again does not request another restart.
-    one.proxy.forwarder.set_endpoints(bare(&[old.address]));
-    one.proxy.forwarder.set_endpoints(bare(&[new.address]));
-    until("the new pod has been polled", async || {
-        new.requests().len() >= 4
-    })
-    .await;
-    assert_eq!(store.revision(), requested);
-}
-
-#[tokio::test]
-async fn requests_restart_when_a_new_pod_accepts_a_binding() {
-    let responding =
-        |status, text: &'static str| Backend::start(move |_| async move { reply(status, text) });
-    let (store, server) = Store::start().await;
-    let old = responding(404, "on the old pod").await;
-    let one = Instance::start("one", &server, &old).await;
-    Caller::new(one.proxy.address, Http::One)
-        .call("OPTIONS", "/binding", &[], "")
-        .await;
-
-    let same = responding(404, "on another pod").await;
-    one.proxy.forwarder.set_endpoints(bare(&[same.address]));
-    until("the pod is polled", async || same.requests().len() >= 2).await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(store.revision(), None);
-
-    one.proxy
-        .forwarder
-        .set_endpoints(bare(&[responding(200, "").await.address]));
-    until("a restart is requested", async || {
-        store.revision().is_some()
-    })
-    .await;
 }

@@ -88,7 +88,7 @@ async fn keeps_transfer_codings_other_than_chunked() {
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
-    assert!(head.contains("transfer-encoding: gzip, chunked"), "{head}");
+    assert!(head.contains("Transfer-Encoding: gzip, chunked"), "{head}");
     assert!(body.contains("gzip, chunked"), "{body}");
 }
 

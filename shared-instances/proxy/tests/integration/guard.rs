@@ -78,13 +78,17 @@ async fn reports_an_app_that_omits_its_token() {
     };
     let daprd = Backend::echo().await.address;
     let forwarder = forwarder_for(&[]).await.forwarder;
-    let problems = forwarder.problems().subscribe();
+    let report = forwarder.report().subscribe();
     let guard = guarding_replicas(settings, replicas(daprd, "", None, forwarder), daprd);
     let caller = Caller::new(guard, Http::One);
     caller.get("/v1.0/healthz").await;
-    assert!(problems.borrow().is_empty());
+    caller.get("/metrics").await;
+    assert!(report.borrow().problems.is_empty());
     caller.get("/v1.0/metadata").await;
-    assert!(problems.borrow().contains(&Problem::MissingToken));
+    assert!(report.borrow().problems.contains(&Problem::MissingToken));
+    let outdated = [("dapr-api-token", "old")];
+    caller.call("GET", "/v1.0/metadata", &outdated, "").await;
+    assert!(report.borrow().problems.contains(&Problem::InvalidToken));
 }
 
 #[tokio::test]

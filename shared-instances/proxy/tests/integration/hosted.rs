@@ -9,19 +9,18 @@ use trilby_crds::api_key::{BuildingBlock, Limits, Targets};
 use trilby_k8s::Event;
 use trilby_model::shared::key::TokenDigest;
 use trilby_proxy::{
-    hosted::{Authorization, Hosted, HostedApp, Settings},
+    forwarder::Protocol,
+    hosted::{Authorization, Hosted, Settings},
+    location::AppLocation,
     metrics::Metrics,
 };
 use trilby_proxy_core::keys::Grant;
 
-use crate::setup::{Forwarding, no_max_age, port, replicas};
+use crate::setup::{Forwarding, PODS, no_max_age, port, replicas};
 
 /// Maximum size of a request body in these tests, in bytes.
 pub(crate) const MAX_BODY: usize = 1_000;
-pub(crate) const HTTP_APP: HostedApp = HostedApp::Endpoints {
-    protocol: "http",
-    has_pods: true,
-};
+pub(crate) const HTTP_APP: (AppLocation, Protocol) = (PODS, Protocol::Http);
 
 pub(crate) struct HostedProxy {
     pub(crate) hosted: Arc<Hosted>,
@@ -53,7 +52,7 @@ impl HostedProxy {
     pub(crate) fn start(
         pod: &str,
         daprd: SocketAddr,
-        app: HostedApp,
+        (location, protocol): (AppLocation, Protocol),
         forwarding: &Forwarding,
     ) -> Self {
         let settings = Settings {
@@ -61,7 +60,8 @@ impl HostedProxy {
             namespace: "shop".to_owned(),
             pod: pod.to_owned(),
             max_body: MAX_BODY,
-            app,
+            location,
+            protocol,
         };
         let metrics = Metrics::default();
         let mut registry = Registry::default();

@@ -92,6 +92,25 @@ async fn unknown_and_missing_keys_get_the_same_response_on_every_path() {
 }
 
 #[tokio::test]
+async fn key_is_refused_from_a_gateway_listener_without_tls() {
+    let (_daprd, _proxy, caller) = start([grant("right")]).await;
+    for (scheme, client_header, expected) in [
+        ("http", "x-forwarded-for", 403),
+        ("ws", "x-forwarded-for", 403),
+        ("https", "x-forwarded-for", 207),
+        ("http", "x-mesh-client", 207),
+    ] {
+        let headers = [
+            ("dapr-api-token", "right"),
+            ("x-forwarded-proto", scheme),
+            (client_header, "192.0.2.1"),
+        ];
+        let response = caller.call("POST", STATE, &headers, "").await;
+        assert_eq!(response.status, expected, "{headers:?}");
+    }
+}
+
+#[tokio::test]
 async fn valid_key_is_not_called_invalid_before_the_keys_are_loaded() {
     let daprd = Backend::echo().await;
     let proxy = HostedProxy::start("pod", daprd.address, HTTP_APP, &forwarder_for(&[]).await);

@@ -2,12 +2,12 @@ use std::{collections::VecDeque, sync::Mutex};
 
 use rstest::rstest;
 use trilby_model::shared::Problem;
-use trilby_proxy::forwarder::AppKind;
+use trilby_proxy::location::AppLocation;
 
 use crate::{
     backend::{Backend, reply},
     client::{Caller, Http},
-    setup::{DEADLINE, ForwarderOptions, bare, forwarding},
+    setup::{ForwarderOptions, bare, forwarding},
 };
 
 /// Starts an ingress that responds with these statuses in turn, and a forwarder for it.
@@ -18,9 +18,7 @@ async fn behind_ingress(statuses: &[u16]) -> (Backend, Caller) {
     let ingress = Backend::start(respond).await;
     let options = ForwarderOptions {
         endpoints: bare(&[ingress.address]),
-        kind: AppKind::Knative {
-            startup_timeout: DEADLINE,
-        },
+        location: AppLocation::Knative("cart.shop.svc:80".parse().unwrap()),
         ..ForwarderOptions::default()
     };
     (
@@ -68,9 +66,7 @@ async fn daprd_gets_no_actor_types() {
     let ingress = Backend::start(move |_| std::future::ready(reply(200, config))).await;
     let options = ForwarderOptions {
         endpoints: bare(&[ingress.address]),
-        kind: AppKind::Knative {
-            startup_timeout: DEADLINE,
-        },
+        location: AppLocation::Knative("cart.shop.svc:80".parse().unwrap()),
         ..ForwarderOptions::default()
     };
     let proxy = forwarding(options).await;
@@ -78,6 +74,6 @@ async fn daprd_gets_no_actor_types() {
         .get("/dapr/config")
         .await;
     assert!(!String::from_utf8_lossy(&response.body).contains("cart"));
-    let problems = proxy.forwarder.problems().subscribe();
-    assert!(problems.borrow().contains(&Problem::ActorsOnKnative));
+    let report = proxy.forwarder.report().subscribe();
+    assert!(report.borrow().problems.contains(&Problem::ActorsOnKnative));
 }

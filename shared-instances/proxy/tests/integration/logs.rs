@@ -114,6 +114,7 @@ async fn explains_a_refusal_of_a_pod(#[case] token: Option<&str>, #[case] reason
     tokens.read().await;
     let settings = guard::Settings {
         tokens: Some(tokens),
+        memory_limit: None,
         bounds: Bounds {
             connections: 1,
             requests: 0,

@@ -1,6 +1,7 @@
 use http::{Request, header::HOST};
 use hyper::body::Incoming;
 use rstest::rstest;
+use trilby_proxy::location::AppLocation;
 
 use crate::{
     backend::{Backend, reply},
@@ -35,7 +36,7 @@ async fn requests_carry_the_name_of_the_host_to_each_of_its_addresses(
     let servers = [ingress().await, ingress().await];
     let options = ForwarderOptions {
         endpoints: bare(&[servers[0].address, servers[1].address]),
-        host: Some(host.parse().unwrap()),
+        location: AppLocation::Host(host.parse().unwrap()),
         ..ForwarderOptions::default()
     };
     let caller = Caller::new(forwarding(options).await.address, http);

@@ -92,6 +92,41 @@ async fn runs_drains_and_stops() {
     assert!(running.exited(DEADLINE).await.unwrap().success());
 }
 
+/// Starts a proxy in a network whose outgoing connections can use only the ports 50002 and 50003. Returns
+/// true if a server can listen on 50002 after the proxy has connected to its app.
+fn port_of_daprd_stays_free(flags: &str) -> bool {
+    let script = r#"
+        set -e
+        ip link set lo up
+        echo 50002 50003 > /proc/sys/net/ipv4/ip_local_port_range
+        exec python3 -c '
+import socket, subprocess, sys
+app = socket.create_server(("127.0.0.1", 3000))
+app.settimeout(20)
+proxy = subprocess.Popen(sys.argv[1:])
+try:
+    connection = app.accept()
+    socket.create_server(("", 50002))
+finally:
+    proxy.kill()
+' "$@""#;
+    let mut command = Command::new("unshare");
+    command
+        .args(["--net", "sh", "-c", script, "sh"])
+        .arg(trilby_test_process::program("proxy"))
+        .args(["--app-address=127.0.0.1:3000", "--enable-app-health-check"])
+        .args(["--app-health-probe-timeout=1m", flags])
+        .stdout(Stdio::null());
+    command.status().unwrap().success()
+}
+
+#[test]
+#[ignore = "needs root"]
+fn own_connections_do_not_take_a_port_of_daprd() {
+    assert!(port_of_daprd_stays_free("--reserved-ports=50001,50002"));
+    assert!(!port_of_daprd_stays_free("--reserved-ports=50001"));
+}
+
 #[test]
 fn rejects_invalid_flags() {
     for wrong in ["--app-address=http://orders", "--tls-cert-file=a"] {

@@ -1,7 +1,6 @@
 //! Tests of the calls that one replica of an instance sends to another.
 
 use std::{
-    collections::BTreeSet,
     future::{pending, ready},
     net::SocketAddr,
     pin::pin,
@@ -19,7 +18,7 @@ use tokio::{
     sync::{Notify, watch},
     time::timeout,
 };
-use trilby_model::shared::Problem;
+use trilby_model::shared::{Problem, key::UsageReport};
 use trilby_net::Listener;
 use trilby_proxy::replicas::Replicas;
 use trilby_proxy_core::endpoint::{Endpoint, State};
@@ -45,7 +44,7 @@ struct Replica {
     guard: SocketAddr,
     /// Calls the app as this replica's daprd does.
     forwarder: Caller,
-    problems: watch::Receiver<BTreeSet<Problem>>,
+    report: watch::Receiver<UsageReport>,
 }
 
 /// Starts a replica on 127.0.0.`number`, whose daprd responds to every call with `status`.
@@ -62,7 +61,7 @@ async fn replica_of(daprd: Backend, number: u8, token: &str, app: &Backend) -> R
         ..ForwarderOptions::default()
     };
     let forwarding = forwarding(options).await;
-    let problems = forwarding.forwarder.problems().subscribe();
+    let report = forwarding.forwarder.report().subscribe();
     let router = replicas(daprd.address, token, Some(own), forwarding.forwarder);
     let listener = Listener::bind(&[SocketAddr::new(own, 0)], 100).unwrap();
     let peer_address = listener.address().unwrap();
@@ -73,7 +72,7 @@ async fn replica_of(daprd: Backend, number: u8, token: &str, app: &Backend) -> R
         daprd,
         router,
         peer_address,
-        problems,
+        report,
     }
 }
 
@@ -188,8 +187,8 @@ async fn replica_of_another_instance_is_not_trusted() {
     })
     .await;
     assert!(host.daprd.requests().is_empty());
-    let problems = untrusted.problems.borrow();
-    assert!(problems.contains(&Problem::ReplicaUnreachable));
+    let report = untrusted.report.borrow();
+    assert!(report.problems.contains(&Problem::ReplicaUnreachable));
 }
 
 #[tokio::test]

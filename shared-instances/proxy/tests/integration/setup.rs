@@ -12,12 +12,12 @@ use tokio_util::sync::CancellationToken;
 use trilby_net::Listener;
 use trilby_proxy::{
     daprd::DaprdToken,
-    endpoints::Host,
-    exclusive::Exclusive,
-    forwarder::{AppKind, Checks, Forwarder, Settings},
+    forwarder::{Checks, Forwarder, PodChannel, Settings},
     guard::{self, Guard},
+    location::AppLocation,
     metrics::Metrics,
     replicas::{self, Replicas},
+    report::Report,
     server::ConnectionLifetime,
 };
 use trilby_proxy_core::{endpoint::Endpoint, hold_queue::Bounds, limits, pool::Locality};
@@ -25,6 +25,13 @@ use trilby_test_process::Wait;
 
 /// Timeout for operations that are expected to succeed.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
+
+/// An app whose pods the test provides.
+pub(crate) const PODS: AppLocation = AppLocation::Pods {
+    service: String::new(),
+    port: None,
+    expects_client: false,
+};
 
 /// Forwarder settings that tests can override. The other settings match production, or use shorter
 /// timeouts.
@@ -34,11 +41,12 @@ pub(crate) struct ForwarderOptions {
     pub(crate) node: &'static str,
     pub(crate) hold: Duration,
     pub(crate) held: usize,
-    pub(crate) host: Option<Host>,
-    pub(crate) kind: AppKind,
+    pub(crate) location: AppLocation,
+    pub(crate) client_wait: Duration,
     pub(crate) checks: Option<Checks>,
-    pub(crate) exclusive: Option<Arc<Exclusive>>,
+    pub(crate) report: Report,
     pub(crate) app_token: Option<&'static str>,
+    pub(crate) pods: PodChannel,
 }
 
 impl Default for ForwarderOptions {
@@ -49,11 +57,12 @@ impl Default for ForwarderOptions {
             node: "",
             hold: DEADLINE,
             held: 100,
-            host: None,
-            kind: AppKind::Pods,
+            location: PODS,
+            client_wait: DEADLINE,
             checks: None,
-            exclusive: None,
+            report: Report::default(),
             app_token: None,
+            pods: PodChannel::default(),
         }
     }
 }
@@ -79,7 +88,8 @@ pub(crate) async fn forwarder_for(addresses: &[SocketAddr]) -> Forwarding {
     .await
 }
 
-fn forwarder(options: ForwarderOptions) -> Arc<Forwarder> {
+/// Returns a forwarder that does not listen yet.
+pub(crate) fn forwarder(options: ForwarderOptions) -> Arc<Forwarder> {
     let settings = Settings {
         locality: Locality {
             node: (!options.node.is_empty()).then(|| options.node.into()),
@@ -92,14 +102,14 @@ fn forwarder(options: ForwarderOptions) -> Arc<Forwarder> {
             once: DEADLINE,
         },
         connect: Duration::from_secs(1),
-        authority: options.host.as_ref().map(Host::authority),
         own: options.own,
-        kind: options.kind,
+        location: options.location,
+        client_wait: options.client_wait,
         app_token: options.app_token.map(|token| token.parse().unwrap()),
+        pods: options.pods,
         checks: options.checks,
-        exclusive: options.exclusive,
     };
-    let forwarder = Forwarder::new(settings, Metrics::default());
+    let forwarder = Forwarder::new(settings, Metrics::default(), options.report);
     forwarder.set_endpoints(options.endpoints);
     forwarder
 }
@@ -130,6 +140,7 @@ pub(crate) fn replicas(
     let settings = replicas::Settings {
         daprd_http: daprd,
         daprd_grpc: daprd,
+        daprd_public: daprd,
         daprd_token: DaprdToken::new(daprd_token),
         own,
         forwards_actors: true,
@@ -146,6 +157,7 @@ pub(crate) fn open_guard() -> guard::Settings {
             connections: 100,
             requests: 100,
         },
+        memory_limit: None,
         tokens: None,
     }
 }

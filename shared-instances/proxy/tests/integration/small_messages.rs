@@ -25,7 +25,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use trilby_model::shared::preface;
 use trilby_net::http2::Windows;
-use trilby_proxy::hosted::{Authorization, HostedApp};
+use trilby_proxy::{forwarder::Protocol, hosted::Authorization, location::AppLocation};
 
 use crate::{
     backend::Backend,
@@ -123,10 +123,7 @@ async fn through(port_kind: Port, server: &Backend, test: impl AsyncFnOnce(TcpSt
             test(connection).await;
         }
         Port::Tunnel => {
-            let app = HostedApp::Endpoints {
-                protocol: "grpc",
-                has_pods: false,
-            };
+            let app = (AppLocation::Clients, Protocol::Grpc);
             let proxy = tunnels::proxy("pod", app, &forwarding).await;
             let client = tunnels::client(proxy.address, server.address, false);
             tunnels::while_connected(client, test(connect(forwarding.address).await)).await;

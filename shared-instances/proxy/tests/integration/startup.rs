@@ -52,7 +52,7 @@ async fn daprd_takes_no_actors_until_its_pod_is_listed() {
         &format!("--forwarder-port={port}"),
     ]);
     let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
-    let proxy = Proxy::new(flags);
+    let proxy = Proxy::new(flags).unwrap();
     let service = proxy.service();
     let start = |process| proxy.start_with(Some(server.client()), process);
     let check = async {

@@ -8,7 +8,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 use trilby_connect::{LocalApp, Route, Session};
-use trilby_proxy::{forwarder::AppKind, hosted::HostedApp};
+use trilby_proxy::{forwarder::Protocol, location::AppLocation};
 use trilby_proxy_core::{endpoint::Endpoint, keys::Grant};
 use trilby_tunnel::Hello;
 
@@ -19,7 +19,11 @@ use crate::{
     setup::{DEADLINE, ForwarderOptions, Forwarding, forwarder_for, forwarding, until},
 };
 
-pub(crate) async fn proxy(pod: &str, app: HostedApp, forwarding: &Forwarding) -> HostedProxy {
+pub(crate) async fn proxy(
+    pod: &str,
+    app: (AppLocation, Protocol),
+    forwarding: &Forwarding,
+) -> HostedProxy {
     let proxy = HostedProxy::start(pod, unused_address().await, app, forwarding);
     proxy.set_keys([grant("key")]);
     proxy
@@ -70,24 +74,13 @@ async fn until_served_by(daprd: &Caller, expected: &[&str]) {
 }
 
 #[rstest]
-#[case(Http::One, "http")]
-#[case(Http::Two, "grpc")]
+#[case(Http::One, Protocol::Http)]
+#[case(Http::Two, Protocol::Grpc)]
 #[tokio::test]
-async fn delivers_a_held_call_with_the_local_token(
-    #[case] http: Http,
-    #[case] protocol: &'static str,
-) {
+async fn delivers_a_held_call_with_the_local_token(#[case] http: Http, #[case] protocol: Protocol) {
     let forwarding = forwarder_for(&[]).await;
     let app = Backend::echo().await;
-    let proxy = proxy(
-        "pod",
-        HostedApp::Endpoints {
-            protocol,
-            has_pods: false,
-        },
-        &forwarding,
-    )
-    .await;
+    let proxy = proxy("pod", (AppLocation::Clients, protocol), &forwarding).await;
     let body = vec![7; 3 << 20];
     while_connected(client(proxy.address, app.address, false), async {
         let headers = [
@@ -141,7 +134,10 @@ async fn pods_take_over_when_the_port_closes_or_the_client_dies(
     })
     .await;
     until_served_by(&daprd, &["pod"]).await;
-    assert_eq!(*forwarding.forwarder.clients().borrow(), []);
+    assert_eq!(
+        forwarding.forwarder.report().subscribe().borrow().clients,
+        []
+    );
 }
 
 /// An invocation may not be safe to repeat, so only an event is sent again.
@@ -158,9 +154,9 @@ async fn event_is_sent_again_if_its_tunnel_breaks(
     let forwarding = forwarder_for(&[]).await;
     let proxy = proxy("pod", HTTP_APP, &forwarding).await;
     let daprd = Caller::new(forwarding.address, Http::One);
-    let mut clients = forwarding.forwarder.clients();
+    let mut report = forwarding.forwarder.report().subscribe();
     let call = async {
-        drop(clients.wait_for(|clients| !clients.is_empty()).await);
+        drop(report.wait_for(|report| !report.clients.is_empty()).await);
         daprd.call("POST", "/events", headers, "order 7").await
     };
     let clients = async {
@@ -211,10 +207,10 @@ async fn revocation_closes_the_tunnel_and_stops_the_client() {
 
 #[rstest]
 #[case(HTTP_APP, false, "set spec.receive")]
-#[case(HostedApp::Address("a.example:80".to_owned()), true, "calls go to a.example:80")]
+#[case((AppLocation::Host("a.example:8080".parse().unwrap()), Protocol::Http), true, "calls go to a.example:8080")]
 #[tokio::test]
 async fn refusal_says_what_to_change(
-    #[case] app: HostedApp,
+    #[case] app: (AppLocation, Protocol),
     #[case] receives: bool,
     #[case] expected: &str,
 ) {
@@ -251,7 +247,16 @@ async fn client_opens_one_tunnel_to_each_pod_behind_a_load_balancer() {
                     .status,
                 207
             );
-            assert_eq!(forwarding.forwarder.clients().borrow().len(), 1);
+            assert_eq!(
+                forwarding
+                    .forwarder
+                    .report()
+                    .subscribe()
+                    .borrow()
+                    .clients
+                    .len(),
+                1
+            );
         }
     })
     .await;
@@ -275,7 +280,8 @@ async fn balancer(backends: [SocketAddr; 6]) -> SocketAddr {
 async fn startup_request_waits_for_an_expected_client_but_not_forever() {
     let waiting = async |wait| {
         let options = ForwarderOptions {
-            kind: AppKind::Clients { wait },
+            location: AppLocation::Clients,
+            client_wait: wait,
             hold: Duration::from_hours(1),
             ..ForwarderOptions::default()
         };

@@ -64,7 +64,7 @@ async fn resource_usage_is_stable_for_sixty_days() {
         &format!("--tls-key-file={}", file("tls.key")),
     ]);
     let flags: Flags = trilby_config::args::parse_from(flags).unwrap();
-    let proxy = Proxy::new(flags);
+    let proxy = Proxy::new(flags).unwrap();
     let service = proxy.service();
     let client = server.client();
     let mut releases = 1..;

@@ -22,12 +22,14 @@ pub(crate) enum Model {
     /// In each pod of the app
     #[default]
     Sidecar,
-    /// In a shared Deployment with one replica
+    /// In a shared Deployment with the default replicas
     Deployment,
     /// In a shared Deployment with two replicas
     TwoReplicas,
     /// In a shared `DaemonSet` on two nodes
     Daemonset,
+    /// In a shared Deployment, without a relay in the apps that never call `localhost`
+    OptOut,
 }
 
 impl Model {
@@ -49,7 +51,7 @@ impl Model {
     fn skipped(self) -> impl Iterator<Item = &'static str> {
         let lists: &[&str] = match self {
             Self::Sidecar => &[],
-            Self::Deployment => &[NEEDS_SIDECAR],
+            Self::Deployment | Self::OptOut => &[NEEDS_SIDECAR],
             Self::TwoReplicas | Self::Daemonset => &[NEEDS_SIDECAR, NEEDS_ONE_DAPRD],
         };
         let entries = lists
@@ -59,13 +61,14 @@ impl Model {
         entries.filter_map(|line| Some(line.split_once(": ")?.0))
     }
 
-    /// Creates the namespace of `kube`, whose apps run in this model. Dapr's apps call `localhost`
-    /// without a token, so bound pods get a relay.
+    /// Creates the namespace of `kube`, whose apps run in this model.
     pub(super) fn create_namespace(self, kube: &Kube) -> Result<()> {
         let mut metadata = json!({"name": kube.namespace()});
         if let Some(mode) = self.shared_mode() {
-            metadata["labels"] = json!({"e2e.trilby.dev/bound": "true"});
-            metadata["annotations"] = json!({"trilby.dev/mode": mode, "trilby.dev/relay": "true"});
+            let opts_out = (self == Self::OptOut).to_string();
+            metadata["labels"] =
+                json!({"e2e.trilby.dev/bound": "true", "e2e.trilby.dev/opt-out": opts_out});
+            metadata["annotations"] = json!({"trilby.dev/mode": mode});
             kube.apply(PLACEHOLDER)?;
         }
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
@@ -105,7 +108,7 @@ impl Model {
     const fn shared_mode(self) -> Option<&'static str> {
         match self {
             Self::Sidecar => None,
-            Self::Deployment | Self::TwoReplicas => Some("shared-deployment"),
+            Self::Deployment | Self::TwoReplicas | Self::OptOut => Some("shared-deployment"),
             Self::Daemonset => Some("shared-daemonset"),
         }
     }

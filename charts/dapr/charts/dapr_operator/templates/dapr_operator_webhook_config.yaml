@@ -20,6 +20,22 @@ webhooks:
         apiVersions: [v1alpha1, v2alpha1]
         resources: [components, configurations, httpendpoints, mcpservers, resiliencies, subscriptions, workflowaccesspolicies]
         operations: [CREATE, UPDATE]
+      # The operator warns about a workload with a misspelled annotation or an unusable mode.
+      {{- range list "/v1/replicationcontrollers" "apps/v1/deployments, statefulsets, daemonsets, replicasets" "batch/v1/jobs, cronjobs" "argoproj.io/v1alpha1/rollouts" "serving.knative.dev/v1/services" }}
+      {{- $parts := splitList "/" . }}
+      - apiGroups: [{{ index $parts 0 | quote }}]
+        apiVersions: [{{ index $parts 1 }}]
+        resources: [{{ index $parts 2 }}]
+        operations: [CREATE, UPDATE]
+      {{- end }}
+    matchConditions:
+      - name: dapr-resource-or-trilby-annotation
+        expression: >-
+          request.resource.group == 'dapr.io'
+          || !request.userInfo.username.startsWith('system:serviceaccount:kube-system:')
+          && (request.resource.resource == 'cronjobs' ? object.?spec.?jobTemplate.orValue({}) : object)
+          .?spec.?template.?metadata.?annotations.orValue({}).exists(name,
+          name.matches('(?i)^(t[a-z]{4,6}[.]dev/|trilby[.]|dapr[.]io/(mode|relay))'))
     matchPolicy: Exact
     failurePolicy: Ignore
     timeoutSeconds: 2

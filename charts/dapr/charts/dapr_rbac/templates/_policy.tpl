@@ -1,6 +1,7 @@
 {{- /* Renders a ValidatingAdmissionPolicy and its binding. The policy applies only to the given
 service accounts. Takes a dict with root, name, accounts, and the YAML texts rules and checks.
-Instead of accounts, it can have users, which is a regular expression for their names. */}}
+Instead of accounts, it can have users, which is a regular expression for their names. With
+params, the checks apply to each object of that kind in the namespace of the request. */}}
 {{- define "rbac.policy" -}}
 {{- $name := include "trilby.clusterScopedName" (list .root .name) }}
 {{- $users := list }}
@@ -15,6 +16,9 @@ metadata:
     {{- include "trilby.labels" .root | nindent 4 }}
 spec:
   failurePolicy: Fail
+  {{- with .params }}
+  paramKind: {{ toJson . }}
+  {{- end }}
   matchConstraints:
     resourceRules:
       {{- .rules | nindent 6 }}
@@ -38,6 +42,9 @@ metadata:
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]
+  {{- if .params }}
+  paramRef: {selector: {}, parameterNotFoundAction: Allow}
+  {{- end }}
 {{- end }}
 
 {{- /* Returns a CEL expression that is true if an update changes no key of a map, except the given

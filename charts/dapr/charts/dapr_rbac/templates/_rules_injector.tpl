@@ -42,7 +42,8 @@ The chart grants these rules only together with the policy dapr-workload-status.
 {{- end }}
 
 {{- /* Allows the injector to read Components, for pods that request pluggable components. The
-injector first gets the pod's controller, to verify that the pod belongs to the namespace. */}}
+injector first gets the pod's controller, to verify that the pod belongs to the namespace. The
+watch finds the Components that cannot work on a shared instance. */}}
 {{- define "rbac.injectorComponentRules" -}}
 - apiGroups: [""]
   resources: [replicationcontrollers]
@@ -55,7 +56,17 @@ injector first gets the pod's controller, to verify that the pod belongs to the 
   verbs: [get]
 - apiGroups: [dapr.io]
   resources: [components]
-  verbs: [get, list]
+  verbs: [get, list{{ if .Values.global.sharedInstances.enabled }}, watch{{ end }}]
+{{- if .Values.global.sharedInstances.enabled }}
+# The status of a Deployment shows whether its app would lose a pod that has an unusable mode.
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [get]
+# The relay's resources must satisfy the LimitRanges of its namespace.
+- apiGroups: [""]
+  resources: [limitranges]
+  verbs: [list, watch]
+{{- end }}
 {{- end }}
 
 {{- /* Allows the injector to read the mTLS setting from the default Configuration. */}}

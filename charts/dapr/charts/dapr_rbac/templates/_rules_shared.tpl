@@ -30,7 +30,7 @@ its namespace, because RBAC lets the controller grant only permissions that it h
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]
-# The proxy gets resources only if a quota requires them and no LimitRange provides them.
+# The proxy's resources must satisfy the quotas and LimitRanges of its namespace.
 - apiGroups: [""]
   resources: [resourcequotas, limitranges]
   verbs: [list, watch]
@@ -76,10 +76,10 @@ its namespace, because RBAC lets the controller grant only permissions that it h
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles, rolebindings]
   verbs: [get, list, watch, create, patch]
-# The controller never lists Secrets. It passes that permission on to an instance whose app has it.
+# The controller watches the metadata of its own Secrets, and passes `list` on to an instance whose app has it.
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [get, list, create, patch]
+  verbs: [get, list, watch, create, patch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]

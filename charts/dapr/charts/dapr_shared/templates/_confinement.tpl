@@ -2,6 +2,8 @@
 policies, the controller's token could run a privileged pod and overwrite any Secret. Takes a dict
 with root and images. The parent chart includes this template, because it knows the images. */}}
 {{- define "shared.confinement" -}}
+---
+{{ include "rbac.policy" (dict "root" .root "name" "dapr-shared-instances-egress" "accounts" (list "dapr-shared-instances") "params" (dict "apiVersion" "networking.k8s.io/v1" "kind" "NetworkPolicy") "rules" (include "shared.confinement.egress.rules" .) "checks" (include "shared.confinement.egress.checks" .)) }}
 {{- range $subject := list "objects" "metadata" "pods" "access" "network" "data" }}
 {{- $rules := include (printf "shared.confinement.%s.rules" $subject) $.root }}
 {{- $checks := include (printf "shared.confinement.%s.checks" $subject) $ }}
@@ -40,11 +42,17 @@ variables:
     expression: >-
       {'secrets': ['-shared-token'], 'configmaps': ['-shared-usage'],
       'roles': ['-shared.trilby.dev'], 'rolebindings': ['-shared.trilby.dev'],
+      'networkpolicies': ['-shared', '-shared-app'],
       'services': ['-shared', '-shared-app', '-sidecars', '-dapr']}[?variables.resource].orValue(['-shared'])
+  # The name of a policy for some of the bound pods ends with a digest of its selector.
+  - name: stem
+    expression: >-
+      variables.resource == 'networkpolicies' && variables.name.matches('-shared-app-[0-9a-f]{16}$')
+      ? variables.name.substring(0, size(variables.name) - 17) : variables.name
   - name: labeled
     expression: >-
       variables.versions.filter(each, 'trilby.dev/instance' in each.?labels.orValue({})
-      && variables.suffixes.exists(suffix, variables.name == each.labels['trilby.dev/instance'] + suffix))
+      && variables.suffixes.exists(suffix, variables.stem == each.labels['trilby.dev/instance'] + suffix))
   # An instance takes this Service over from the operator, and hands it back.
   - name: isHandover
     expression: >-
@@ -179,8 +187,10 @@ validations:
       variables.pod.?volumes.orValue([]).all(volume,
       has(volume.secret) && volume.secret.defaultMode in [292, 420]
       && volume.secret.?items.orValue([]).all(item, !has(item.mode))
+      || has(volume.configMap) && volume.configMap.defaultMode in [292, 420]
+      && volume.configMap.?items.orValue([]).all(item, !has(item.mode))
       || has(volume.projected) && volume.projected.sources.all(source, has(source.serviceAccountToken)))
-    message: the shared instances controller may mount only Secrets that are not executable, and the pod's token
+    message: the shared instances controller may mount only Secrets and ConfigMaps that are not executable, and the pod's token
     reason: Forbidden
   - expression: >-
       ['hostNetwork', 'hostPID', 'hostIPC', 'nodeName', 'runtimeClassName', 'resourceClaims'].all(field,
@@ -254,6 +264,9 @@ variables:
   - name: appId
     expression: "object.metadata.?labels[?'trilby.dev/instance'].orValue('')"
   - {name: own, expression: "dyn({'trilby.dev/instance': variables.appId})"}
+  - {name: replicaPeers, expression: "dyn([{'podSelector': {'matchLabels': variables.own}}])"}
+  - name: isForBoundPods
+    expression: variables.resource == 'networkpolicies' && !object.metadata.name.endsWith('-shared')
   - name: isUnchanged
     expression: oldObject != null && dyn(object).spec == dyn(oldObject).spec
 validations:
@@ -266,10 +279,16 @@ validations:
     message: the shared instances controller may create only headless Services and Services for the pods of an instance
     reason: Forbidden
   - expression: >-
-      !(variables.resource in ['networkpolicies', 'poddisruptionbudgets'])
+      !(variables.resource in ['networkpolicies', 'poddisruptionbudgets']) || variables.isForBoundPods
       || variables.spec.?podSelector.or(variables.spec.?selector).?matchLabels.orValue({}) == variables.own
-      && !('Egress' in variables.spec.?policyTypes.orValue([]))
-    message: the shared instances controller may select only the pods of an instance, and may not allow egress
+    message: the shared instances controller may select only the pods of an instance
+    reason: Forbidden
+  - expression: >-
+      !variables.isForBoundPods
+      || variables.spec.?podSelector.?matchLabels[?'trilby.dev/bound-to'].orValue('') == variables.appId
+      && variables.spec.?ingress.orValue([]).all(rule, rule.?from.orValue([]) == variables.replicaPeers)
+      && variables.spec.?egress.orValue([]).all(rule, rule.?to.orValue([]) == variables.replicaPeers)
+    message: the shared instances controller may connect only bound pods, and only to their instance
     reason: Forbidden
   - expression: >-
       variables.resource != 'poddisruptionbudgets' || variables.spec.?maxUnavailable.orValue(0) == 1
@@ -296,6 +315,33 @@ validations:
     reason: Forbidden
 {{- end }}
 
+{{- /* The controller copies the egress rules of an app's pods to the replicas. It must not use that to
+lift a restriction that applies to all pods of a namespace. */}}
+{{- define "shared.confinement.egress.rules" -}}
+- {apiGroups: [networking.k8s.io], apiVersions: [v1], resources: [networkpolicies], operations: [CREATE, UPDATE]}
+{{- end }}
+
+{{- define "shared.confinement.egress.checks" -}}
+variables:
+  - name: restrictsNamespace
+    expression: >-
+      'Egress' in params.spec.?policyTypes.orValue([])
+      && size(params.spec.?podSelector.?matchLabels.orValue({})) == 0
+      && size(params.spec.?podSelector.?matchExpressions.orValue([])) == 0
+  - name: appId
+    expression: "object.metadata.?labels[?'trilby.dev/instance'].orValue('')"
+  - name: ownPeers
+    expression: >-
+      dyn([[{'podSelector': {'matchLabels': {'trilby.dev/instance': variables.appId}}}],
+      [{'podSelector': {'matchLabels': {'trilby.dev/bound-to': variables.appId}}}]])
+validations:
+  - expression: >-
+      !variables.restrictsNamespace
+      || dyn(object).spec.?egress.orValue([]).all(rule, rule.?to.orValue([]) in variables.ownPeers)
+    message: in a namespace that restricts egress, the shared instances controller may allow egress only to an instance and its bound pods
+    reason: Forbidden
+{{- end }}
+
 {{- /* Other controllers find Secrets and ConfigMaps by a label or a type, and act on their data. */}}
 {{- define "shared.confinement.data.rules" -}}
 - {apiGroups: [""], apiVersions: [v1], resources: [secrets, configmaps], operations: [CREATE, UPDATE]}
@@ -312,7 +358,7 @@ validations:
   # base64.
   - expression: >-
       request.resource.resource != 'secrets' || dyn(object).type == 'Opaque'
-      && variables.written.all(key, key in ['token', 'token-withheld-until-instance-is-ready', 'accepted',
+      && variables.written.all(key, key in ['token', 'relay-keys', 'accepted',
       'app-token', 'daprd-token', 'DAPR_API_TOKEN', 'DAPR_HTTP_ENDPOINT', 'DAPR_GRPC_ENDPOINT']
       && !string(variables.data[key]).startsWith('f0VMR'))
     message: the shared instances controller may write only tokens and endpoints, to opaque Secrets

@@ -22,8 +22,8 @@ routes in any namespace could receive the requests of API keys, including their 
         && parent[?'namespace'].orValue(request.namespace) == {{ toJson $gateway.namespace }})
     - name: attachesToListener
       expression: >-
-        variables.parents.exists(parent, {{ toJson $gateway.sectionName }} == ''
-        || !has(parent.sectionName) || parent.sectionName == {{ toJson $gateway.sectionName }})
+        variables.parents.exists(parent,
+        !has(parent.sectionName) || parent.sectionName == {{ toJson $gateway.sectionName }})
     - name: hostnames
       expression: object.spec.?hostnames.orValue([])
     - name: coversKeys

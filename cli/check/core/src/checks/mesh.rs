@@ -7,7 +7,7 @@ use trilby_diagnostics::Reason::{
     self, AmbientTrafficBlocked, ControlPlaneInMesh, MeshNeedsMutualTls, MeshProxyBlocksJob,
     MeshProxyBlocksStart, MeshProxyStopsEarly,
 };
-use trilby_model::mesh::Mesh;
+use trilby_model::{DAPRD, mesh::Mesh, shared::RELAY};
 
 use crate::Facts;
 use crate::facts::{Membership, PodFacts, Proxy, SHARED_INSTANCES};
@@ -94,7 +94,7 @@ fn only_sidecars_run(pod: &PodFacts, proxy: &Proxy) -> bool {
     pod.containers
         .iter()
         .all(|container| match &*container.name {
-            trilby_model::DAPRD => true,
+            DAPRD | RELAY => true,
             name if name == proxy.mesh.proxy() => container.running_since.is_some(),
             _ => container.has_terminated,
         })

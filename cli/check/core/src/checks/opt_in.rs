@@ -30,12 +30,13 @@ pub(super) fn shutdown_delay(facts: &Facts, findings: &mut Findings) {
     let cluster_delay = injectors
         .iter()
         .find_map(|injector| injector.variable("SHUTDOWN_DELAY_SECONDS"));
+    let fallbacks = facts.fallbacks();
     for (key, workload, defaults) in facts.with_defaults() {
         let setting = |name| workload.setting(name, &defaults);
         let has_own_shutdown = workload.grace_period_secs <= DELAY_SECONDS
             || setting("dapr.io/block-shutdown-duration").is_some()
             || setting("dapr.io/enable-native-sidecar").is_some_and(truthy)
-            || setting(MODE).is_some_and(|mode| mode != "sidecar");
+            || (setting(MODE).is_some_and(|mode| mode != "sidecar") && !fallbacks.contains(key));
         let receives_calls = setting("dapr.io/app-port").is_some();
         if !workload.starts_new_pods_first || !receives_calls || has_own_shutdown {
             continue;

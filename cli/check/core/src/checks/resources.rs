@@ -18,8 +18,8 @@ use crate::finding::Findings;
 use crate::{FactSource, Facts, ObjectKey};
 
 /// The finding reasons that the checks copy from the operator's status conditions. The checks
-/// cannot determine these reasons themselves. They never read Secrets and cannot tell whether a
-/// missing app will be deployed later.
+/// cannot determine these reasons themselves. They read no Secret that the operator reports on,
+/// and cannot tell whether a missing app will be deployed later.
 const OPERATOR_ONLY_REASONS: [Reason; 4] = [
     Reason::SecretNotFound,
     Reason::SecretKeyNotFound,
@@ -57,7 +57,7 @@ pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
 /// missing secret store is reported only if all Components are known.
 fn faults(facts: &Facts, resource: &Resource, components: &[&Resource]) -> Vec<Condition> {
     let inputs = StatusInputs {
-        secrets: &BTreeMap::new(),
+        secrets: &facts.secrets_of(resource),
         components,
         apps: None,
     };

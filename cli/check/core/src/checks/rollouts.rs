@@ -3,7 +3,7 @@
 use trilby_crds::sidecar_rollout::Phase;
 use trilby_diagnostics::Reason::{SidecarRolloutHalted, SidecarVulnerable};
 
-use super::sidecars::releases;
+use super::sidecars::{outdated_remedy, pin, releases, with_pinned_pods};
 use crate::finding::Findings;
 use crate::{Facts, vulnerabilities};
 
@@ -24,6 +24,7 @@ pub(super) fn halted(facts: &Facts, findings: &mut Findings) {
 }
 
 pub(super) fn vulnerable(facts: &Facts, findings: &mut Findings) {
+    let annotated = with_pinned_pods(facts);
     for (owner, release) in releases(facts) {
         let known: Vec<_> = vulnerabilities::of(release).collect();
         let Some(fixed) = known.iter().map(|(_, fixed)| fixed).max() else {
@@ -34,6 +35,11 @@ pub(super) fn vulnerable(facts: &Facts, findings: &mut Findings) {
             "daprd {release} lacks the security fixes of {fixed}: {}",
             summaries.join("; ")
         );
-        findings.add(SidecarVulnerable, owner, message);
+        let finding = findings.add(SidecarVulnerable, owner, message);
+        // Neither a restart nor a rollout changes a pinned image.
+        let pin = pin(facts, owner, release, annotated.contains(owner));
+        if pin.is_some() {
+            finding.remedy = outdated_remedy(owner, pin).into();
+        }
     }
 }

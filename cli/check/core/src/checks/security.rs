@@ -22,13 +22,15 @@ use crate::vulnerabilities::has_writable_metadata;
 use crate::{FactSource, Facts, ObjectKey, WorkloadFacts};
 
 pub(super) fn settings(facts: &Facts, findings: &mut Findings) {
+    let fallbacks = facts.fallbacks();
     for (key, workload, defaults) in facts.with_defaults() {
         let setting = |name| workload.setting(name, &defaults);
         let addresses = setting("dapr.io/sidecar-listen-addresses").into_iter();
         let mut addresses = addresses.flat_map(|list| list.split(',')).map(str::trim);
         let is_open = addresses.any(|address| ["0.0.0.0", "::", "[::]"].contains(&address));
         // A shared instance has its own tokens.
-        let is_shared = setting(MODE).is_some_and(|mode| mode != "sidecar");
+        let is_shared =
+            setting(MODE).is_some_and(|mode| mode != "sidecar") && !fallbacks.contains(key);
         let has_token = is_shared || setting("dapr.io/api-token-secret").is_some();
         if is_open && !has_token {
             let message = "dapr.io/sidecar-listen-addresses exposes the Dapr API on all interfaces, and \

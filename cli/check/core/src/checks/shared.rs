@@ -1,11 +1,14 @@
 //! Checks shared instances. A shared instance is a daprd that several pods of an app use together.
-//! The checks read the status conditions that the shared-instances service writes.
 
 use jiff::SignedDuration;
 use serde::Deserialize;
 use serde_json::Value;
 use trilby_crds::status::Condition;
-use trilby_diagnostics::Reason::{self, InstancesNotReady, NoInstances};
+use trilby_diagnostics::Reason::{
+    self, CapacityLimited, InstancesNotReady, NoInstances, SharedModeRefused, SidecarFallback,
+};
+use trilby_model::shared::MODE;
+use trilby_sidecar::shared::Choice;
 
 use crate::Facts;
 use crate::finding::Findings;
@@ -13,7 +16,26 @@ use crate::finding::Findings;
 /// Time that a shared instance may take to become ready before it is reported.
 pub(super) const STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(2);
 
-/// Reports at most one problem per shared instance. A conflict takes precedence, because it also
+/// Reports each setting that keeps a workload from using the shared instance that its mode requests.
+pub(super) fn obstacles(facts: &Facts, findings: &mut Findings) {
+    facts.for_each_candidate(|workload| {
+        let reason = match workload.choice() {
+            Choice::Refused(_) => SharedModeRefused,
+            Choice::Fallback(_) => SidecarFallback,
+            Choice::Sidecar | Choice::Shared(_) | Choice::Unknown(_) => return,
+        };
+        for obstacle in workload.obstacles() {
+            let message = format!(
+                "{} of {}: {}",
+                obstacle.field, obstacle.object, obstacle.effect
+            );
+            let remedy = format!("{}, or set `{MODE}` to `sidecar`", obstacle.remedy);
+            findings.add(reason, workload.key, message).remedy = remedy.into();
+        }
+    });
+}
+
+/// Reports at most one condition per shared instance. A conflict takes precedence, because it also
 /// explains why the instance is not ready.
 pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
     for (key, instance) in facts.shared_instances() {
@@ -33,6 +55,21 @@ pub(super) fn conditions(facts: &Facts, findings: &mut Findings) {
             if fault.reason == NoInstances.name() {
                 finding.remedy = NoInstances.remedy().into();
             }
+        }
+    }
+}
+
+/// Reports each setting that gives an app less capacity or availability than sidecars would.
+pub(super) fn capacity(facts: &Facts, findings: &mut Findings) {
+    for (key, instance) in facts.shared_instances() {
+        let conditions = instance["status"]["conditions"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let limited = conditions.filter(|condition| condition["reason"] == CapacityLimited.name());
+        let messages = limited.filter_map(|condition| condition["message"].as_str());
+        for line in messages.flat_map(str::lines) {
+            findings.add(CapacityLimited, key, line);
         }
     }
 }

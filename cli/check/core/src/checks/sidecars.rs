@@ -1,6 +1,6 @@
 //! Checks that pods have a sidecar and that the sidecar is running.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::SignedDuration;
 use trilby_diagnostics::{
@@ -11,8 +11,9 @@ use trilby_diagnostics::{
     },
     Severity::{Advice, Critical},
 };
-use trilby_model::Release;
+use trilby_model::{Release, pod::SIDECAR_IMAGE};
 use trilby_operator_core::termination::component_names;
+use trilby_sidecar::SettingOrigin;
 
 use super::conflicts::{self, Conflict};
 use crate::facts::{Container, INJECTOR, PodFacts};
@@ -21,6 +22,10 @@ use crate::{Facts, ObjectKey};
 
 /// Time that a sidecar may take to become ready before it is reported.
 const STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(2);
+
+/// The operator makes daprd reject an encryption key that its secret store lacks.
+const ENCRYPTION_REMEDY: &str = "check that the secret store has the secrets that \
+    `primaryEncryptionKey` and `secondaryEncryptionKey` refer to, and that they are hexadecimal";
 
 /// Reports missing, failing and misconfigured sidecars. Pods of one workload that have the same
 /// problem share one finding.
@@ -52,6 +57,8 @@ pub(super) fn pods(facts: &Facts, findings: &mut Findings) {
         if let Some(remedy) = conflict_remedy {
             finding.severity = Critical;
             finding.remedy = remedy.into();
+        } else if detail.contains("encoding/hex") {
+            finding.remedy = ENCRYPTION_REMEDY.into();
         } else if let Some(component) = failed_component(facts, owner, &detail) {
             finding.remedy = component_remedy(facts, &component, first).into();
             finding.related = Some(component.into());
@@ -97,10 +104,7 @@ fn remedy(facts: &Facts, reason: Reason, pod: &PodFacts, detail: &str) -> Option
         SidecarCrashing if detail.contains("OOMKilled") => {
             Some("increase `dapr.io/sidecar-memory-limit`".to_owned())
         }
-        SidecarWaitingForApp if pod.failure_cause().is_some() => Some(format!(
-            "run `{} --all-containers` to find the cause",
-            owner.kubectl("logs")
-        )),
+        SidecarWaitingForApp if pod.failure_cause().is_some() => Some(logs_remedy(owner)),
         SidecarMissing => Some(owner.restart()),
         SidecarCrashing if detail.contains("failed to get configuration") => {
             Some("create the Configuration named in `dapr.io/config`, or fix the name".to_owned())
@@ -120,6 +124,7 @@ fn remedy(facts: &Facts, reason: Reason, pod: &PodFacts, detail: &str) -> Option
              pull secret"
                 .to_owned(),
         ),
+        SidecarCrashing if detail.contains("(exit code ") => Some(logs_remedy(owner)),
         SidecarWaitingForApp => {
             let down = facts
                 .services()
@@ -132,6 +137,12 @@ fn remedy(facts: &Facts, reason: Reason, pod: &PodFacts, detail: &str) -> Option
         }
         _ => None,
     }
+}
+
+/// Returns the remedy for an app whose container fails.
+pub(super) fn logs_remedy(owner: &ObjectKey) -> String {
+    let logs = owner.kubectl("logs");
+    format!("run `{logs} --all-containers` to find the cause")
 }
 
 /// Returns the conflict with the pod's spec that explains a crashing or unready sidecar.
@@ -176,7 +187,13 @@ fn fault(facts: &Facts, pod: &PodFacts) -> Option<(Reason, String)> {
         return Some((JobNeverCompletes, String::new()));
     }
     match &pod.app_port {
-        Some(port) if is_late(facts, daprd) => Some((SidecarWaitingForApp, app_port(pod, port))),
+        Some(port) if is_late(facts, daprd) => {
+            let problem = match pod.failure_cause() {
+                Some(failure_cause) => format!("the app is not running: {failure_cause}"),
+                None => app_port(pod, port, "daprd is waiting for"),
+            };
+            Some((SidecarWaitingForApp, format!(": {problem}")))
+        }
         _ if !daprd.has_memory_limit => Some((NoSidecarResources, String::new())),
         _ if !daprd.has_go_memory_limit => Some((NoGoMemoryLimit, String::new())),
         _ => None,
@@ -201,16 +218,15 @@ fn without_repeats(failure_cause: &str) -> &str {
     innermost.map_or(failure_cause, |(_, rest)| rest)
 }
 
-fn app_port(pod: &PodFacts, port: &str) -> String {
-    if let Some(failure_cause) = pod.failure_cause() {
-        return format!(": the app is not running: {failure_cause}");
-    }
+/// Completes the sentence that `start` begins with the app's port, and with the declared ports if
+/// they differ.
+pub(super) fn app_port(pod: &PodFacts, port: &str, start: &str) -> String {
     let declared: Vec<_> = pod.ports.iter().map(i32::to_string).collect();
     if declared.is_empty() || declared.iter().any(|number| number == port) {
-        return format!(": daprd is waiting for the app on port {port}");
+        return format!("{start} the app on port {port}");
     }
     format!(
-        ": daprd is waiting for the app on port {port}, but the pod declares these ports: {}",
+        "{start} the app on port {port}, but the pod declares these ports: {}",
         declared.join(", ")
     )
 }
@@ -230,6 +246,7 @@ pub(super) fn versions(facts: &Facts, findings: &mut Findings) {
     let (Some(oldest), Some(newest)) = (injected.iter().min(), injected.iter().max()) else {
         return;
     };
+    let annotated = with_pinned_pods(facts);
     for (owner, release) in releases(facts) {
         let (reason, injected) = if release < *oldest {
             (SidecarOutdated, oldest)
@@ -238,14 +255,56 @@ pub(super) fn versions(facts: &Facts, findings: &mut Findings) {
         } else {
             continue;
         };
-        let message = format!("the workload runs daprd {release}, but new pods get {injected}");
+        let pin = pin(facts, owner, release, annotated.contains(owner));
+        let message = match pin {
+            Some(_) => format!(
+                "`{SIDECAR_IMAGE}` pins daprd {release}, but the default version is {injected}"
+            ),
+            None => format!("the workload runs daprd {release}, but new pods get {injected}"),
+        };
         let finding = findings.add(reason, owner, message);
         if release.minor() == injected.minor() {
             finding.severity = Advice;
         }
         if reason == SidecarOutdated {
-            finding.remedy = owner.restart().into();
+            finding.remedy = outdated_remedy(owner, pin).into();
         }
+    }
+}
+
+/// Returns the workloads that have a pod with its own sidecar image.
+pub(super) fn with_pinned_pods(facts: &Facts) -> BTreeSet<&ObjectKey> {
+    let annotated = facts.pods.values().filter(|pod| pod.pins_sidecar_image);
+    annotated.map(|pod| &pod.owner).collect()
+}
+
+/// Returns the origin of the setting that gives the new pods of `owner` the daprd `release` again.
+/// `is_annotated` is true if a running pod has the setting.
+pub(super) fn pin(
+    facts: &Facts,
+    owner: &ObjectKey,
+    release: Release,
+    is_annotated: bool,
+) -> Option<SettingOrigin> {
+    // Shared instances and the workloads of other controllers have no known template.
+    if is_annotated && !facts.workloads.contains_key(owner) {
+        return Some(SettingOrigin::Pod);
+    }
+    let (image, origin) = facts.settings(owner).remove(SIDECAR_IMAGE)?;
+    (Release::of(&image) == Some(release)).then_some(origin)
+}
+
+pub(super) fn outdated_remedy(owner: &ObjectKey, pin: Option<SettingOrigin>) -> String {
+    let restart = owner.restart();
+    match pin {
+        None => restart,
+        Some(SettingOrigin::Pod) => {
+            format!("remove or update the annotation `{SIDECAR_IMAGE}` in the app's pod template")
+        }
+        Some(origin) => format!(
+            "remove or update `{SIDECAR_IMAGE}` in the defaults of the {}, and run `{restart}`",
+            origin.as_str()
+        ),
     }
 }
 

@@ -13,6 +13,7 @@ use trilby_diagnostics::Reason::{
     InjectionOptional, InvalidAnnotation, NamespaceNotServed, NamespaceServedTwice,
     PodSecurityViolated, WebhookMissing, WebhookUntrusted,
 };
+use trilby_diagnostics::Severity::Critical;
 use trilby_sentry_core::ca::KnownRoots;
 use trilby_sidecar::Defaults;
 
@@ -101,15 +102,28 @@ pub(super) fn pod_security(facts: &Facts, findings: &mut Findings) {
     }
 }
 
-/// Reports the annotations of a namespace that the injector does not apply to its pods.
+/// Reports the annotations of a namespace that the injector does not apply to its pods, and the
+/// workloads whose pods it rejects for that reason.
 pub(super) fn ignored_defaults(facts: &Facts, findings: &mut Findings) {
+    let mut namespaces = BTreeMap::new();
     for (key, namespace) in namespaces_with_sidecars(facts) {
         let annotations = BTreeMap::deserialize(&namespace["metadata"]["annotations"]);
-        let (_, ignored) = Defaults::of_namespace(annotations.unwrap_or_default());
+        let (defaults, ignored) = Defaults::of_namespace(annotations.unwrap_or_default());
+        namespaces.insert(&*key.name, defaults);
         for annotation in ignored {
             let message =
                 format!("{annotation}: has no effect on a namespace; set it on the pod templates");
             findings.add(InvalidAnnotation, key, message);
+        }
+    }
+    for (key, workload) in facts.with_sidecar() {
+        let Some(defaults) = namespaces.get(&*key.namespace) else {
+            continue;
+        };
+        let is_on_pod = |annotation: &str| workload.has_annotation(annotation);
+        if let Err(denial) = defaults.require_security_settings(is_on_pod) {
+            let message = format!("the injector rejects the workload's pods: {denial}");
+            findings.add(InvalidAnnotation, key, message).severity = Critical;
         }
     }
 }

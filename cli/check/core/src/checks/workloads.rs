@@ -4,19 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use serde_json::Value;
-use trilby_config::GoDuration;
+use trilby_config::{GoDuration, truthy};
 use trilby_diagnostics::{
     Reason::{
         self, AnnotationDeprecated, AppUnreachable, FailedCreate, GracePeriodTooShort,
-        MiddlewareNotFound, ServiceNameTaken, UnknownReasonIgnored,
+        MiddlewareNotFound, ProtectionIneffective, ServiceNameTaken, UnknownReasonIgnored,
     },
     Severity::Critical,
 };
-use trilby_model::{
-    Kind,
-    shared::{MODE, Modes},
+use trilby_model::Kind;
+use trilby_operator_core::{
+    modes::{Modes, namespace_defaults},
+    protection::{Protection, ignored_keys},
+    resource::Resource,
+    service::ServiceIndex,
 };
-use trilby_operator_core::{resource::Resource, service::ServiceIndex};
+use trilby_sidecar::{Defaults, NO_BUILT_IN_STORE};
 
 use crate::exceptions::IGNORE;
 use crate::facts::{AppService, OPERATOR};
@@ -28,7 +31,7 @@ use crate::{FactSource, Facts, ObjectKey, PodFacts};
 const DEFAULT_GRACEFUL_SHUTDOWN_SECS: u64 = 5;
 
 /// Reports problems in pod templates. The operator publishes the same problems as Events.
-/// References to Secrets are not checked, because the checks never read Secrets.
+/// References to Secrets are not checked, because the checks do not read these Secrets.
 pub(super) fn templates(facts: &Facts, findings: &mut Findings) {
     let knows_all = facts.is_complete(FactSource::Resources(Kind::Configuration));
     for (key, workload) in &facts.workloads {
@@ -110,6 +113,29 @@ pub(super) fn middleware(facts: &Facts, findings: &mut Findings) {
     }
 }
 
+/// Reports apps whose daprd would ignore the encryption keys of a state store.
+pub(super) fn encryption(facts: &Facts, findings: &mut Findings) {
+    let encrypts = |component: &&Resource| *component.protection() == Protection::Encryption;
+    let mut components = facts.components();
+    components.retain(|_, all| all.iter().any(encrypts));
+    for (key, workload, defaults) in facts.with_defaults() {
+        let Some((all, app)) = components.get(&*key.namespace).zip(workload.app_id()) else {
+            continue;
+        };
+        let mut visible = all.clone();
+        visible.retain(|component| component.is_visible_to(app));
+        let has_store = !workload
+            .setting(NO_BUILT_IN_STORE, &defaults)
+            .is_some_and(truthy);
+        for store in visible.iter().copied().filter(encrypts) {
+            if let Some(cause) = ignored_keys(&store.to_value(), &visible, has_store) {
+                let message = format!("Component {:?}: {cause}", store.name());
+                findings.add(ProtectionIneffective, key, message);
+            }
+        }
+    }
+}
+
 /// Returns the names of the Components in the HTTP pipelines of a Configuration.
 fn handlers(spec: &Value) -> Rc<[String]> {
     let pipelines =
@@ -146,11 +172,14 @@ pub(super) fn shutdown(facts: &Facts, findings: &mut Findings) {
 pub(super) fn service_names(facts: &Facts, findings: &mut Findings) {
     let mut operators = facts.services().filter(|service| service.name == OPERATOR);
     let mode = operators.find_map(|operator| operator.flag("default-mode"));
-    let mut index = ServiceIndex::new(true, Modes::new(mode.map(str::to_owned)));
-    for (key, namespace) in facts.objects(FactSource::Namespaces) {
-        let mode = namespace["metadata"]["annotations"][MODE].as_str();
-        index.apply_namespace(&key.name, mode.map(str::to_owned));
-    }
+    let modes = Modes::new(mode.and_then(|mode| mode.parse().ok()), Defaults::default());
+    let mut index = ServiceIndex::new(true, modes);
+    let namespaces = facts.objects(FactSource::Namespaces);
+    index.reset_namespaces(
+        namespaces
+            .filter_map(|(_, object)| namespace_defaults(object))
+            .collect(),
+    );
     for (name, keys) in workloads_by_service(facts) {
         let service = facts.app_services.get(&name);
         // Skip Services that cannot conflict, which is nearly all of them. Each index entry takes

@@ -9,6 +9,7 @@ use trilby_config::name::is_subdomain;
 use trilby_model::{
     APP_ID, DAPRD,
     pod::{SIDECAR_IMAGE, TEMPLATE_HASH, deployment_name},
+    shared::{BOUND_TO, INSTANCE, PROXY, RELAY, RELAY_PORT_NAME},
 };
 use trilby_operator_core::{
     pods::{CONFIG, first_field},
@@ -35,8 +36,8 @@ const OWNER_KINDS: [&str; 6] = [
     "StatefulSet",
 ];
 
-/// A pod that is expected to run and is related to Dapr. The pod has a sidecar, should have one, or
-/// belongs to the control plane.
+/// A pod that is expected to run and is related to Dapr. The pod has a sidecar, should have one,
+/// uses a shared instance, or belongs to a shared instance or to the control plane.
 #[derive(Debug)]
 pub struct PodFacts {
     /// The workload that created the pod, such as a Deployment (not its `ReplicaSet`). If no
@@ -52,6 +53,10 @@ pub struct PodFacts {
     pub address: SmolStr,
     /// The pod's app ID, if it has one.
     pub app_id: Option<SmolStr>,
+    /// The pod's relation to the shared instance of its app, if any.
+    pub sharing: Option<Sharing>,
+    /// The time since which the pod has not been ready.
+    pub(crate) unready_since: Option<Timestamp>,
     /// The name of the Configuration that the sidecar loads.
     pub(crate) configuration: Option<SmolStr>,
     /// True if an annotation of the pod selects the sidecar's image.
@@ -60,7 +65,9 @@ pub struct PodFacts {
     pub(crate) labels: Labels,
     /// The port on which the sidecar connects to the app.
     pub app_port: Option<SmolStr>,
-    /// The ports declared by the containers other than daprd.
+    /// The port of daprd's metrics, unless it is the default port.
+    pub metrics_port: Option<u16>,
+    /// The ports declared by the containers other than daprd and the relay.
     pub(crate) ports: Box<[i32]>,
     /// The ports on which daprd listens.
     pub(crate) listeners: Box<[Listener]>,
@@ -70,10 +77,19 @@ pub struct PodFacts {
     pub(crate) mesh: Option<Membership>,
     /// True if the pod should have a sidecar but has none.
     pub lacks_sidecar: bool,
-    /// The pod's containers, including daprd if it runs as a native sidecar.
+    /// The pod's containers, including daprd, the relay and the proxy if they are native sidecars.
     pub containers: Box<[Container]>,
     /// The root certificates that the sidecar trusts.
     pub roots: Option<KnownRoots>,
+}
+
+/// The relation of a pod to a shared instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sharing {
+    /// The pod runs the app, and uses the instance instead of a sidecar.
+    Bound,
+    /// The pod runs the instance's daprd and proxy.
+    Replica,
 }
 
 /// A container of a pod, with its status.
@@ -117,12 +133,17 @@ impl PodFacts {
         }
         let label = |name: &str| Some(metadata.labels.as_ref()?.get(name)?.as_str());
         let annotation = |name: &str| Some(metadata.annotations.as_ref()?.get(name)?.as_str());
-        let containers = containers(pod, spec);
+        let has_sidecar = daprd(spec).is_some();
+        let bound_to = label(BOUND_TO).filter(|_| !has_sidecar);
+        let is_replica = has_sidecar && label(INSTANCE).is_some();
+        let sharing = match bound_to {
+            Some(_) => Some(Sharing::Bound),
+            None => is_replica.then_some(Sharing::Replica),
+        };
         let service =
             label("app").and_then(|app| SERVICES.into_iter().find(|service| *service == app));
         let lacks_sidecar = matches!(plan(pod), PodPlan::Missing(_));
-        let has_sidecar = containers.iter().any(|container| &*container.name == DAPRD);
-        (service.is_some() || lacks_sidecar || has_sidecar).then(|| Self {
+        (service.is_some() || lacks_sidecar || has_sidecar || sharing.is_some()).then(|| Self {
             owner: owner(key, pod),
             service,
             node: spec.node_name.as_deref().unwrap_or_default().into(),
@@ -131,15 +152,19 @@ impl PodFacts {
                 .and_then(|status| status.pod_ip.as_deref())
                 .unwrap_or_default()
                 .into(),
-            app_id: label(APP_ID)
+            app_id: bound_to
+                .or_else(|| label(APP_ID))
                 .or_else(|| annotation(APP_ID))
                 .map(SmolStr::from),
+            sharing,
+            unready_since: status.and_then(unready_since),
             configuration: annotation(CONFIG).and_then(first_field).map(SmolStr::from),
             pins_sidecar_image: annotation(SIDECAR_IMAGE).is_some_and(|image| !image.is_empty()),
             labels: Labels::new(metadata.labels.as_ref()),
             app_port: annotation("dapr.io/app-port")
                 .filter(|port| *port != "0")
                 .map(SmolStr::from),
+            metrics_port: annotation("dapr.io/metrics-port").and_then(|port| port.parse().ok()),
             ports: ports(spec),
             listeners: daprd(spec).map(Listener::all).unwrap_or_default().into(),
             node_dns: NodeDns::of(
@@ -148,16 +173,24 @@ impl PodFacts {
             ),
             mesh: Membership::read(pod, spec),
             lacks_sidecar,
-            containers,
+            containers: containers(pod, spec, is_replica),
             roots: roots(spec),
         })
     }
 
     /// Returns the daprd container, if the pod has one.
     pub fn sidecar(&self) -> Option<&Container> {
-        self.containers
-            .iter()
-            .find(|container| &*container.name == DAPRD)
+        self.container(DAPRD)
+    }
+
+    /// Returns the relay container, if the pod has one.
+    pub(crate) fn relay(&self) -> Option<&Container> {
+        self.container(RELAY)
+    }
+
+    fn container(&self, name: &str) -> Option<&Container> {
+        let mut containers = self.containers.iter();
+        containers.find(|container| container.name == name)
     }
 
     /// Returns true if all containers are ready.
@@ -186,6 +219,13 @@ fn pending(status: &PodStatus) -> Option<SmolStr> {
     pending.message.as_deref().map(SmolStr::from)
 }
 
+fn unready_since(status: &PodStatus) -> Option<Timestamp> {
+    let mut conditions = status.conditions.iter().flatten();
+    let unready =
+        conditions.find(|condition| condition.type_ == "Ready" && condition.status == "False")?;
+    Some(unready.last_transition_time.as_ref()?.0)
+}
+
 /// Returns the workload that owns a pod. A Deployment's name is derived by removing the pod
 /// template hash from the name of the `ReplicaSet`.
 fn owner(key: &ObjectKey, pod: &core::Pod) -> ObjectKey {
@@ -204,32 +244,36 @@ fn owner(key: &ObjectKey, pod: &core::Pod) -> ObjectKey {
     }
 }
 
-/// Returns the regular containers, plus daprd if it is an init container (a native sidecar).
-fn all_containers(spec: &PodSpec) -> impl Iterator<Item = &core::Container> {
+/// Returns the regular containers, plus those of Trilby that are init containers (native sidecars).
+fn containers(pod: &core::Pod, spec: &PodSpec, is_replica: bool) -> Box<[Container]> {
     let inits = spec.init_containers.iter().flatten();
-    spec.containers
-        .iter()
-        .chain(inits.filter(|container| container.name == DAPRD))
-}
-
-fn containers(pod: &core::Pod, spec: &PodSpec) -> Box<[Container]> {
+    let natives = inits.filter(|container| match &*container.name {
+        DAPRD | RELAY => true,
+        // An app can have an init container of this name.
+        PROXY => is_replica,
+        _ => false,
+    });
     let status = pod.status.as_ref();
     let known = |name: &str| container_status(status?, name);
     let read = |container: &core::Container| Container::read(container, known(&container.name));
-    all_containers(spec).map(read).collect()
+    spec.containers.iter().chain(natives).map(read).collect()
 }
 
 fn ports(spec: &PodSpec) -> Box<[i32]> {
     let apps = spec
         .containers
         .iter()
-        .filter(|container| container.name != DAPRD);
+        .filter(|container| !matches!(&*container.name, DAPRD | RELAY));
     let ports = apps.flat_map(|container| container.ports.iter().flatten());
+    // The port of a native relay is declared in the app's container.
+    let ports = ports.filter(|port| port.name.as_deref() != Some(RELAY_PORT_NAME));
     ports.map(|port| port.container_port).collect()
 }
 
 fn daprd(spec: &PodSpec) -> Option<&core::Container> {
-    all_containers(spec).find(|container| container.name == DAPRD)
+    let inits = spec.init_containers.iter().flatten();
+    let mut all = spec.containers.iter().chain(inits);
+    all.find(|container| container.name == DAPRD)
 }
 
 fn roots(spec: &PodSpec) -> Option<KnownRoots> {

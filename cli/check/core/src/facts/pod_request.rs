@@ -22,8 +22,19 @@ pub enum PodEndpoint {
     Metadata,
     /// The pod's metrics, from the given port or else from the default port.
     Metrics(Option<u16>),
-    /// The last log lines of the named container, with timestamps.
-    Log(String),
+    /// The last log lines of a container, with timestamps.
+    Log(LogRequest),
+}
+
+/// The lines to read from the log of a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogRequest {
+    /// The name of the container.
+    pub container: String,
+    /// True for the log of the container's previous run.
+    pub is_previous: bool,
+    /// The lowercase text that a line must contain. Empty for all lines.
+    search: String,
 }
 
 /// The outcome of a [`PodRequest`].
@@ -33,6 +44,39 @@ pub struct PodResponse {
     pub request: PodRequest,
     /// The response body, or an error message.
     pub text: Result<String, String>,
+}
+
+// === impl LogRequest ===
+
+impl LogRequest {
+    /// Number of lines that are read without a search.
+    pub const RECENT_LINES: u16 = 200;
+    /// Number of lines that a search covers.
+    pub const SEARCHED_LINES: u16 = 10_000;
+
+    /// Selects the lines of `container` that contain `search`, in any case.
+    pub fn new(container: &str, search: &str) -> Self {
+        Self {
+            container: container.to_owned(),
+            is_previous: false,
+            search: search.to_lowercase(),
+        }
+    }
+
+    /// Returns the number of lines to read from the end of the log.
+    pub fn tail_lines(&self) -> u16 {
+        if self.search.is_empty() {
+            Self::RECENT_LINES
+        } else {
+            Self::SEARCHED_LINES
+        }
+    }
+
+    /// Returns true if the text after the timestamp of `line` contains the search text.
+    pub fn selects(&self, line: &str) -> bool {
+        let parts = line.split_once(' ');
+        parts.is_some_and(|(_, text)| text.to_lowercase().contains(&self.search))
+    }
 }
 
 // === impl PodRequest ===

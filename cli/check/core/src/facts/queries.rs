@@ -156,6 +156,11 @@ impl Facts {
         all.filter_map(|(key, workload)| Service::read(key, workload))
     }
 
+    /// Returns true if an injector is known. Without one, no sidecar can be reported as outdated.
+    pub fn has_injector(&self) -> bool {
+        self.services().any(|service| service.name == INJECTOR)
+    }
+
     /// Returns the scheduler of each control plane.
     pub fn schedulers(&self) -> impl Iterator<Item = Service<'_>> {
         self.services().filter(|service| service.name == SCHEDULER)

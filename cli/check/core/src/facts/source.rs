@@ -13,7 +13,7 @@ use super::SCHEDULER;
 pub enum FactSource {
     /// Namespaces, for their labels and annotations.
     Namespaces,
-    /// Pods that have a sidecar, should have a sidecar, or belong to the control plane.
+    /// Pods of apps, of shared instances and of the control plane.
     Pods,
     /// Deployments of apps and of the control plane.
     Deployments,

@@ -7,11 +7,13 @@ use serde_json::{Value, json};
 use smol_str::SmolStr;
 use trilby_model::{APP_ID, ENABLED, enables_sidecar};
 use trilby_operator_core::{
+    pods::CONFIG,
     service::{ServiceWorkload, WorkloadKind},
     template::Template,
 };
 use trilby_sidecar::{SettingOrigin, is_setting};
 
+use super::workload_pods::Pods;
 use crate::ObjectKey;
 
 /// The Kubernetes default for `terminationGracePeriodSeconds`.
@@ -28,6 +30,8 @@ pub struct WorkloadFacts {
     /// The data that identifies this workload as an owner of its app's Service. `None` if the
     /// operator creates no Service for the workload.
     pub(crate) service: Option<ServiceOwner>,
+    /// The workload's pods, or `None` if it creates no more.
+    pub(super) pods: Option<Box<Pods>>,
     /// The Dapr and Trilby annotations of the pod template.
     pub(super) annotations: Box<[(SmolStr, SmolStr)]>,
     /// The termination grace period of the pods, in seconds.
@@ -38,7 +42,7 @@ pub struct WorkloadFacts {
     pub(crate) starts_new_pods_first: bool,
     /// The error message from the API server if it rejects the workload's pods. Set only for a
     /// Deployment.
-    pub(crate) replica_failure: Option<Box<str>>,
+    pub replica_failure: Option<Box<str>>,
 }
 
 /// The fields that identify a workload as an owner of a Service.
@@ -76,10 +80,15 @@ impl WorkloadFacts {
     /// Extracts the fields that checks use from a workload. Returns `None` if no check applies to
     /// the workload. Also returns `None` if the workload has an owner, because the owner is checked
     /// instead.
-    pub(super) fn read(key: &ObjectKey, object: Value) -> Option<Self> {
+    pub(super) fn read(key: &ObjectKey, mut object: Value) -> Option<Self> {
         if object["metadata"]["ownerReferences"][0].is_object() {
             return None;
         }
+        // The items of a list response have no kind.
+        object
+            .as_object_mut()?
+            .insert("kind".to_owned(), (*key.kind).into());
+        let pods = Pods::read(key, &object).map(Box::new);
         let template = Template::new(&key.kind, object.clone());
         let object = with_template(&key.kind, object);
         let annotations = &object["spec"]["template"]["metadata"]["annotations"];
@@ -97,6 +106,7 @@ impl WorkloadFacts {
         (!annotations.is_empty() || template != Template::default()).then_some(Self {
             template,
             service,
+            pods,
             annotations: annotations.into_iter().collect(),
             grace_period_secs,
             has_pre_stop_hook,
@@ -109,6 +119,11 @@ impl WorkloadFacts {
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
         let (_, value) = self.annotations.iter().find(|(key, _)| key == name)?;
         (!value.is_empty()).then_some(value)
+    }
+
+    /// Returns true if the pod template has an annotation, even an empty one.
+    pub(crate) fn has_annotation(&self, name: &str) -> bool {
+        self.annotations.iter().any(|(key, _)| key == name)
     }
 
     /// Returns an annotation of the pod template, or else its default.
@@ -133,9 +148,16 @@ impl WorkloadFacts {
         self.annotation(ENABLED).is_some_and(enables_sidecar)
     }
 
-    /// Returns the name of the Configuration that the sidecars use.
+    /// Returns the name of the Configuration that the sidecars or the shared instance use.
     pub fn configuration(&self) -> Option<&str> {
-        self.template.configuration()
+        let of_instance = || self.annotation(CONFIG).filter(|_| self.has_sidecar());
+        self.template.configuration().or_else(of_instance)
+    }
+
+    /// Returns the number of pods that should run permanently.
+    pub fn desired_pods(&self) -> u32 {
+        let count = self.pods.as_ref().and_then(|pods| pods.count);
+        count.unwrap_or_default()
     }
 
     /// Returns the app ID, if sidecar injection is enabled.

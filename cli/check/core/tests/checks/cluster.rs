@@ -61,6 +61,15 @@ impl Cluster {
         )
     }
 
+    /// Adds the objects of a manifest. Their sidecars trust the cluster's root certificates.
+    pub(crate) fn add(&mut self, manifest: &str) {
+        let roots = &self.0["ConfigMap dapr-system/dapr-trust-bundle"]["data"]["ca.crt"];
+        let text = manifest.replace("\"@ROOTS@\"", &roots.to_string());
+        for object in trilby_config::yaml::documents::<Value>(&text).unwrap() {
+            self.0.insert(name(&object), object);
+        }
+    }
+
     pub(crate) fn get(&self, at: &str) -> Value {
         self.0[at].clone()
     }

@@ -3,13 +3,17 @@
 #![expect(clippy::unwrap_used, reason = "tests may panic on failure")]
 
 mod backups;
+mod bound_app;
+mod bound_pods;
 mod cluster;
 mod downgrade;
 mod job_store;
 mod keys;
 mod mesh;
+mod moves;
 mod opt_in;
 mod probes;
+mod protection;
 mod remedies;
 mod rollouts;
 mod shared;
@@ -204,6 +208,8 @@ fn policy_with_condition(scope: &str) -> Value {
     SHARED,
     condition("Ready", "False", "InstancesNotReady")
 )]
+#[case("CallsFailing", SHARED, condition("Ready", "False", "CallsFailing"))]
+#[case("UpdateStalled", SHARED, condition("Ready", "True", "UpdateStalled"))]
 #[case("PodsRejected", SHARED, condition("Ready", "False", "PodsRejected"))]
 #[case(
     "SomePodsRejected",
@@ -217,6 +223,11 @@ fn policy_with_condition(scope: &str) -> Value {
 )]
 #[case("InvalidSpec", SHARED, condition("Ready", "False", "InvalidSpec"))]
 #[case("NameTaken", SHARED, condition("Conflict", "True", "NameTaken"))]
+#[case(
+    "CapacityLimited",
+    SHARED,
+    condition("Limited", "True", "CapacityLimited")
+)]
 #[case("AppIdTaken", SHARED, condition("Conflict", "True", "AppIdTaken"))]
 #[case(
     "SettingsConflict",
@@ -232,6 +243,7 @@ fn policy_with_condition(scope: &str) -> Value {
 #[case("ResourceNeverLoaded", "Component empty/store", json!({"spec": {"type": "state.redis", "version": "v1",
     "metadata": [{"name": "redisHost", "value": "r"}]}}))]
 #[case("SidecarStartFails", BROKER, json!({"spec": {"type": "pubsubs.redis"}}))]
+#[case("ProtectionIneffective", "Configuration shop/strict", json!({"spec": {"components": {"deny": ["bindings.*"]}}}))]
 #[case("SidecarStartMayFail", BROKER, json!({"spec": {"type": "pubsub.rediss"}}))]
 #[case("InvalidFieldsIgnored", BROKER, json!({"spec": {"initTimeout": "soon"}}))]
 #[case("SecretStoreNotFound", BROKER, json!({"auth": {"secretStore": "vault"}}))]
@@ -273,6 +285,25 @@ fn middleware_must_be_in_scope(#[case] scope: &str, #[case] expected: &[&str]) {
         json!({"spec": {"type": kind, "version": "v1", "metadata": []}, "scopes": [scope]});
     cluster.patch("Component shop/bearer", &component);
     assert_eq!(Vec::from_iter(cluster.names()), expected);
+}
+
+#[test]
+fn workload_needs_the_security_settings_that_its_namespace_names() {
+    let mut cluster = Cluster::healthy();
+    let annotations = json!({"dapr.io/sidecar-listen-addresses": "127.0.0.1"});
+    cluster.patch(
+        "Namespace shop",
+        &json!({"metadata": {"annotations": annotations}}),
+    );
+    let is_rejected = |cluster: &Cluster| {
+        let findings = cluster.report().findings;
+        findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Critical)
+    };
+    assert!(is_rejected(&cluster));
+    cluster.patch(APP, &annotation("sidecar-listen-addresses", "127.0.0.1"));
+    assert!(!is_rejected(&cluster));
 }
 
 #[test]
@@ -327,7 +358,7 @@ fn stateful_set_and_bare_pod_need_no_app_id() {
 }
 
 /// Checks that problems are copied from the operator's status conditions. The checks cannot compute
-/// these problems: they never read Secrets, and a missing app may be deployed later.
+/// these problems: they leave Secrets to the operator, and a missing app may be deployed later.
 #[rstest]
 #[case("SecretsResolved", "SecretNotFound")]
 #[case("SecretsResolved", "SecretKeyNotFound")]
@@ -749,10 +780,12 @@ fn report_contains_no_secret_values() {
 fn every_reason_has_a_case() {
     let tests = [
         include_str!("backups.rs"),
+        include_str!("bound_pods.rs"),
         include_str!("downgrade.rs"),
         include_str!("keys.rs"),
         include_str!("main.rs"),
         include_str!("mesh.rs"),
+        include_str!("moves.rs"),
         include_str!("opt_in.rs"),
         include_str!("job_store.rs"),
         include_str!("probes.rs"),

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use trilby_diagnostics::Severity;
 
 use crate::cluster::Cluster;
-use crate::{APP, BROKER, POD, daprd};
+use crate::{APP, BROKER, INJECTOR, POD, annotation, daprd, image};
 
 /// Returns a patch that marks daprd as crashed with this termination message.
 fn crashed(message: &str) -> Value {
@@ -138,4 +138,51 @@ fn conflict_does_not_hide_another_crash(#[case] spec: Value, #[case] warning: &s
         &crashed("[INIT_COMPONENT_FAILURE]: error for broker (pubsub.redis/v1): refused"),
     );
     assert_eq!(cluster.names(), [warning, "SidecarCrashing"].into());
+}
+
+#[rstest]
+#[case::not_pinned(APP, json!({}), "new pods get 1.18.13", "kubectl -n shop rollout restart")]
+#[case::template(
+    APP,
+    annotation("sidecar-image", "daprd:1.17.19"),
+    "pins daprd 1.17.19",
+    "remove or update the annotation"
+)]
+#[case::pin_is_updated(
+    APP,
+    annotation("sidecar-image", "daprd:1.18.13"),
+    "new pods get 1.18.13",
+    "kubectl -n shop rollout restart"
+)]
+#[case::cluster(INJECTOR, json!({"spec": {"template": {"spec": {"containers": [{
+    "name": "dapr-sidecar-injector", "image": "injector:1.18.12-trilby.2", "resources": {"requests": {"cpu": 1}},
+    "env": [{"name": "SIDECAR_IMAGE", "value": "daprd:1.18.13"},
+        {"name": "SIDECAR_DEFAULTS", "value": r#"{"dapr.io/sidecar-image": "daprd:1.17.19"}"#}]}]}}}}),
+    "pins daprd 1.17.19", "remove or update `dapr.io/sidecar-image` in the defaults of the cluster")]
+fn suggests_a_restart_only_if_it_updates_the_sidecar(
+    #[case] object: &str,
+    #[case] patch: Value,
+    #[case] message: &str,
+    #[case] remedy: &str,
+) {
+    let mut cluster = Cluster::healthy();
+    cluster.patch(POD, &image("daprd:1.17.19"));
+    cluster.patch(object, &patch);
+    let [finding]: [_; 1] = cluster.report().findings.try_into().unwrap();
+    assert!(finding.message.contains(message), "{finding:?}");
+    assert!(finding.remedy.starts_with(remedy), "{finding:?}");
+}
+
+#[test]
+fn suggests_no_restart_for_a_vulnerable_image_that_is_pinned() {
+    let mut cluster = Cluster::healthy();
+    cluster.patch(POD, &image("daprd:1.17.3"));
+    cluster.patch(APP, &annotation("sidecar-image", "daprd:1.17.3"));
+    let mut findings = cluster.report().findings.into_iter();
+    let finding = findings.find(|finding| finding.reason.name() == "SidecarVulnerable");
+    let remedy = finding.unwrap().remedy;
+    assert!(
+        remedy.starts_with("remove or update the annotation"),
+        "{remedy}"
+    );
 }

@@ -37,3 +37,14 @@ fn instance_may_be_scaled_to_zero_with_its_app() {
     let cluster = with_unready_instance(NoInstances, TWO_MINUTES_AGO, 0);
     assert_eq!(cluster.report().findings, []);
 }
+
+#[test]
+fn each_limit_of_an_instance_is_reported() {
+    let mut patch = condition("Limited", "True", Reason::CapacityLimited.name());
+    patch["status"]["conditions"][0]["message"] = "set maxConns\nset spec.replicas".into();
+    let mut cluster = Cluster::healthy();
+    cluster.patch(SHARED, &patch);
+    let findings = cluster.report().findings;
+    let messages: Vec<_> = findings.iter().map(|finding| &*finding.message).collect();
+    assert_eq!(messages, ["set maxConns", "set spec.replicas"]);
+}

@@ -42,7 +42,7 @@ fn pods_to_query<'a>(
     let apps = apps
         .filter(move |((app_namespace, _), _)| namespace.is_empty() || *app_namespace == namespace);
     apps.filter_map(|(_, app)| {
-        let pods = app.pods.into_iter();
+        let pods = app.daprd_pods();
         let pods = pods.filter_map(|entry| Some((entry, entry.1.sidecar()?.is_ready)));
         pods.max_by_key(|(_, is_ready)| *is_ready)
             .map(|(entry, _)| entry)
@@ -60,7 +60,7 @@ pub(crate) fn actors(view: View<'_>, query: &Query, responses: &[PodResponse]) -
     parts.extend(pod_errors(view, responses));
     parts.push(Part::Table(types(responses)));
     if view.is_cluster_wide() {
-        parts.push(Part::Table(placement(responses)));
+        parts.push(Part::Table(placement(responses, query.get(NAMESPACE))));
     }
     let mut content = Content::new("Actors", parts);
     content.filter = vec![super::traffic::namespace_field(view)];
@@ -109,7 +109,8 @@ fn types(responses: &[PodResponse]) -> Table {
 }
 
 /// Builds the table of placement metrics per namespace. Only the leader reports these metrics.
-fn placement(responses: &[PodResponse]) -> Table {
+/// `selected` is the only namespace to list, unless it is empty.
+fn placement(responses: &[PodResponse], selected: &str) -> Table {
     let names = ["runtimes_total", "actor_runtimes_total", "table_size_bytes"];
     let names = names.map(|name| format!("dapr_placement_{name}"));
     let mut namespaces = BTreeMap::<&str, [i64; 3]>::new();
@@ -120,6 +121,10 @@ fn placement(responses: &[PodResponse]) -> Table {
             }
         }
     }
+    // The metrics of a namespace remain after its last sidecar has disconnected.
+    namespaces.retain(|namespace, [sidecars, ..]| {
+        *sidecars > 0 && (selected.is_empty() || *namespace == selected)
+    });
     let rows = namespaces.into_iter().map(|(namespace, counts)| {
         let counts = counts.map(Cell::number);
         [Cell::of(namespace)].into_iter().chain(counts).collect()

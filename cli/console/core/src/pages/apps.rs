@@ -21,7 +21,7 @@ pub(crate) fn apps(view: View<'_>, query: &Query) -> Content {
         "Apps",
         table,
         rows,
-        &["Namespace", "Health", "Sidecar"],
+        &["Namespace", "Health", "Mode", "Dapr version"],
         query,
     )
 }

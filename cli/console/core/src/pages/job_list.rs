@@ -2,7 +2,8 @@
 
 use trilby_model::job_list::{JobList, JobSearch, ListedJob, PORT};
 
-use super::jobs::{STATES, target};
+use super::job_terms::{STATES, WORKFLOW_STEPS, target};
+use crate::app::segment;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::listing::listing;
 use crate::{Found, Lookup, LoopbackAccess, LoopbackPort, Query, View};
@@ -16,6 +17,30 @@ const COLUMNS: &[&str] = &[
     "Failed attempts",
 ];
 
+/// The query parameters that filter the columns of the target and the kind.
+const TARGET: &str = "appOrActorType";
+const KIND: &str = "kind";
+
+/// Returns the path of the list of one kind of jobs of an app or actor type.
+pub(super) fn path(namespace: &str, target: &str, kind: &str) -> String {
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    query.extend_pairs([(TARGET, target), (KIND, kind)]);
+    format!("jobs/{}?{}", segment(namespace), query.finish())
+}
+
+/// Returns the text that a scheduler finds in the stored names of the selected jobs. These names are
+/// `<app ID>||<name>` and `<actor type>||<actor ID>||<name>`. The page then applies the exact filters.
+fn stored_text(namespace: &str, query: &Query) -> String {
+    match (query.optional("q"), query.optional(TARGET), query.get(KIND)) {
+        // A stored name cannot contain a slash.
+        (Some(text), ..) => text.replace(" / ", "||"),
+        (None, Some(app), WORKFLOW_STEPS) => format!("dapr.internal.{namespace}.{app}."),
+        (None, Some(target), "") => target.to_owned(),
+        (None, Some(target), _) => format!("{target}||"),
+        (None, None, _) => String::new(),
+    }
+}
+
 pub(crate) fn lookup(view: View<'_>, namespace: &str, query: &Query) -> Option<Lookup> {
     let pods = view.schedulers().flat_map(|service| view.pods_of(service));
     let ports = pods.map(|(key, _)| LoopbackPort {
@@ -24,7 +49,7 @@ pub(crate) fn lookup(view: View<'_>, namespace: &str, query: &Query) -> Option<L
     });
     let search = JobSearch {
         namespace: namespace.to_owned(),
-        text: query.get("q").to_owned(),
+        text: stored_text(namespace, query),
     };
     let is_possible = view.features().loopback != LoopbackAccess::None;
     is_possible.then(|| Lookup::Jobs(ports.collect(), search.path()))
@@ -44,7 +69,12 @@ pub(crate) fn job_list(view: View<'_>, namespace: &str, query: &Query) -> Conten
     jobs.sort_by_key(|job| job.due);
     let rows = jobs.iter().map(|job| row(job));
     let table = Table::new("Jobs", COLUMNS, "No jobs found.", rows);
-    let mut content = listing(&title, table, &["Kind", "State"], query);
+    let mut content = listing(
+        &title,
+        table,
+        &["App or actor type", "Kind", "State"],
+        query,
+    );
     content.parts.splice(0..0, caveats(replicas));
     content
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use trilby_diagnostics::prometheus::series;
 
+use super::job_list;
+use super::job_terms::{STATES, target};
 use super::runtime::pod_errors;
-use crate::app::segment;
 use crate::content::{Cell, Content, Part, Table, Tone};
 use crate::listing::listing;
 use crate::{Permission, PodResponse, Query, View};
@@ -21,14 +22,6 @@ const COLUMNS: &[&str] = &[
     "Overdue",
     "Undeliverable",
     "Next due",
-];
-/// The scheduler's name, the label and the tone of each state of a job, in column order.
-pub(super) const STATES: [(&str, &str, Tone); 5] = [
-    ("scheduled", "Scheduled", Tone::Plain),
-    ("running", "Running", Tone::Plain),
-    ("retrying", "Retrying", Tone::Warning),
-    ("overdue", "Overdue", Tone::Critical),
-    ("undeliverable", "Undeliverable", Tone::Critical),
 ];
 const LEGEND: &str = "Running jobs wait for a concurrency limit or for the app to finish them. \
      Overdue jobs have been due for more than a minute and the app has not acknowledged them. \
@@ -65,11 +58,13 @@ pub(crate) fn jobs(view: View<'_>, query: &Query, responses: &[PodResponse]) -> 
     errors.extend(missing_leader(responses));
     let empty_text = if !counts.is_empty() {
         "No app or actor type matches. To search for a job by name, select its app first."
-    } else if errors.is_empty() {
+    } else if !errors.is_empty() {
+        "Job status is unavailable because the scheduler could not be queried."
+    } else if metrics(responses).any(|text| text.contains("trilby_scheduler_")) {
+        "No jobs found."
+    } else {
         "No jobs found. This page requires the Trilby scheduler, because Dapr's scheduler does \
          not report job metrics."
-    } else {
-        "Job status is unavailable because the scheduler could not be queried."
     };
     let table = Table::new("Jobs", COLUMNS, empty_text, rows);
     let mut content = listing("Jobs", table, &["Namespace", "Kind"], query);
@@ -132,28 +127,12 @@ fn target_of<'a>(labels: &BTreeMap<&str, &'a str>) -> Target<'a> {
     (label("job_namespace"), name, kind)
 }
 
-/// Returns the displayed name and the kind of the jobs of an app ID or actor type. Workflow steps
-/// are reminders for the actor types `dapr.internal.<namespace>.<app ID>.workflow` and `.activity`
-/// (Dapr: `pkg/runtime/wfengine`).
-pub(super) fn target(name: &str, is_reminder: bool) -> (&str, &'static str) {
-    let internal = name.strip_prefix("dapr.internal.");
-    match internal.and_then(|rest| rest.split('.').nth(1)) {
-        _ if !is_reminder => (name, "Jobs"),
-        Some(app) => (app, "Workflow steps"),
-        None => (name, "Reminders"),
-    }
-}
-
 fn row(view: View<'_>, (namespace, name, kind): Target<'_>, counts: &Counts) -> Vec<Cell> {
     let jobs = counts.jobs.into_iter().zip(STATES);
     let jobs = jobs.map(|(jobs, (.., tone))| {
         Cell::number(jobs).tone(if jobs > 0 { tone } else { Tone::Plain })
     });
-    let link = format!(
-        "jobs/{}{}",
-        segment(namespace),
-        Query::default().with("q", name)
-    );
+    let link = job_list::path(namespace, name, kind);
     [
         Cell::of(name).link(link),
         Cell::of(namespace),

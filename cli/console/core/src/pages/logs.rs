@@ -4,7 +4,7 @@ use super::runtime::pod_errors;
 use crate::app::Name;
 use crate::content::{Cell, Content, FilterField, Part, Table, Tone};
 use crate::format::truncate;
-use crate::{Permission, PodEndpoint, PodResponse, Query, View};
+use crate::{LogRequest, Permission, PodEndpoint, PodResponse, Query, View};
 
 /// Maximum number of log lines on the page. More lines make browsers slow.
 const MAX_LINES: usize = 500;
@@ -36,17 +36,17 @@ pub(crate) fn logs(
         );
         return vec![Part::Note(Tone::Warning, text)];
     }
-    let search = query.get("q").to_lowercase();
     let container = query.get("container");
     let mut lines = Vec::new();
     for response in responses {
-        let PodEndpoint::Log(name) = &response.request.endpoint else {
+        let PodEndpoint::Log(log) = &response.request.endpoint else {
             continue;
         };
         let text = response.text.as_deref().unwrap_or_default();
+        let name = &log.container;
+        let found = text.lines().filter(|line| log.selects(line));
         // Each line starts with a timestamp that sorts lexicographically.
-        let split = text.lines().filter_map(|line| line.split_once(' '));
-        let found = split.filter(|(_, text)| text.to_lowercase().contains(&search));
+        let found = found.filter_map(|line| line.split_once(' '));
         if container.is_empty() || container == name {
             lines.extend(found.map(|(time, text)| (time, &*response.request.pod, name, text)));
         }
@@ -72,7 +72,13 @@ pub(crate) fn logs(
         rows,
     );
     let mut parts = pod_errors(view, responses);
-    parts.push(Part::Table(table));
+    let text = format!(
+        "This page shows up to {MAX_LINES} lines, from the last {} lines of each container. A \
+         search covers the last {} lines of each container.",
+        LogRequest::RECENT_LINES,
+        LogRequest::SEARCHED_LINES
+    );
+    parts.extend([Part::Note(Tone::Muted, text), Part::Table(table)]);
     parts
 }
 
@@ -81,7 +87,7 @@ pub(crate) fn with_filter(mut content: Content, responses: &[PodResponse]) -> Co
     let names = responses
         .iter()
         .filter_map(|response| match &response.request.endpoint {
-            PodEndpoint::Log(name) => Some(name.clone()),
+            PodEndpoint::Log(log) => Some(log.container.clone()),
             _ => None,
         });
     let names: std::collections::BTreeSet<String> = names.collect();

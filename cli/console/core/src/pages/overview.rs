@@ -138,6 +138,11 @@ fn numbers(view: View<'_>) -> Part {
     let outdated = view
         .findings()
         .filter(|finding| finding.reason == Reason::SidecarOutdated);
+    let outdated = if view.knows_injected_version() {
+        Cell::number(outdated.count())
+    } else {
+        Cell::of("unknown")
+    };
     let trust = view
         .roots()
         .filter_map(|(_, roots)| roots.not_after())
@@ -155,10 +160,7 @@ fn numbers(view: View<'_>) -> Part {
             "Newest sidecar",
             Cell::of(sidecars.map_or_else(|| "none".to_owned(), Release::to_string)),
         ),
-        (
-            "Outdated workloads",
-            Cell::number(outdated.count()).link(link("upgrade")),
-        ),
+        ("Outdated workloads", outdated.link(link("upgrade"))),
         (
             "Root CA expires",
             Cell::time(trust, view.now()).link(link("trust")),

@@ -93,7 +93,11 @@ fn notes(view: View<'_>, scope: Scope<'_>) -> Vec<Part> {
         };
         Part::Note(Tone::Muted, text)
     });
-    let pods = view.is_cluster_wide().then(|| view.pods().count());
+    let pods = view.is_cluster_wide().then(|| {
+        view.pods()
+            .filter(|(_, pod)| pod.sidecar().is_some())
+            .count()
+    });
     let slow = pods
         .filter(|pods| *pods > MAX_PODS_WITHOUT_NOTE)
         .map(|pods| {

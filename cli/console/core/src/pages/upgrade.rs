@@ -44,7 +44,7 @@ fn versions(view: View<'_>) -> Table {
         *versions.entry(*release).or_default() += 1;
     }
     let rows = versions.into_iter().rev().map(|(release, apps)| {
-        let link = format!("apps?sidecar={release}");
+        let link = format!("apps?daprVersion={release}");
         vec![Cell::of(release).link(link), Cell::number(apps)]
     });
     Table::new(

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use trilby_check_core::{FactSource, Instance, Sharing};
 use trilby_model::NamespacedName;
 
 use super::View;
-use crate::app::{App, Name, of_instance, uses};
+use crate::app::{App, Name, ready, uses};
 use crate::app_index::{AppSummary, Summaries};
 use crate::health::{Calls, Health};
 use crate::{Permission, Rights};
@@ -57,12 +58,12 @@ impl<'a> View<'a> {
 /// Summarizes all apps that are visible in `view`.
 fn summaries(view: View<'_>) -> Summaries {
     let all = view.all_app_details();
-    let ready_pods = |name: Name<'_>| all.get(&name).map(App::ready);
+    let ready_pods = |name: Name<'_>| all.get(&name).map(|app| ready(app.serving_pods()));
     let mut summaries = Summaries::new();
     for (&(namespace, id), app) in &all {
         let calls = calls(view, &NamespacedName::new(namespace, id));
         let health = Health::of((namespace, id), app, &calls, ready_pods);
-        let summary = AppSummary::of((namespace, id), app, health, view.now());
+        let summary = AppSummary::of((namespace, id), app, health);
         summaries
             .entry(namespace.to_owned())
             .or_default()
@@ -85,12 +86,17 @@ fn calls(view: View<'_>, app: &NamespacedName) -> Calls {
 fn gather(view: View<'_>, include: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'_>, App<'_>> {
     let mut apps = BTreeMap::<_, App<'_>>::new();
     let mut names = HashMap::new();
+    let knows_pods = view.facts.is_complete(FactSource::Pods);
     for (key, workload) in view.workloads() {
         let name = workload.app_id().map(|id| (&*key.namespace, id));
         if let Some(name) = name.filter(|name| include(*name)) {
             let app = apps.entry(name).or_default();
             app.workloads.insert(key);
             app.configurations.extend(workload.configuration());
+            if knows_pods {
+                app.desired_pods = app.desired_pods.saturating_add(workload.desired_pods());
+            }
+            app.rejection = app.rejection.or(workload.replica_failure.as_deref());
             names.insert(key, name);
         }
     }
@@ -98,13 +104,21 @@ fn gather(view: View<'_>, include: impl Fn(Name<'_>) -> bool) -> BTreeMap<Name<'
         let name = pod.app_id.as_deref().map(|id| (&*key.namespace, id));
         if let Some(name) = name.filter(|name| include(*name)) {
             let app = apps.entry(name).or_default();
-            app.pods.push((key, pod));
-            app.workloads.insert(&pod.owner);
+            if pod.sharing == Some(Sharing::Replica) {
+                app.replicas.push((key, pod));
+            } else {
+                app.pods.push((key, pod));
+                app.workloads.insert(&pod.owner);
+            }
             names.extend([(key, name), (&pod.owner, name)]);
         }
     }
-    for (key, instance) in view.shared_instances() {
-        names.insert(key, of_instance(key, instance));
+    for (key, object) in view.shared_instances() {
+        let instance = Instance::new(key, object);
+        names.insert(key, instance.app());
+        if let Some(app) = apps.get_mut(&instance.app()) {
+            app.instance.get_or_insert(instance);
+        }
     }
     for finding in view.findings() {
         let name = names.get(&finding.object);

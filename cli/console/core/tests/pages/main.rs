@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests can panic")]
 
+#[path = "../../../../check/core/tests/checks/bound_app.rs"]
+mod bound_app;
 /// The fixture of a healthy cluster, shared with the tests of `trilby-check-core`.
 #[expect(
     dead_code,
@@ -9,6 +11,8 @@
 )]
 #[path = "../../../../check/core/tests/checks/cluster.rs"]
 mod cluster;
+mod jobs;
+mod shared;
 mod traffic;
 mod workflows;
 
@@ -147,6 +151,12 @@ impl Console {
     }
 }
 
+/// Returns the texts in one column of a table.
+fn column<'a>(table: &'a Value, name: &str) -> Vec<&'a str> {
+    let rows = table.as_array().unwrap().iter();
+    rows.map(|row| row[name].as_str().unwrap()).collect()
+}
+
 /// Returns rights with every permission in the `shop` namespace only.
 fn shop_rights() -> Rights {
     let namespaces = BTreeMap::from([("shop".to_owned(), Permission::all().collect())]);
@@ -271,8 +281,9 @@ fn most_severe_findings_are_listed_first() {
         html.find(text)
             .unwrap_or_else(|| panic!("{text} is missing: {html}"))
     };
-    assert!(position("1 critical, 2 warnings") < position("the bank is closed"));
-    assert!(position("the bank is closed") < position("InMemoryComponent"));
+    let crash = position("pods affected: the bank is closed");
+    assert!(position("1 critical, 2 warnings") < crash);
+    assert!(crash < position("InMemoryComponent"));
     assert_eq!(json["findings"][0]["reason"], "SidecarCrashing");
     let first = console.get_with_pods_down("/apps").unwrap().1["apps"][0].clone();
     assert_eq!(
@@ -393,7 +404,7 @@ fn runtime_tab_lists_resources_that_sidecar_did_not_load() {
 fn logs_of_all_containers_are_sorted_by_time() {
     let console = Console::new(&two_teams(), Rights::all());
     let log = |request: &trilby_console_core::PodRequest| match &request.endpoint {
-        trilby_console_core::PodEndpoint::Log(name) if name == "daprd" => {
+        trilby_console_core::PodEndpoint::Log(log) if log.container == "daprd" => {
             Ok("2026-06-01T10:00:02Z second\n".to_owned())
         }
         _ => Ok("2026-06-01T10:00:01Z first\n2026-06-01T10:00:03Z third\n".to_owned()),
@@ -543,6 +554,56 @@ fn actors_page_lists_types_with_their_apps() {
         html.contains("shop-type") && !html.contains("bank"),
         "{html}"
     );
+}
+
+#[rstest]
+#[case("", &["bank", "shop"])]
+#[case("?namespace=shop", &["shop"])]
+fn placement_table_lists_the_selected_namespaces_with_sidecars(
+    #[case] query: &str,
+    #[case] expected: &[&str],
+) {
+    let metrics = r#"
+dapr_placement_runtimes_total{host_namespace="bank"} 4
+dapr_placement_runtimes_total{host_namespace="gone"} 0
+dapr_placement_table_size_bytes{host_namespace="gone"} 2
+dapr_placement_runtimes_total{host_namespace="shop"} 1
+"#;
+    let console = Console::new(&two_teams(), Rights::all());
+    let page = console.get(&format!("/actors{query}"), |_| Ok(metrics.to_owned()));
+    assert_eq!(column(&page.unwrap().1["placement"], "namespace"), expected);
+}
+
+#[test]
+fn app_whose_pods_are_rejected_is_down() {
+    let mut cluster = Cluster::healthy();
+    cluster.patch("Pod shop/checkout-5d4-x", &Value::Null);
+    let failure = json!({"reason": "FailedCreate", "status": "True", "message": "exceeded quota"});
+    let status = json!({"status": {"conditions": [failure]}});
+    cluster.patch("Deployment shop/checkout", &status);
+    let (_, page) = Console::new(&cluster, Rights::all())
+        .get_with_pods_down("/")
+        .unwrap();
+    assert_eq!(page["unhealthyApps"][0]["health"], "Down");
+    assert_eq!(
+        page["notes"][0],
+        "App shop/checkout has no pods, although it is not scaled to zero: exceeded quota."
+    );
+}
+
+#[test]
+fn outdated_workloads_are_unknown_without_the_control_plane() {
+    let mut cluster = Cluster::healthy();
+    cluster.edit("Pod shop/checkout-5d4-x", |pod| {
+        pod["spec"]["containers"][1]["image"] = "daprd:1.17.19".into();
+    });
+    let outdated = |cluster: &Cluster| {
+        let page = Console::new(cluster, shop_rights()).get_with_pods_down("/");
+        page.unwrap().1["summary"]["outdatedWorkloads"].take()
+    };
+    assert_eq!(outdated(&cluster), 1);
+    cluster.patch("Deployment dapr-system/dapr-sidecar-injector", &Value::Null);
+    assert_eq!(outdated(&cluster), "unknown");
 }
 
 #[test]

@@ -225,7 +225,8 @@ fn key_needs_a_permission_to_invoke_the_pods_of_its_app() {
 
         let trusted = Client::with_key(apps, "trusted", "cart", "--invoke cart --allow OwnApp");
         let headers = Request::get("/v1.0/invoke/cart/method/headers");
-        wait_for_response(&trusted, &headers, "dapr-api-token=");
+        let received = wait_for_response(&trusted, &headers, "host=127.0.0.1:3000");
+        assert!(!received.contains("dapr-api-token"), "{received}");
     });
 }
 

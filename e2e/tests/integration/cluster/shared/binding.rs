@@ -17,28 +17,27 @@ use crate::cluster::stage::with_apps;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[rstest]
+#[case::deployment("shared-deployment", true)]
+#[case::daemon_set("shared-daemonset", true)]
+#[case::without_relay("shared-deployment", false)]
 #[ignore = "needs the local cluster"]
-fn a_bound_app_publishes_receives_invokes_and_is_invoked(
-    #[values("shared-deployment", "shared-daemonset")] mode: &str,
-) {
+fn a_bound_app_publishes_receives_invokes_and_is_invoked(#[case] mode: &str, #[case] relay: bool) {
     with_apps(|_, apps| {
         broker(apps);
         let app = TestApp {
             replicas: 2,
+            relay,
             ..TestApp::new("shop", Some(mode))
         };
         app.up(apps).unwrap();
-        check(apps);
+        check(apps, relay);
     });
 }
 
-fn check(apps: &Apps<'_>) {
+fn check(apps: &Apps<'_>, relay: bool) {
     let shop = pod(apps.kube, "shop").unwrap();
-    assert_eq!(
-        containers(apps, &shop),
-        ["app"],
-        "the app's pod should have no daprd container"
-    );
+    let expected = ["app"].into_iter().chain(relay.then_some("trilby-relay"));
+    assert_eq!(containers(apps, &shop), expected.collect::<Vec<_>>());
     let from_sidecar = || {
         Ok(apps
             .kube

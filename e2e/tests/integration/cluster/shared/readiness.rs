@@ -6,7 +6,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, modes::TestApp};
 
-use super::{SHARED, field, live, patch_spec, wait_until};
+use super::{SHARED, field, instance, live, patch_spec, wait_until};
 use crate::cluster::{
     load::{self, DAPR},
     stage::with_apps,
@@ -20,14 +20,12 @@ const RATE: u32 = 10;
 const CALL_SECONDS: u64 = 10;
 
 #[rstest]
-#[case::sidecar(Some("sidecar"), false)]
-#[case::instance(SHARED, false)]
-#[case::relay(SHARED, true)]
+#[case::sidecar(Some("sidecar"))]
+#[case::instance(SHARED)]
 #[ignore = "needs the local cluster"]
-fn version_that_does_not_listen_replaces_no_pod(#[case] mode: Option<&str>, #[case] relay: bool) {
+fn version_that_does_not_listen_replaces_no_pod(#[case] mode: Option<&str>) {
     with_apps(|_, apps| {
         let app = TestApp {
-            relay,
             probe: None,
             ..TestApp::new(NAME, mode)
         };
@@ -42,14 +40,15 @@ fn version_that_does_not_listen_replaces_no_pod(#[case] mode: Option<&str>, #[ca
 
 #[test]
 #[ignore = "needs the local cluster"]
-fn sidecar_keeps_serving_if_the_app_needs_a_relay() {
+fn sidecar_keeps_serving_while_the_instance_cannot_start() {
     with_apps(|_, apps| {
-        let app = TestApp {
-            loopback: true,
-            probe: None,
-            ..TestApp::new(NAME, Some("sidecar"))
-        };
+        let app = TestApp::new(NAME, Some("sidecar"));
         app.up(apps).unwrap();
+        instance(
+            apps,
+            NAME,
+            &json!({"nodeSelector": {"no-such-node": "true"}}),
+        );
         let bound = TestApp {
             mode: SHARED,
             ..app
@@ -60,15 +59,32 @@ fn sidecar_keeps_serving_if_the_app_needs_a_relay() {
 
 #[test]
 #[ignore = "needs the local cluster"]
-fn closed_port_of_a_pod_that_passes_its_own_probe_is_reported() {
+fn closed_port_of_a_pod_without_a_relay_is_reported() {
     with_apps(|_, apps| {
-        TestApp::new(NAME, SHARED).up(apps).unwrap();
+        let app = TestApp {
+            relay: false,
+            ..TestApp::new(NAME, SHARED)
+        };
+        app.up(apps).unwrap();
         let annotations = json!({"dapr.io/app-port": "3002"});
         let spec = json!({"template": {"metadata": {"annotations": annotations}}});
         patch_spec(apps, &format!("deployment/{NAME}"), &spec);
         let reason = r#".status.conditions[?(@.type=="AppReady")].reason"#;
         wait_until(apps, "the status reports the closed port", || {
             field(apps, &format!("shared/{NAME}"), reason) == "AppPortClosed"
+        });
+    });
+}
+
+#[test]
+#[ignore = "needs the local cluster"]
+fn wrong_port_replaces_no_pod_although_the_app_passes_its_own_probe() {
+    with_apps(|_, apps| {
+        TestApp::new(NAME, SHARED).up(apps).unwrap();
+        assert_old_pod_keeps_serving(apps, || {
+            let annotations = json!({"dapr.io/app-port": "3002"});
+            let spec = json!({"template": {"metadata": {"annotations": annotations}}});
+            patch_spec(apps, &format!("deployment/{NAME}"), &spec);
         });
     });
 }

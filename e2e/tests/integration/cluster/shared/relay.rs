@@ -9,14 +9,14 @@ use trilby_e2e::{
     pod,
 };
 
-use super::{SHARED, field, instance, wait_until};
+use super::{SHARED, field, instance, patch_spec, restart};
 use crate::cluster::{load, stage::with_apps};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
 #[ignore = "needs the local cluster"]
-fn app_on_loopback_is_reported_and_then_works_through_a_relay() {
+fn app_on_loopback_works_with_one_annotation() {
     with_apps(|_, apps| {
         let app = TestApp {
             loopback: true,
@@ -24,23 +24,10 @@ fn app_on_loopback_is_reported_and_then_works_through_a_relay() {
             actors: true,
             ..TestApp::new("inward", SHARED)
         };
-        app.apply(apps).unwrap();
-        let message = r#".status.conditions[?(@.type=="AppReady")].message"#;
-        let names_relay = || field(apps, "shared/inward", message).contains("trilby.dev/relay");
-        rolled_out(apps, "deployment/inward-shared").unwrap();
-        wait_until(apps, "the status names the relay", names_relay);
-
-        TestApp { relay: true, ..app }.up(apps).unwrap();
+        app.up(apps).unwrap();
         // The actor saves its state through localhost, without a token.
         load::wait_for_response(apps, "front", "api/actors/inward/1/method/save", TIMEOUT);
         load::wait_for_response(apps, "front", "call/inward/call/back/hello", TIMEOUT);
-        wait_until(apps, "the status is healthy", || !names_relay());
-
-        let relay = format!("{}:3524", pod(apps.kube, "inward").unwrap());
-        let namespace = apps.kube.namespace();
-        let path = format!("/api/v1/namespaces/{namespace}/pods/{relay}/proxy/hello");
-        let error = apps.kube.request(&path, None).unwrap_err();
-        assert!(format!("{error:#}").contains("app token"), "{error:#}");
     });
 }
 
@@ -57,5 +44,43 @@ fn app_whose_readiness_depends_on_dapr_starts(#[case] probe: &str) {
             ..TestApp::new("eager", SHARED)
         };
         app.up(apps).unwrap();
+    });
+}
+
+#[rstest]
+#[case::regular_container("RollingUpdate", "")]
+#[case::native_sidecar("Recreate", "trilby-relay")]
+#[ignore = "needs the local cluster"]
+fn app_can_save_long_after_it_has_closed_its_port(
+    #[case] strategy: &str,
+    #[case] init_containers: &str,
+) {
+    with_apps(|_, apps| {
+        let app = TestApp {
+            replicas: 0,
+            grace_period: 12,
+            ..TestApp::new("tardy", SHARED)
+        };
+        let workload = "deployment/tardy";
+        app.apply(apps).unwrap();
+        let strategy = json!({"type": strategy, "rollingUpdate": null});
+        patch_spec(apps, workload, &json!({"strategy": strategy}));
+        apps.kube
+            .run(&["set", "env", workload, "LATE_SAVE_MS=5000"])
+            .unwrap();
+        app.scale(apps, 1).unwrap();
+        rolled_out(apps, workload).unwrap();
+        let first = pod(apps.kube, "tardy").unwrap();
+        let names = field(
+            apps,
+            &format!("pod/{first}"),
+            ".spec.initContainers[*].name",
+        );
+        assert_eq!(names, init_containers);
+
+        restart(apps, workload);
+        let second = pod(apps.kube, "tardy").unwrap();
+        let saved = apps.kube.call(&second, "state/last-words", None).unwrap();
+        assert_eq!(saved, json!(first).to_string());
     });
 }

@@ -138,7 +138,7 @@ fn configuration_updates_reach_their_subscriber_also_after_the_instance_restarts
 
 #[test]
 #[ignore = "needs the local cluster"]
-fn locks_conversations_and_files_from_a_secret_work() {
+fn locks_conversations_and_mounted_files_work() {
     with_apps(|_, apps| {
         let app = TestApp {
             replicas: 0,
@@ -146,8 +146,11 @@ fn locks_conversations_and_files_from_a_secret_work() {
         };
         app.apply(apps).unwrap();
         let template = json!({
-            "metadata": {"annotations": {"dapr.io/volume-mounts": "files:/files"}},
-            "spec": {"volumes": [{"name": "files", "secret": {"secretName": "files"}}]},
+            "metadata": {"annotations": {"dapr.io/volume-mounts": "files:/files,texts:/texts"}},
+            "spec": {"volumes": [
+                {"name": "files", "secret": {"secretName": "files"}},
+                {"name": "texts", "configMap": {"name": "texts"}},
+            ]},
         });
         let patch = json!({"spec": {"replicas": 1, "template": template}});
         let patch = format!("--patch={patch}");
@@ -157,6 +160,7 @@ fn locks_conversations_and_files_from_a_secret_work() {
         apps.kube.apply(STATELESS_BLOCKS).unwrap();
         rolled_out(apps, "deployment/spread-shared").unwrap();
         load::wait_for_response(apps, "spread", "api/secrets/file/color", TIMEOUT);
+        load::wait_for_response(apps, "spread", "api/secrets/text/size", TIMEOUT);
 
         let count = |path: &str, body: Value, expected: &str| {
             let urls = [format!("/v1.0-alpha1/{path}")];

@@ -15,13 +15,17 @@ fn kubectl_and_autoscalers_scale_a_generated_instance() {
         empty_configuration(apps);
         TestApp::new("shop", SHARED).up(apps).unwrap();
         let kubectl = |line: &str| apps.kube.run(&line.split(' ').collect::<Vec<_>>());
+        TestApp::new("shop", SHARED).scale(apps, 2).unwrap();
+        wait_for_pods(apps, 2);
         kubectl("scale sharedinstance/shop --replicas=0").unwrap();
         wait_for_reason(apps, "shop", "NoInstances");
         kubectl("scale sharedinstance/shop --replicas=1").unwrap();
         wait_for_pods(apps, 1);
 
-        kubectl("autoscale sharedinstance/shop --min=2 --max=2").unwrap();
+        patch_spec(apps, "shared/shop", &json!({"replicas": null}));
         wait_for_pods(apps, 2);
+        kubectl("autoscale sharedinstance/shop --min=1 --max=1").unwrap();
+        wait_for_pods(apps, 1);
         kubectl("delete horizontalpodautoscaler/shop").unwrap();
         patch_spec(
             apps,
@@ -35,6 +39,9 @@ fn kubectl_and_autoscalers_scale_a_generated_instance() {
         let expected = json!({"replicas": 3, "selector": "trilby.dev/instance=shop"});
         assert_eq!(scale.unwrap()["status"], expected);
 
+        // The number that Trilby has set must not block a change of the strategy.
+        let daemon_set = json!({"strategy": "DaemonSet", "autoscaling": null});
+        patch_spec(apps, "shared/shop", &daemon_set);
         instance(apps, "nodes", &json!({"strategy": "DaemonSet"}));
         let error = kubectl("scale sharedinstance/nodes --replicas=2").unwrap_err();
         assert!(

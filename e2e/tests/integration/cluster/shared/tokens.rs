@@ -1,4 +1,4 @@
-//! Rotates the API token of a shared instance while its app makes calls.
+//! Rotates the API token and the relay keys of a shared instance while its app makes calls.
 
 use std::{thread, time::Duration};
 
@@ -9,7 +9,7 @@ use trilby_e2e::{
 };
 use trilby_test_process::until;
 
-use super::SHARED;
+use super::{SHARED, field, restart, wait_until};
 use crate::cluster::{
     load::{self, DAPR},
     stage::with_apps,
@@ -24,19 +24,48 @@ const PAST: &str = "2020-01-01T00:00:00Z";
 
 #[test]
 #[ignore = "needs the local cluster"]
-fn no_call_fails_during_token_rotation() {
+fn no_call_fails_during_key_rotation() {
     with_apps(|_, apps| {
         TestApp::new("keys", SHARED).up(apps).unwrap();
+        load::wait_for_response(
+            apps,
+            "front",
+            "call/keys/call/back/hello",
+            PROPAGATION_TIMEOUT,
+        );
+        let keys = || field(apps, &format!("secret/{SECRET}"), ".data.relay-keys");
+        let old = keys();
+        let url = [format!("{DAPR}/invoke/keys/method/call/back/hello")];
+        let (outcome, ()) = trilby_e2e::load::during(apps, &url, 20, || {
+            backdate(apps, "trilby.dev/relay-keys-rotated", PAST);
+            wait_until(apps, "the keys are rotated", || keys() != old);
+            // The new pod has the new keys at once, while the kubelet updates the replica later.
+            restart(apps, "deployment/keys");
+        })
+        .unwrap();
+        assert_eq!(outcome.failed, 0, "{outcome}: {:?}", outcome.failures);
+    });
+}
+
+#[test]
+#[ignore = "needs the local cluster"]
+fn no_call_fails_during_token_rotation() {
+    with_apps(|_, apps| {
+        let app = TestApp {
+            relay: false,
+            ..TestApp::new("keys", SHARED)
+        };
+        app.up(apps).unwrap();
         let (old, _) = tokens(apps);
         load::wait_for_response(apps, "keys", "call/back/hello", PROPAGATION_TIMEOUT);
         thread::scope(|scope| {
             let worker = scope.spawn(|| {
                 // Backdate the current token, so that a second token is added.
-                set_token_times(apps, PAST);
+                backdate(apps, TIMES, PAST);
                 let added = || Ok((tokens(apps).1.len() == 2).then_some(()));
                 until("a second token is accepted", PROPAGATION_TIMEOUT, added).unwrap();
                 // Backdate the second token too, so that new pods get it.
-                set_token_times(apps, &format!("-{PAST},{PAST}"));
+                backdate(apps, TIMES, &format!("-{PAST},{PAST}"));
                 let given = || Ok((tokens(apps).0 != old).then_some(()));
                 until("new pods get the second token", PROPAGATION_TIMEOUT, given).unwrap();
             });
@@ -74,11 +103,11 @@ fn tokens(apps: &Apps<'_>) -> (Value, Vec<String>) {
     (secret["data"]["token"].take(), times)
 }
 
-/// Sets the tokens' issue times, and restarts the service that manages shared instances. The
+/// Sets the times in an annotation of the Secret, and restarts the service that manages shared instances. The
 /// restart makes the service check the token Secrets immediately. Otherwise, the service checks
 /// them only every few minutes.
-fn set_token_times(apps: &Apps<'_>, times: &str) {
-    let annotation = format!("{TIMES}={times}");
+fn backdate(apps: &Apps<'_>, annotation: &str, times: &str) {
+    let annotation = format!("{annotation}={times}");
     let args = ["annotate", "secret", SECRET, &annotation, "--overwrite"];
     apps.kube.run(&args).unwrap();
     for verb in ["restart", "status"] {

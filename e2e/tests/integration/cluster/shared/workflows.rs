@@ -26,6 +26,7 @@ const BATCH: u32 = 20;
 fn workflows_complete_with_one_and_with_three_replicas() {
     with_apps(|_, apps| {
         broker(apps);
+        instance(apps, APP, &json!({"replicas": 1}));
         let app = TestApp {
             replicas: 2,
             workflows: true,

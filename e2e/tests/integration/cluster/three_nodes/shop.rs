@@ -30,7 +30,6 @@ fn place(deployment: &mut Value, mode: &str) {
     let template = &mut deployment["spec"]["template"];
     if is_app {
         template["metadata"]["annotations"]["trilby.dev/mode"] = json!(mode);
-        template["metadata"]["annotations"]["trilby.dev/relay"] = json!("true");
         template["spec"]["topologySpreadConstraints"] = json!([{
             "maxSkew": 1, "topologyKey": "kubernetes.io/hostname",
             "whenUnsatisfiable": "DoNotSchedule", "nodeTaintsPolicy": "Honor",

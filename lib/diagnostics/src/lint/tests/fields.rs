@@ -69,25 +69,25 @@ fn limits(count: usize) -> Value {
     "api.denied[0]",
     rule("", "state", "v1"),
     rule("HTTP", "state", "v1"),
-    Ignored
+    Unprotected
 )]
 #[case(
     "api.denied[0]",
     rule("gRPC", "state", "v1"),
     rule("grpc", "state", "v1"),
-    Ignored
+    Unprotected
 )]
 #[case(
     "api.denied[0]",
     rule("grpc", "state", "v1.0"),
     rule("http", "state", "v1.0"),
-    Ignored
+    Unprotected
 )]
 #[case(
     "api.denied[0]",
     rule("http", "pubsub", "v1"),
     rule("http", "publish/bulk", "v1.0"),
-    Ignored
+    Unprotected
 )]
 #[case(
     "api.allowed[0]",
@@ -95,8 +95,8 @@ fn limits(count: usize) -> Value {
     rule("grpc", "workflows", "v1beta1"),
     Ignored
 )]
-#[case("components.deny[0]", json!("bindings.*"), json!("bindings.smtp/v1"), Ignored)]
-#[case("components.deny[0]", json!("bindings"), json!("bindings.smtp"), Ignored)]
+#[case("components.deny[0]", json!("bindings.*"), json!("bindings.smtp/v1"), Unprotected)]
+#[case("components.deny[0]", json!("bindings"), json!("bindings.smtp"), Unprotected)]
 #[case("features[0].name", json!("hotReload"), json!("SchedulerReminders"), Ignored)]
 #[case("httpPipeline.handlers[0].selector", json!({"fields": [{"field": "a"}]}), json!({"fields": []}), Ignored)]
 #[case("metrics.latencyDistributionBuckets", json!([-1, 5]), json!([0, 5]), Ignored)]
@@ -104,7 +104,7 @@ fn limits(count: usize) -> Value {
 #[case("mtls.tokenValidators[0].options", json!({}), json!({"Source": "https://a"}), Ignored)]
 #[case("nameResolution.component", json!("dns"), json!("Consul"), Ignored)]
 #[case("secrets.scopes[0]", json!({"allowedSecrets": ["a"], "deniedSecrets": ["a"]}),
-    json!({"allowedSecrets": ["a"], "deniedSecrets": ["b"]}), Ignored)]
+    json!({"allowedSecrets": ["a"], "deniedSecrets": ["b"]}), Unprotected)]
 #[case("tracing.otel.timeout", json!("30"), json!("30s"), Fails)]
 #[case("tracing.otel.endpointAddress", json!("http://otel:4318"), json!("dns:///otel:4317"), Ignored)]
 #[case("tracing.otel.headers[0]", json!({"envRef": "A"}), json!({"value": "a"}), Ignored)]
@@ -195,4 +195,25 @@ fn reports_invalid_glob_pattern(
 ) {
     let values = [json!(invalid), json!(valid)];
     assert_reports("WorkflowAccessPolicy", &json!({}), path, values, Ignored);
+}
+
+fn access(default: &str, policy: &Value) -> Value {
+    json!({"accessControl": {"defaultAction": default, "policies": [policy]}})
+}
+
+#[rstest]
+#[case(access("allow", &policy("n", "Shop", "*")), Unprotected)]
+#[case(access("allow", &policy("n", "d", "post")), Unprotected)]
+#[case(access("deny", &policy("n", "d", "post")), Ignored)]
+#[case(json!({"api": {"allowed": [rule("GRPC", "state", "v1")]}}), Unprotected)]
+#[case(json!({"api": {"denied": [rule("grpc", "state", "v1"), rule("grpc", "state", "v2")]}}), Ignored)]
+fn ineffective_rule_is_unsafe_only_if_it_leaves_access_open(
+    #[case] spec: Value,
+    #[case] expected: Effect,
+) {
+    let found = found("Configuration", &spec);
+    assert!(
+        matches!(found[..], [(_, effect)] if effect == expected),
+        "{found:?}"
+    );
 }

@@ -1,6 +1,5 @@
 use rstest::rstest;
 use serde_json::{Value, json};
-use trilby_model::{knative, shared::RELAY};
 
 use crate::{
     Defaults, InjectionPlan, SidecarConfig,
@@ -21,15 +20,19 @@ fn annotated(mut pod: Value, annotations: &[(&str, &str)]) -> Value {
     pod
 }
 
-fn shared(annotations: &[(&str, &str)]) -> Value {
+pub(in crate::shared) fn shared(annotations: &[(&str, &str)]) -> Value {
     annotated(
         pod(&[]),
         &[&[("trilby.dev/mode", "shared-deployment")], annotations].concat(),
     )
 }
 
+fn without_relay(annotations: &[(&str, &str)]) -> Value {
+    annotated(shared(annotations), &[("trilby.dev/relay", "false")])
+}
+
 /// Binds the pod to its shared instance. Returns the patched pod and the warnings.
-fn bound(object: &Value) -> (Value, Vec<String>) {
+pub(in crate::shared) fn bound(object: &Value) -> (Value, Vec<String>) {
     bound_in(&config(), object)
 }
 
@@ -59,7 +62,7 @@ fn mode(mode: &str) -> Defaults {
 
 #[test]
 fn adds_instance_endpoints_to_all_containers() {
-    let mut pod = shared(&[("dapr.io/app-protocol", "grpc")]);
+    let mut pod = without_relay(&[("dapr.io/app-protocol", "grpc")]);
     pod["spec"]["initContainers"] = json!([{"name": "prepare"}]);
     let (bound, warnings) = bound(&pod);
     let host = "app1-shared.default.svc.cluster.local";
@@ -93,7 +96,7 @@ fn adds_instance_endpoints_to_all_containers() {
 
 #[test]
 fn uses_https_endpoints_for_an_instance_with_tls() {
-    let (bound, _) = bound(&shared(&[("trilby.dev/api-tls-secret", "cert")]));
+    let (bound, _) = bound(&without_relay(&[("trilby.dev/api-tls-secret", "cert")]));
     let env = &bound["spec"]["containers"][0]["env"];
     let host = "app1-shared.default.svc.cluster.local";
     assert_eq!(env[0]["value"], format!("https://{host}:3500"));
@@ -102,7 +105,7 @@ fn uses_https_endpoints_for_an_instance_with_tls() {
 
 #[test]
 fn keeps_existing_variables_and_app_id_label() {
-    let mut pod = shared(&[]);
+    let mut pod = without_relay(&[]);
     let own = json!([{"name": "DAPR_HTTP_ENDPOINT", "value": "http://elsewhere"},
         {"name": "DAPR_API_TOKEN", "valueFrom": {"secretKeyRef": {"name": "mine", "key": "k"}}}]);
     pod["spec"]["containers"][0]["env"] = own.clone();
@@ -131,7 +134,7 @@ fn keeps_existing_variables_and_app_id_label() {
 
 #[test]
 fn uses_the_annotated_app_token_secret() {
-    let (bound, _) = bound(&shared(&[("dapr.io/app-token-secret", "mine")]));
+    let (bound, _) = bound(&without_relay(&[("dapr.io/app-token-secret", "mine")]));
     let env = bound["spec"]["containers"][0]["env"].as_array().unwrap();
     let token = env
         .iter()
@@ -174,73 +177,43 @@ fn adds_shutdown_delay_to_bound_pod(
     );
 }
 
-const APP_PORT: (&str, &str) = ("dapr.io/app-port", "3000");
-
-/// Binds `pod` with these containers. Returns the added probes as `container/field:port`.
-fn added_probes(mut pod: Value, containers: Value) -> Vec<String> {
-    pod["spec"]["containers"] = containers;
-    let (patched, _) = bound(&pod);
-    assert_eq!(bound(&patched).0, patched, "the second admission");
-    let mut probes = Vec::new();
-    for container in patched["spec"]["containers"].as_array().unwrap() {
-        for field in ["startupProbe", "readinessProbe", "livenessProbe"] {
-            if let Some(port) = container[field]["tcpSocket"]["port"].as_u64() {
-                let name = container["name"].as_str().unwrap();
-                probes.push(format!("{name}/{field}:{port}"));
-            }
-        }
-    }
-    probes
+/// Returns the variables that binding appends after the tokens, as `name=value`.
+fn exemptions(own: Value) -> Vec<String> {
+    let mut pod = without_relay(&[]);
+    pod["spec"]["containers"][0]["env"] = own;
+    let (pod, _) = bound(&pod);
+    assert_eq!(bound(&pod).0, pod, "the second admission");
+    let env = pod["spec"]["containers"][0]["env"]
+        .as_array()
+        .unwrap()
+        .iter();
+    let added = env.skip_while(|variable| variable["name"] != "APP_API_TOKEN");
+    let text = |variable: &Value| format!("{}={}", variable["name"], variable["value"]);
+    let texts = added.skip(1).map(text);
+    let host = "app1-shared.default.svc.cluster.local";
+    texts
+        .map(|text| text.replace('"', "").replace(host, "HOST"))
+        .collect()
 }
 
 #[rstest]
-#[case::no_probe(json!([{"name": "a"}, {"name": "b"}]), &["a/startupProbe:3000"])]
-#[case::readiness(json!([{"name": "a", "readinessProbe": {}}]), &[])]
-#[case::startup(json!([{"name": "a", "startupProbe": {}}]), &[])]
-#[case::liveness(json!([{"name": "a", "livenessProbe": {}}]), &["a/readinessProbe:3000"])]
-#[case::declared_port(
-    json!([{"name": "a", "readinessProbe": {}}, {"name": "b", "ports": [{"containerPort": 3000}]}]),
-    &["b/startupProbe:3000"]
+#[case::no_proxy(json!([{"name": "NO_PROXY", "value": ".svc"}]), &[])]
+#[case::no_exemption(json!([{"name": "https_proxy", "value": "p"}]), &["NO_PROXY=HOST", "no_proxy=HOST"])]
+#[case::all_exempt(json!([{"name": "HTTP_PROXY", "value": "p"}, {"name": "NO_PROXY", "value": "*"}]), &[])]
+#[case::from_config_map(
+    json!([{"name": "HTTP_PROXY", "value": "p"}, {"name": "NO_PROXY", "valueFrom": {}}]),
+    &["NO_PROXY=$(NO_PROXY),HOST", "no_proxy=$(NO_PROXY),HOST"]
 )]
-#[case::probe_of_a_helper(
-    json!([{"name": "a", "readinessProbe": {}}, {"name": "b"}]),
-    &["b/startupProbe:3000"]
-)]
-#[case::probe_of_the_declared_app(
-    json!([{"name": "a"}, {"name": "b", "ports": [{"containerPort": 3000}], "readinessProbe": {}}]),
-    &[]
-)]
-#[case::mesh(
-    json!([{"name": "linkerd-proxy"}, {"name": "a"}]),
-    &["a/startupProbe:3000"]
-)]
-#[case::no_container(json!([]), &[])]
-fn probes_the_port_of_an_app_without_a_probe(#[case] containers: Value, #[case] expected: &[&str]) {
-    assert_eq!(added_probes(shared(&[APP_PORT]), containers), expected);
+fn token_does_not_go_to_an_egress_proxy(#[case] own: Value, #[case] expected: &[&str]) {
+    assert_eq!(exemptions(own), expected);
 }
 
 #[test]
-fn probes_an_app_on_loopback_through_its_relay() {
-    let pod = shared(&[APP_PORT, ("trilby.dev/relay", "true")]);
-    let probes = added_probes(pod, json!([{"name": "a"}]));
-    assert_eq!(probes, ["a/startupProbe:3524"]);
-}
-
-#[rstest]
-#[case::no_port(&[], 0)]
-#[case::invalid_port(&[("dapr.io/app-port", "65536")], 0)]
-#[case::other_host(&[APP_PORT, ("dapr.io/app-channel-address", "legacy.example")], 0)]
-#[case::loopback(&[APP_PORT, ("dapr.io/app-channel-address", "127.0.0.1")], 1)]
-fn probes_only_a_port_of_the_pod(#[case] annotations: &[(&str, &str)], #[case] expected: usize) {
-    let probes = added_probes(shared(annotations), json!([{"name": "a"}]));
-    assert_eq!(probes.len(), expected);
-}
-
-#[test]
-fn leaves_the_probes_of_a_knative_pod_to_knative() {
-    let mut pod = shared(&[APP_PORT]);
-    pod["metadata"]["labels"][knative::REVISION] = json!("a-00001");
-    assert_eq!(added_probes(pod, json!([{"name": "a"}])), [""; 0]);
+fn warns_about_settings_that_need_the_relay() {
+    let limit = ("dapr.io/app-max-concurrency", "1");
+    assert_eq!(bound(&shared(&[limit])).1, [""; 0]);
+    let (_, warnings) = bound(&without_relay(&[limit]));
+    assert!(warnings[0].contains("to each replica"), "{warnings:?}");
 }
 
 #[test]
@@ -401,55 +374,7 @@ fn mesh_proxy_from_a_later_webhook_runs_as_long_as_the_app() {
     containers.push(json!({"name": "linkerd-proxy"}));
     let (pod, _) = bound_in(&config, &pod);
     let hook = json!({"preStop": {"sleep": {"seconds": 5}}});
+    assert_eq!(pod["spec"]["containers"][1]["name"], "linkerd-proxy");
     assert_eq!(pod["spec"]["containers"][1]["lifecycle"], hook);
     assert_eq!(bound_in(&config, &pod).0, pod);
-}
-
-const RELAY_ON: (&str, &str) = ("trilby.dev/relay", "true");
-
-fn names_in(list: &Value) -> Vec<&str> {
-    let entries = list.as_array().unwrap().iter();
-    entries
-        .map(|entry| entry["name"].as_str().unwrap())
-        .collect()
-}
-
-#[test]
-fn relay_starts_first_and_the_app_gets_the_variables_of_a_sidecar() {
-    let mut pod = shared(&[RELAY_ON, ("dapr.io/app-port", "3000")]);
-    pod["spec"]["initContainers"] = json!([{"name": "prepare"}]);
-    let (pod, _) = bound(&pod);
-    let init_containers = &pod["spec"]["initContainers"];
-    assert_eq!(names_in(init_containers), [RELAY, "prepare"]);
-    assert_eq!(
-        names_in(&init_containers[0]["env"]),
-        ["APP_API_TOKEN", "DAPR_API_TOKEN"]
-    );
-    let app = &pod["spec"]["containers"][0];
-    let expected = [
-        "DAPR_HTTP_PORT",
-        "DAPR_GRPC_PORT",
-        "APP_PROTOCOL",
-        "APP_API_TOKEN",
-    ];
-    assert_eq!(names_in(&app["env"]), expected);
-    assert_eq!(names_in(&init_containers[1]["env"]), expected);
-    assert_eq!(names_in(&app["ports"]), [RELAY]);
-    assert_eq!(bound(&pod).0, pod, "a second review changes nothing");
-}
-
-#[test]
-fn relay_does_not_replace_the_token_that_the_user_requires() {
-    let (pod, _) = bound(&shared(&[RELAY_ON, ("dapr.io/api-token-secret", "own")]));
-    let relay = &pod["spec"]["initContainers"][0];
-    assert_eq!(
-        names_in(&relay["env"]),
-        ["APP_API_TOKEN", "UNUSED_API_TOKEN"]
-    );
-}
-
-#[test]
-fn rejects_relay_for_an_instance_with_tls() {
-    let pod = shared(&[RELAY_ON, ("trilby.dev/api-tls-secret", "tls")]);
-    assert!(denied(&pod, &Defaults::default()).starts_with("trilby.dev/relay:"));
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Container, EnvVar, VolumeMount};
+use k8s_openapi::api::core::v1::{Container, EnvVar, Probe, VolumeMount};
 use trilby_model::shared::{DAPRD_TOKEN, FORWARDER_PORT, key::API_TOKEN};
 
 use super::{
@@ -11,9 +11,9 @@ use super::{
 };
 use crate::{
     InjectionInputs, SecurityDefaults, SidecarConfig, Warning,
-    options::{Options, from_secret},
-    shared::binding,
-    sidecar::{Health, PodSecurity, Sidecar},
+    options::{self, Options, from_secret},
+    shared::{direct, relay},
+    sidecar::{self, Health, PodSecurity, Sidecar},
     volumes,
 };
 
@@ -22,21 +22,20 @@ const SECCOMP: &str = "dapr.io/sidecar-seccomp-profile-type";
 const RUNTIME_DEFAULT: &str = "RuntimeDefault";
 /// Annotations that have no effect on a shared instance, each paired with advice for the user. Each
 /// annotation either applies only to the app's own pod, or is overridden by the shared instance.
-const WITHOUT_EFFECT: [(&str, &str); 5] = [
+const WITHOUT_EFFECT: [(&str, &str); 3] = [
     (
         "dapr.io/sidecar-listen-addresses",
         "remove it, because apps reach daprd through the proxy",
     ),
-    (
-        "dapr.io/app-channel-address",
-        "set app.host in the SharedInstance instead",
-    ),
-    (
-        "dapr.io/unix-domain-socket-path",
-        "use DAPR_HTTP_ENDPOINT or DAPR_GRPC_ENDPOINT instead",
-    ),
     ("dapr.io/pluggable-components", NEEDS_SIDECAR),
     ("dapr.io/inject-pluggable-components", NEEDS_SIDECAR),
+];
+/// The timing of the liveness probe, unless the user sets it. Calls wait for a frozen daprd until it is
+/// restarted, and a replica has the calls of many pods.
+pub(super) const LIVENESS: [(&str, &str); 3] = [
+    ("dapr.io/sidecar-liveness-probe-period-seconds", "5"),
+    ("dapr.io/sidecar-liveness-probe-timeout-seconds", "5"),
+    ("dapr.io/sidecar-liveness-probe-threshold", "3"),
 ];
 const NEEDS_SIDECAR: &str = "remove it, or set trilby.dev/mode to \"sidecar\"";
 
@@ -96,6 +95,10 @@ impl Daprd<'_> {
             },
         };
         let mut container = sidecar.container();
+        restart_when_frozen(&mut container, &options.container.liveness);
+        // The proxy serves this port, but Services find the ports of init containers only since
+        // Kubernetes 1.33.
+        container.ports.get_or_insert_default().push(relay::port());
         let env = container.env.get_or_insert_default();
         env.push(self.api_token());
         // Otherwise the proxy adds this token, because daprd sends it to every URL that it invokes.
@@ -113,7 +116,7 @@ impl Daprd<'_> {
 
     /// Returns the variable with the token that the app requires.
     pub(super) fn app_token(&self) -> EnvVar {
-        binding::app_token(
+        direct::app_token(
             &self.instance.names,
             &self.options.container.app_token_secret,
         )
@@ -133,7 +136,18 @@ impl Daprd<'_> {
         if port == 0 {
             options.app.health = None;
         }
+        if matches!(self.channel, Channel::Pods(_)) {
+            // Each pod has its own TLS connections and its own limit.
+            options.app.max_concurrency = None;
+            if options.app.uses_tls() {
+                options.app.protocol = options.app.protocol_without_tls().into();
+                options.app.ssl = false;
+            }
+        }
         let is_direct = matches!(self.channel, Channel::Direct { .. });
+        if port != 0 && !is_direct {
+            options.app.wait_for_bindings(&options.container.image);
+        }
         if let Some(health) = options.app.health.as_mut().filter(|_| !is_direct) {
             // The proxy applies the app's settings. If daprd did too, a failure would take twice as
             // long to count. One slow response of the proxy must not count at all.
@@ -153,6 +167,26 @@ impl Daprd<'_> {
         }
         options
     }
+}
+
+/// Replaces a sidecar's TCP liveness probe, which a frozen process passes. The time that a sidecar has to
+/// start becomes a startup probe, so that a daprd that freezes early is restarted as soon.
+fn restart_when_frozen(container: &mut Container, timing: &options::Probe) {
+    let responds = Probe {
+        http_get: Some(sidecar::health_check(Health::Apis)),
+        tcp_socket: None,
+        initial_delay_seconds: None,
+        // A frozen process handles no signal, so the shutdown delay would only prolong the outage.
+        termination_grace_period_seconds: Some(2),
+        ..container.liveness_probe.take().unwrap_or_default()
+    };
+    let failing = timing.period.saturating_mul(timing.threshold);
+    container.startup_probe = Some(Probe {
+        period_seconds: Some(1),
+        failure_threshold: Some(timing.delay.saturating_add(failing).max(1)),
+        ..responds.clone()
+    });
+    container.liveness_probe = Some(responds);
 }
 
 /// Returns `config`, adjusted so that daprd passes the `restricted` Pod Security Standard and gets

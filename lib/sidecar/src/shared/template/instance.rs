@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{
-    Affinity, ResourceRequirements, SecretVolumeSource, Toleration, TopologySpreadConstraint,
+    Affinity, ResourceRequirements, Toleration, TopologySpreadConstraint,
 };
 use trilby_model::{knative, shared::Names};
 
+use super::app_volume::AppVolume;
 use crate::options::App as AppOptions;
 
 /// The desired configuration of one shared instance.
@@ -38,8 +39,8 @@ pub struct Instance {
     pub proxy_resources: Option<ResourceRequirements>,
     /// Image pull Secrets, in addition to those of the service account.
     pub pull_secrets: Vec<String>,
-    /// The Secret volumes of the app's pods, by name. daprd gets those that its annotations name.
-    pub secret_volumes: BTreeMap<String, SecretVolumeSource>,
+    /// The volumes of the app's pods, by name. daprd gets those that its annotations name.
+    pub volumes: BTreeMap<String, AppVolume>,
     /// Priority class name of the pods, if any.
     pub priority_class: Option<String>,
     /// Node selector of the pods. `kubernetes.io/os` is always set to `linux`.
@@ -80,12 +81,11 @@ pub enum App {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TemplateError {
-    /// The app's pods require TLS, which shared instances do not support. The proxy must read each
-    /// request from daprd in plaintext to choose an app pod for it.
+    /// A Knative Service or a client of `trilby connect` requires TLS. Both are reached through a
+    /// server that reads each request.
     #[error(
-        "dapr.io/app-protocol: \"{0}\" requires TLS between daprd and the app's pods, which \
-         shared instances do not support; serve the app over \"http\", \"h2c\" or \"grpc\", or \
-         set trilby.dev/mode to \"sidecar\""
+        "dapr.io/app-protocol: \"{0}\" requires TLS up to the app, which Knative's ingress and \
+         trilby connect do not support; serve the app over \"http\", \"h2c\" or \"grpc\""
     )]
     Tls(&'static str),
     /// The app's address has port 0.
@@ -119,9 +119,7 @@ impl App {
         options: &AppOptions,
         domain: &str,
     ) -> Result<Channel, TemplateError> {
-        let tls = options
-            .known_protocol()
-            .filter(|protocol| matches!(*protocol, "https" | "grpcs"));
+        let tls = options.known_protocol().filter(|_| options.uses_tls());
         let annotated = u16::try_from(options.port).unwrap_or_default();
         match (self, tls) {
             (Self::Address { host, port: 0 }, _) => Err(TemplateError::NoPort(host.clone())),
@@ -130,10 +128,9 @@ impl App {
                 port: *port,
             }),
             (Self::Address { host, port }, None) => Ok(Channel::Address(address(host, *port))),
-            (Self::Pods(port), tls) => match (port.unwrap_or(annotated), tls) {
-                (0, _) => Ok(Channel::None),
-                (_, Some(protocol)) => Err(TemplateError::Tls(protocol)),
-                (port, None) => Ok(Channel::Pods(port)),
+            (Self::Pods(port), _) => match port.unwrap_or(annotated) {
+                0 => Ok(Channel::None),
+                port => Ok(Channel::Pods(port)),
             },
             (Self::Knative(_) | Self::Clients, Some(protocol)) => Err(TemplateError::Tls(protocol)),
             (Self::Clients, None) => Ok(Channel::Clients),

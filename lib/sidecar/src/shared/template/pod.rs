@@ -4,26 +4,24 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::{
     api::core::v1::{
-        KeyToPath, LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec,
-        SeccompProfile, SecretVolumeSource, TopologySpreadConstraint, Volume,
+        LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec, SeccompProfile,
+        TopologySpreadConstraint, Volume,
     },
     apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta},
 };
 use trilby_model::{
     APP_ID, ENABLED,
     rollout::CHOSEN_IMAGE,
-    shared::{ACCEPTED, INSTANCE, TOKEN},
+    shared::{ACCEPTED, INSTANCE, RELAY_KEYS, TOKEN},
 };
 
 use super::{Instance, daprd::Daprd, proxy, stop};
 use crate::{
-    InjectionInputs, SidecarConfig, keepalive, options::CONFIGURATION, patch::METRICS_ENABLED,
-    volumes,
+    InjectionInputs, SidecarConfig, keepalive,
+    options::{CONFIGURATION, NO_BUILT_IN_STORE},
+    patch::METRICS_ENABLED,
+    volumes::{self, secret},
 };
-
-/// File mode of Secret volumes. The files are world-readable, because the user ID that a container
-/// image runs as is not known in advance.
-pub(super) const READABLE: i32 = 0o444;
 
 // === impl Instance ===
 
@@ -96,6 +94,9 @@ impl Instance {
         if !configuration.is_empty() {
             annotations.insert(CONFIGURATION.into(), configuration.clone());
         }
+        if daprd.options.services.no_secret_store {
+            annotations.insert(NO_BUILT_IN_STORE.into(), "true".into());
+        }
         annotations
     }
 
@@ -122,6 +123,7 @@ impl Instance {
                 topology_key: "kubernetes.io/hostname".into(),
                 when_unsatisfiable: "ScheduleAnyway".into(),
                 label_selector: Some(selector),
+                // `matchLabelKeys` is not set, because the API server rejects a restored pod that has it.
                 ..TopologySpreadConstraint::default()
             }]
         };
@@ -144,7 +146,7 @@ fn volumes(daprd: &Daprd<'_>, config: &SidecarConfig, inputs: &InjectionInputs) 
     let tokens = secret(
         proxy::TOKENS,
         &daprd.instance.names.token_secret(),
-        &[ACCEPTED],
+        &[ACCEPTED, RELAY_KEYS],
     );
     let container = &daprd.options.container;
     let user_token = &container.api_token_secret;
@@ -160,24 +162,6 @@ fn volumes(daprd: &Daprd<'_>, config: &SidecarConfig, inputs: &InjectionInputs) 
         .chain(proxy_volumes)
         .chain(of_app)
         .collect()
-}
-
-fn secret(volume: &str, secret: &str, keys: &[&str]) -> Volume {
-    let item = |key: &&str| KeyToPath {
-        key: (*key).into(),
-        path: (*key).into(),
-        mode: None,
-    };
-    Volume {
-        name: volume.into(),
-        secret: Some(SecretVolumeSource {
-            secret_name: Some(secret.into()),
-            default_mode: Some(READABLE),
-            items: Some(keys.iter().map(item).collect()),
-            optional: None,
-        }),
-        ..Volume::default()
-    }
 }
 
 fn security(tcp_keepalive: bool) -> PodSecurityContext {

@@ -1,15 +1,14 @@
 //! Builds the proxy container of a shared instance.
 
-use k8s_openapi::{
-    api::core::v1::{
-        Container, ContainerPort, EnvVar, ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler,
-        Probe, VolumeMount,
-    },
-    apimachinery::pkg::util::intstr::IntOrString,
+use k8s_openapi::api::core::v1::{
+    Container, ContainerPort, EnvVar, EnvVarSource, ExecAction, Lifecycle, LifecycleHandler, Probe,
+    ResourceFieldSelector, VolumeMount,
 };
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use trilby_model::DAPRD;
 use trilby_model::shared::{
     ACCEPTED, APP_REVISION, FORWARDER_PORT, GRPC_PORT, PROXY, PROXY_HEALTH_PORT,
-    PROXY_METRICS_PORT, TOKEN,
+    PROXY_METRICS_PORT, RELAY_KEYS, TOKEN,
 };
 
 use super::{
@@ -20,7 +19,8 @@ use super::{
 use crate::{
     SidecarConfig,
     options::{Options, from_field},
-    shared::proxy_container::{PROGRAM, proxy_container},
+    shared::proxy_container::{PROGRAM, channel_args, http_get, liveness_probe, proxy_container},
+    sidecar,
     volumes::mount,
 };
 
@@ -52,7 +52,7 @@ pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container 
         ports: Some(ports()),
         startup_probe: Some(probe(START_SECONDS)),
         readiness_probe: Some(probe(READY_FAILURES)),
-        liveness_probe: Some(liveness_probe()),
+        liveness_probe: Some(liveness_probe(PROXY_HEALTH_PORT)),
         lifecycle: Some(drain()),
         resources: instance.proxy_resources.clone(),
         volume_mounts: Some(mounts(daprd.options)),
@@ -72,7 +72,26 @@ fn env(daprd: &Daprd<'_>) -> Vec<EnvVar> {
             "APP_REVISION",
             &format!("metadata.annotations['{APP_REVISION}']"),
         ),
+        daprd_memory_limit(),
     ]
+}
+
+/// Returns the variable with daprd's memory limit in bytes, which a `LimitRange` may have set. Without
+/// a limit, the value is the memory of the node.
+fn daprd_memory_limit() -> EnvVar {
+    let limit = ResourceFieldSelector {
+        container_name: Some(DAPRD.into()),
+        resource: "limits.memory".into(),
+        divisor: Some(Quantity("1".into())),
+    };
+    EnvVar {
+        name: "DAPRD_MEMORY_LIMIT".into(),
+        value: None,
+        value_from: Some(EnvVarSource {
+            resource_field_ref: Some(limit),
+            ..EnvVarSource::default()
+        }),
+    }
 }
 
 /// Returns the proxy's health and metrics ports. The proxy's API ports are omitted, because the
@@ -112,9 +131,16 @@ fn args(daprd: &Daprd<'_>) -> Vec<String> {
     if let Some(bytes) = options.limits.max_body_bytes() {
         add("--max-body-bytes", bytes.to_string());
     }
+    let ports = sidecar::ports(options).into_iter();
+    let ports: Vec<_> = ports.map(|port| port.container_port.to_string()).collect();
+    add("--reserved-ports", ports.join(","));
     add("--healthz-port", PROXY_HEALTH_PORT.to_string());
     add("--metrics-port", PROXY_METRICS_PORT.to_string());
     add("--api-token-file", format!("{TOKENS_PATH}/{ACCEPTED}"));
+    add("--relay-keys-file", format!("{TOKENS_PATH}/{RELAY_KEYS}"));
+    if let Some(bytes) = options.limits.max_header_bytes() {
+        add("--read-buffer-size", bytes.to_string());
+    }
     if !options.container.api_token_secret.is_empty() {
         add("--api-token-file", format!("{USER_TOKEN_PATH}/{TOKEN}"));
     }
@@ -152,9 +178,11 @@ fn app(daprd: &Daprd<'_>) -> Vec<String> {
         args.push("--knative".to_owned());
     }
     let app = &daprd.options.app;
-    let protocol = app.known_protocol().unwrap_or("http");
+    if matches!(daprd.channel, Channel::Pods(_)) {
+        args.extend(channel_args(app));
+    }
     let pairs = [
-        ("--app-protocol", protocol.to_owned()),
+        ("--app-protocol", app.protocol_without_tls().to_owned()),
         ("--forwarder-port", FORWARDER_PORT.to_string()),
         ("--lease", daprd.instance.names.instance()),
         (
@@ -180,32 +208,10 @@ fn app(daprd: &Daprd<'_>) -> Vec<String> {
     args
 }
 
-fn health_endpoint(path: &str) -> HTTPGetAction {
-    HTTPGetAction {
-        path: Some(path.into()),
-        port: IntOrString::Int(PROXY_HEALTH_PORT.into()),
-        ..HTTPGetAction::default()
-    }
-}
-
-/// Returns the liveness probe that restarts a stalled proxy. The probe has the same timing as the
-/// probes in the control plane's Helm chart. Its grace period is short, because a stalled proxy
-/// cannot finish its in-flight requests anyway.
-fn liveness_probe() -> Probe {
-    Probe {
-        http_get: Some(health_endpoint("/livez")),
-        period_seconds: Some(5),
-        timeout_seconds: Some(10),
-        failure_threshold: Some(3),
-        termination_grace_period_seconds: Some(2),
-        ..Probe::default()
-    }
-}
-
 /// Returns a `/healthz` probe that runs every second and fails after `failures` attempts.
 fn probe(failures: i32) -> Probe {
     Probe {
-        http_get: Some(health_endpoint("/healthz")),
+        http_get: Some(http_get(PROXY_HEALTH_PORT, "/healthz")),
         period_seconds: Some(1),
         failure_threshold: Some(failures),
         ..Probe::default()

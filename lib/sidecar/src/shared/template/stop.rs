@@ -9,8 +9,6 @@
 //! The proxy is a native sidecar, so the kubelet stops it only after daprd has exited. Until then,
 //! daprd can still deliver events to the app, and apps can still call daprd.
 
-use trilby_config::GoDuration;
-
 use crate::options::Shutdown;
 
 /// Default time that daprd keeps running after its pod is deleted, in seconds. The daprd processes of
@@ -37,12 +35,9 @@ pub(super) fn delay(shutdown: &Shutdown) -> Option<u32> {
 /// Returns the pod's `terminationGracePeriodSeconds`. The value is longer than all shutdown phases
 /// combined.
 pub(super) fn seconds(shutdown: &Shutdown) -> i64 {
-    let block = shutdown.block.as_deref().unwrap_or_default();
-    let block = block.parse::<GoDuration>().ok();
-    let block = block.and_then(GoDuration::as_std).unwrap_or_default();
     let steps = [
         delay(shutdown).unwrap_or_default().into(),
-        block.as_secs() + 1,
+        shutdown.block_seconds() + 1,
         u64::try_from(shutdown.grace).unwrap_or(DEFAULT_GRACE_SECONDS),
         DRAIN,
         MARGIN,

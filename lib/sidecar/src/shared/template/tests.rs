@@ -29,7 +29,7 @@ fn instance(app: App, annotations: &[(&str, &str)]) -> Instance {
         resources: None,
         proxy_resources: None,
         pull_secrets: Vec::new(),
-        secret_volumes: BTreeMap::new(),
+        volumes: BTreeMap::new(),
         priority_class: None,
         node_selector: BTreeMap::new(),
         tolerations: Vec::new(),
@@ -105,7 +105,12 @@ fn daprd_listens_to_apps_on_loopback_and_calls_the_proxy() {
         *ready,
         json!({"path": "/v1.0/healthz/outbound", "port": 3501})
     );
-    assert_eq!(daprd["livenessProbe"]["tcpSocket"], json!({"port": 3501}));
+    // A frozen process still accepts connections.
+    for (probe, period, failures) in [("startupProbe", 1, 195), ("livenessProbe", 5, 3)] {
+        let expected = json!({"httpGet": ready, "periodSeconds": period, "timeoutSeconds": 5,
+            "failureThreshold": failures, "terminationGracePeriodSeconds": 2});
+        assert_eq!(daprd[probe], expected);
+    }
     assert_eq!(daprd.get("restartPolicy"), None);
     assert_eq!(variable(daprd, "NAMESPACE")["value"], "shop");
     let token = json!({"secretKeyRef": {"name": "app1-shared-token", "key": "daprd-token"}});
@@ -127,9 +132,10 @@ fn the_proxy_starts_first_and_stops_last() {
         "restartPolicy": "Always", "command": ["/proxy"],
         "args": ["--app-service", "app1-shared-app", "--app-port", "8080", "--app-protocol", "http",
             "--forwarder-port", "3510", "--lease", "app1-shared", "--handover-delay", "3s",
-            "--instance", "app1",
+            "--instance", "app1", "--reserved-ports", "3500,50001,50002,9090",
             "--healthz-port", "3511", "--metrics-port", "9091",
             "--api-token-file", "/var/run/secrets/trilby.dev/token/accepted",
+            "--relay-keys-file", "/var/run/secrets/trilby.dev/token/relay-keys",
             "--log-level", "info", "--log-as-json=false", "--enable-metrics=true"],
         "env": [
             {"name": "DAPR_API_TOKEN", "valueFrom": {"secretKeyRef": {"name": "app1-shared-token", "key": "daprd-token"}}},
@@ -138,7 +144,9 @@ fn the_proxy_starts_first_and_stops_last() {
             {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
             {"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}},
             {"name": "NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},
-            {"name": "APP_REVISION", "valueFrom": {"fieldRef": {"fieldPath": "metadata.annotations['trilby.dev/app-revision']"}}}],
+            {"name": "APP_REVISION", "valueFrom": {"fieldRef": {"fieldPath": "metadata.annotations['trilby.dev/app-revision']"}}},
+            {"name": "DAPRD_MEMORY_LIMIT", "valueFrom": {"resourceFieldRef":
+                {"containerName": "daprd", "resource": "limits.memory", "divisor": "1"}}}],
         "ports": [{"name": "proxy-health", "containerPort": 3511},
             {"name": "proxy-metrics", "containerPort": 9091}],
         "startupProbe": probe(60), "readinessProbe": probe(3),
@@ -191,8 +199,8 @@ fn routes_to_each_app_location(
 }
 
 #[rstest]
-#[case::pods_over_tls(App::Pods(Some(80)), &[("app-protocol", "grpcs")], "dapr.io/app-protocol: \"grpcs\"")]
-#[case::older_spelling(App::Pods(Some(80)), &[("app-ssl", "true")], "dapr.io/app-protocol: \"https\"")]
+#[case::knative_over_tls(App::Knative("app".into()), &[("app-protocol", "grpcs")], "dapr.io/app-protocol: \"grpcs\"")]
+#[case::older_spelling(App::Clients, &[("app-ssl", "true")], "dapr.io/app-protocol: \"https\"")]
 #[case::no_port(App::Address { host: "x".into(), port: 0 }, &[], "\"x\" has no port")]
 fn rejects_unsupported_app_location(
     #[case] app: App,
@@ -202,7 +210,26 @@ fn rejects_unsupported_app_location(
     let instance = instance(app, annotations);
     let error = instance.template(&config(), &inputs(), &Defaults::default());
     let text = error.unwrap_err().to_string();
-    assert!(text.contains(expected) && text.contains("set "), "{text}");
+    assert!(text.contains(expected) && text.contains("; se"), "{text}");
+}
+
+#[test]
+fn daprd_leaves_the_settings_of_each_pod_to_the_relays() {
+    let annotations = [
+        ("app-protocol", "grpcs"),
+        ("app-max-concurrency", "2"),
+        ("app-channel-address", "1.2.3.4"),
+        ("unix-domain-socket-path", "/s"),
+    ];
+    let (pods, warnings) = built(&instance(App::Pods(Some(80)), &annotations), &config());
+    assert_eq!(warnings, [""; 0]);
+    let daprd = args(daprd(&pods));
+    assert!(daprd.contains("--app-protocol grpc "), "{daprd}");
+    for lost in ["concurrency", "1.2.3.4", "socket"] {
+        assert!(!daprd.contains(lost), "{daprd}");
+    }
+    let for_pods_without_relay = "--app-tls=true --app-max-concurrency=2 --app-protocol grpc ";
+    assert!(args(proxy(&pods)).contains(for_pods_without_relay));
 }
 
 #[test]
@@ -249,6 +276,7 @@ fn supports_user_provided_tokens() {
     let app_token = json!({"secretKeyRef": {"name": "app-secret", "key": "token"}});
     assert_eq!(variable(proxy, "APP_API_TOKEN")["valueFrom"], app_token);
     let files = "--api-token-file /var/run/secrets/trilby.dev/token/accepted \
+                 --relay-keys-file /var/run/secrets/trilby.dev/token/relay-keys \
                  --api-token-file /var/run/secrets/trilby.dev/own-token/token ";
     assert!(args(proxy).contains(files), "{}", args(proxy));
     let volumes = json!([
@@ -256,7 +284,7 @@ fn supports_user_provided_tokens() {
             {"serviceAccountToken": {"audience": "spiffe://cluster.local/ns/dapr-system/dapr-sentry",
                 "expirationSeconds": 7200, "path": "token"}}]}},
         {"name": "trilby-tokens", "secret": {"secretName": "app1-shared-token", "defaultMode": 292,
-            "items": [{"key": "accepted", "path": "accepted"}]}},
+            "items": [{"key": "accepted", "path": "accepted"}, {"key": "relay-keys", "path": "relay-keys"}]}},
         {"name": "trilby-own-token", "secret": {"secretName": "mine", "defaultMode": 292,
             "items": [{"key": "token", "path": "token"}]}}]);
     assert_eq!(pods["spec"]["volumes"], volumes);
@@ -319,6 +347,7 @@ fn applies_scheduling_and_resource_settings() {
         spread["labelSelector"]["matchLabels"],
         json!({"trilby.dev/instance": "app1"})
     );
+    assert_eq!(spread.get("matchLabelKeys"), None);
     assert_eq!(daprd(&pods)["resources"], json!({"limits": {"cpu": "1"}}));
 
     let from = |value: Value| serde_json::from_value(value).unwrap();
@@ -390,20 +419,24 @@ fn daprd_is_handed_over_just_before_the_app_stops(
     );
 }
 
-#[test]
-fn only_daprd_gets_the_secret_volumes_that_the_app_names() {
+#[rstest]
+#[case("secret", "secretName")]
+#[case("configMap", "name")]
+fn only_daprd_gets_the_volumes_that_the_app_names(#[case] kind: &str, #[case] name: &str) {
     let mut desired = instance(App::None, &[("volume-mounts", "keys:/keys")]);
-    let item = json!({"key": "a", "path": "b", "mode": 0o400});
-    let volumes = json!({
-        "keys": {"secretName": "crypto", "items": [item]}, "other": {"secretName": "database"},
-    });
-    desired.secret_volumes = serde_json::from_value(volumes).unwrap();
+    let item = json!({"key": "a", "path": "b", "mode": 0o500});
+    let volumes = [
+        ("keys", json!({kind: {name: "crypto", "items": [item]}})),
+        ("other", json!({kind: {name: "database"}})),
+    ];
+    let volumes = volumes.map(|(key, volume)| (key.to_owned(), AppVolume::read(&volume).unwrap()));
+    desired.volumes = volumes.into();
     let (pods, warnings) = built(&desired, &config());
     assert_eq!(warnings, [""; 0]);
     let items = json!([{"key": "a", "path": "b"}]);
-    let secret = json!({"secretName": "crypto", "defaultMode": 0o444, "items": items});
+    let source = json!({name: "crypto", "defaultMode": 0o444, "items": items});
     let volumes = pods["spec"]["volumes"].as_array().unwrap();
-    assert!(volumes.contains(&json!({"name": "app-0", "secret": secret})));
+    assert!(volumes.contains(&json!({"name": "app-0", kind: source})));
     let mount = json!({"name": "app-0", "mountPath": "/keys", "readOnly": true});
     let mounts = daprd(&pods)["volumeMounts"].as_array().unwrap();
     assert!(mounts.contains(&mount));
@@ -415,8 +448,6 @@ fn only_daprd_gets_the_secret_volumes_that_the_app_names() {
 fn warns_about_annotations_without_effect() {
     let annotations = [
         ("sidecar-listen-addresses", "0.0.0.0"),
-        ("app-channel-address", "1.2.3.4"),
-        ("unix-domain-socket-path", "/s"),
         ("volume-mounts", "v:/v"),
         ("pluggable-components", "c"),
         ("sidecar-seccomp-profile-type", "Unconfined"),
@@ -431,7 +462,7 @@ fn warns_about_annotations_without_effect() {
         );
     }
     let text = pods["spec"].to_string();
-    for lost in ["0.0.0.0", "1.2.3.4", "\"/s\"", "\"/v\"", "Unconfined"] {
+    for lost in ["0.0.0.0", "\"/v\"", "Unconfined"] {
         assert!(!text.contains(lost), "{lost}");
     }
     assert_eq!(built(&instance(App::None, &[]), &config()).1, [""; 0]);
@@ -537,4 +568,23 @@ fn keepalive_is_shortened_only_on_request() {
         .annotations
         .insert(crate::TCP_KEEPALIVE.into(), "true".into());
     assert_eq!(sysctls(&instance)[0]["name"], "net.ipv4.tcp_keepalive_time");
+}
+
+#[rstest]
+#[case::pods(App::Pods(Some(8080)), "daprd:1.18.12", true)]
+#[case::knative(App::Knative("app1".into()), "daprd:1.18.12", true)]
+#[case::no_app(App::Pods(None), "daprd:1.18.12", false)]
+#[case::daprd_without_the_flag(App::Pods(Some(8080)), "daprd:1.18.2", false)]
+fn daprd_waits_for_the_bindings_of_an_app_that_starts_slowly(
+    #[case] app: App,
+    #[case] image: &str,
+    #[case] waits: bool,
+) {
+    let pods = pods(app, &[("sidecar-image", image)]);
+    let args = daprd(&pods)["args"].to_string();
+    assert_eq!(
+        args.contains(r#""--app-binding-options-timeout","1h""#),
+        waits,
+        "{args}"
+    );
 }

@@ -1,9 +1,11 @@
 use json_patch::merge;
 use rstest::rstest;
 use serde_json::{Value, json};
+use trilby_model::shared::Mode;
 
 use super::*;
 
+mod fallback;
 mod old_pods;
 mod restart;
 mod sharing;
@@ -45,7 +47,11 @@ fn keys() -> BTreeSet<NamespacedName> {
 }
 
 fn empty() -> ServiceIndex {
-    ServiceIndex::new(true, Modes::new(Some("sidecar".to_owned())))
+    ServiceIndex::new(true, Modes::new(Some(Mode::Sidecar), Defaults::default()))
+}
+
+fn mode(mode: &str) -> Defaults {
+    Defaults::of_namespace([("trilby.dev/mode".to_owned(), mode.to_owned())]).0
 }
 
 /// Returns an index with a Deployment whose Service has been applied and observed.
@@ -270,7 +276,7 @@ fn a_workload_that_is_being_deleted_needs_no_service() {
 #[test]
 fn keeps_services_of_running_sidecars_when_namespace_switches_to_shared_mode() {
     let mut index = settled("web");
-    let shared = || Some("shared-deployment".to_owned());
+    let shared = || mode("shared-deployment");
     assert_eq!(index.apply_namespace("other", shared()), BTreeSet::new());
     assert_eq!(index.apply_namespace("shop", shared()), keys());
     assert_eq!(index.apply_namespace("shop", shared()), BTreeSet::new());

@@ -1,6 +1,6 @@
 //! Connects to an external etcd cluster that the scheduler does not manage.
 
-use std::{fs, path::PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
@@ -13,22 +13,22 @@ use crate::store::etcd::flags::EtcdFlags;
 /// # Errors
 /// Returns an error if an endpoint is not a valid URL, the TLS flags are incomplete, or a
 /// certificate or key file cannot be read.
-pub(crate) fn external(flags: &EtcdFlags) -> Result<Client> {
+pub(crate) async fn external(flags: &EtcdFlags) -> Result<Client> {
     let user = &flags.etcd_client_username;
     let password = &flags.etcd_client_password;
     let credentials = Credentials::new(user, password);
     let client = Client::new(
         &flags.etcd_client_endpoints,
         credentials,
-        tls(flags)?.as_ref(),
+        tls(flags).await?.as_ref(),
     );
     client.context("invalid --etcd-client-endpoints or etcd TLS configuration")
 }
 
 /// Returns the TLS configuration for https endpoints, if a CA file is set. Dapr's scheduler has no
 /// such option.
-fn tls(flags: &EtcdFlags) -> Result<Option<ClientTlsConfig>> {
-    let Some(ca) = read(flags.etcd_client_ca_file.as_ref())? else {
+async fn tls(flags: &EtcdFlags) -> Result<Option<ClientTlsConfig>> {
+    let Some(ca) = read(flags.etcd_client_ca_file.as_ref()).await? else {
         let is_https = |url: &String| url.starts_with("https://");
         let needs_ca = flags.etcd_client_endpoints.iter().any(is_https);
         ensure!(
@@ -39,7 +39,7 @@ fn tls(flags: &EtcdFlags) -> Result<Option<ClientTlsConfig>> {
     };
     let tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(ca));
     let files = (&flags.etcd_client_cert_file, &flags.etcd_client_key_file);
-    match (read(files.0.as_ref())?, read(files.1.as_ref())?) {
+    match (read(files.0.as_ref()).await?, read(files.1.as_ref()).await?) {
         (None, None) => Ok(Some(tls)),
         (Some(chain), Some(key)) => Ok(Some(tls.identity(Identity::from_pem(chain, key)))),
         _ => {
@@ -48,9 +48,10 @@ fn tls(flags: &EtcdFlags) -> Result<Option<ClientTlsConfig>> {
     }
 }
 
-fn read(file: Option<&PathBuf>) -> Result<Option<Vec<u8>>> {
-    let read = |file: &PathBuf| {
-        fs::read(file).with_context(|| format!("failed to read {}", file.display()))
+async fn read(file: Option<&PathBuf>) -> Result<Option<Vec<u8>>> {
+    let Some(file) = file else {
+        return Ok(None);
     };
-    file.map(read).transpose()
+    let pem = trilby_files::read_pem(file).await.map(Some);
+    pem.with_context(|| format!("failed to read {}", file.display()))
 }

@@ -120,6 +120,7 @@ fn keeps_old_workload_until_new_one_has_ready_pod() {
         ready: 1,
         current: 2,
         desired: 2,
+        ..Counts::default()
     };
     let serving = [
         (&former, owned.clone()),
@@ -130,4 +131,23 @@ fn keeps_old_workload_until_new_one_has_ready_pod() {
         uid: "uid".into(),
     }];
     assert_eq!(steps(&applied, &all, &serving), expected);
+}
+
+#[test]
+fn new_service_account_replaces_the_pods() {
+    let mut applied = AppliedObjects::default();
+    let account = desired(ObjectKind::ServiceAccount, "a");
+    let workload = desired(ObjectKind::Deployment, "a");
+    let owned = observed(Some("owner"), &json!({}));
+    applied.insert(account.clone(), owned.clone());
+    applied.insert(applied.with_account(workload.clone()), owned.clone());
+    let existing = [(&workload, owned.clone())];
+    assert_eq!(steps(&applied, from_ref(&workload), &existing), []);
+    let uid = "new".into();
+    applied.insert(account, ObservedObject { uid, ..owned });
+    let [Step::Apply { desired, .. }] = &steps(&applied, from_ref(&workload), &existing)[..] else {
+        panic!("the workload is not updated");
+    };
+    let annotations = &desired.body["spec"]["template"]["metadata"]["annotations"];
+    assert_eq!(annotations[ACCOUNT_UID], "new");
 }

@@ -44,7 +44,7 @@ fn reads_every_workload_kind() {
     for kind in BoundKind::ALL {
         let binding = Binding::read(kind, &workload(kind)).unwrap();
         assert_eq!(&*binding.app_id, "checkout", "{kind:?}");
-        assert_eq!(binding.mode.as_deref(), Some("shared-deployment"));
+        assert_eq!(binding.profile.mode(), Some("shared-deployment"));
         assert_eq!(&*binding.account, "clerk");
         assert_eq!(binding.settings["dapr.io/app-port"], "8080");
         let is_app_port = |key: &String| key.starts_with("dapr.io/app-port");
@@ -65,7 +65,7 @@ fn uses_defaults_for_missing_fields() {
     object["spec"]["template"] = json!({"metadata": {"annotations": {ENABLED: "True"}}});
     let binding = Binding::read(BoundKind::Deployment, &object).unwrap();
     assert_eq!((&*binding.app_id, &*binding.account), ("", "default"));
-    assert_eq!(binding.mode, None);
+    assert_eq!(binding.profile.mode(), None);
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn derives_app_id_from_function_name() {
     });
     let binding = Binding::read(BoundKind::Deployment, &object).unwrap();
     assert_eq!(&*binding.app_id, "sink-shop");
-    assert_eq!(binding.mode.as_deref(), Some("shared-deployment"));
+    assert_eq!(binding.profile.mode(), Some("shared-deployment"));
 }
 
 #[rstest]

@@ -326,7 +326,7 @@ fn check_fields(message: &[u8], is_known: impl Fn(u32) -> bool) -> Result<(), Re
 }
 
 /// Returns the messages in each field with this number.
-fn nested(message: &[u8], number: u32) -> impl Iterator<Item = Result<&[u8], Refusal>> {
+pub(crate) fn nested(message: &[u8], number: u32) -> impl Iterator<Item = Result<&[u8], Refusal>> {
     Fields(message).filter_map(move |field| match field {
         Ok(field) => (field.number == number).then(|| field.message.ok_or(Refusal::Unreadable)),
         Err(error) => Some(Err(error.into())),

@@ -154,8 +154,8 @@ pub const TABLE: &[Entry] = &[
         .http(&["POST /v1.0-alpha1/lock|unlock/{store}"])
         .grpc(DAPR, &["TryLockAlpha1", "UnlockAlpha1"]),
     Entry::of(PubSub, Rule::Allowed)
-        .http(&["POST|PUT /v1.0/publish/{pubsub}/*", "POST|PUT /v1.0|v1.0-alpha1/publish/bulk/{pubsub}/*"])
-        .grpc(DAPR, &["SubscribeTopicEventsAlpha1"]),
+        .http(&["POST|PUT /v1.0/publish/{pubsub}/*", "POST|PUT /v1.0|v1.0-alpha1/publish/bulk/{pubsub}/*"]),
+    Entry::of(PubSub, Rule::Allowed).reports(Problem::MessageStream).grpc(DAPR, &["SubscribeTopicEventsAlpha1"]),
     Entry::of(PubSub, Rule::Publish).grpc(DAPR, &["PublishEvent"]),
     Entry::of(PubSub, Rule::BulkPublish).grpc(DAPR, &["BulkPublishEvent", "BulkPublishEventAlpha1"]),
     Entry::of(Secrets, Rule::SecretStore)

@@ -19,6 +19,11 @@ fn http(body: &str) -> Digest {
     r#"[{"topic": "a", "route": "y"}]"#,
     false
 )]
+#[case::order_of_routing_rules(
+    r#"[{"topic": "a", "routes": {"rules": [{"match": "x"}, {"match": "y"}]}}]"#,
+    r#"[{"topic": "a", "routes": {"rules": [{"match": "y"}, {"match": "x"}]}}]"#,
+    false
+)]
 #[case::no_json("a", "b", false)]
 fn equivalent_responses_have_the_same_digest(
     #[case] one: &str,
@@ -50,6 +55,20 @@ fn protobuf_field_order_does_not_change_digest() {
         b"\x0a\x03\x0a\x01q\x0a\x11\x1a\x05\x0a\x01a\x10\x02\x0a\x01p\x1a\x05\x0a\x01b\x10\x01";
     assert_eq!(digest(one), digest(other));
     assert_ne!(digest(one), digest(another));
+}
+
+/// Each message has one subscription, whose routes are two rules and a default route.
+#[test]
+fn order_of_routing_rules_changes_protobuf_digest() {
+    let digest = |routes: [&[u8]; 3]| {
+        Digest::of_grpc(None, &[b"\x0a\x0f\x2a\x0d", &*routes.concat()].concat())
+    };
+    let first = b"\x0a\x03\x0a\x01x";
+    let second = b"\x0a\x03\x0a\x01y";
+    let default = b"\x12\x01z";
+    let original = digest([first, second, default]);
+    assert_eq!(original, digest([default, first, second]));
+    assert_ne!(original, digest([second, first, default]));
 }
 
 proptest! {

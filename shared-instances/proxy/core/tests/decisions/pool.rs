@@ -6,7 +6,7 @@ use std::{
 use proptest::prelude::*;
 use rstest::rstest;
 use trilby_proxy_core::{
-    endpoint::{Endpoint, State},
+    endpoint::{Destination, Endpoint, State},
     pool::{Counts, Locality, Pool, REFUSED_BACKOFF, Unavailable},
 };
 
@@ -16,8 +16,8 @@ pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-pub(crate) fn address(last: u8) -> SocketAddr {
-    SocketAddr::from(([10, 0, 0, last], 80))
+pub(crate) fn address(last: u8) -> Destination {
+    SocketAddr::from(([10, 0, 0, last], 80)).into()
 }
 
 fn endpoint(last: u8, node: &str, zone: &str) -> Endpoint {
@@ -207,7 +207,7 @@ proptest! {
     fn never_chooses_endpoint_above_average_load(count in 1u8..12, ends in prop::collection::vec(any::<Option<u8>>(), 1..200)) {
         let mut pool = equal_endpoints(count);
         let now = now();
-        let mut running: Vec<SocketAddr> = Vec::new();
+        let mut running: Vec<Destination> = Vec::new();
         for end in ends {
             match end {
                 Some(index) if !running.is_empty() => {

@@ -6,7 +6,10 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use rstest::rstest;
-use trilby_proxy_core::{endpoint::State, slices::Slices};
+use trilby_proxy_core::{
+    endpoint::{Destination, State},
+    slices::Slices,
+};
 
 fn listed(ip: &str, pod: &str) -> Listed {
     Listed {
@@ -40,8 +43,20 @@ fn addresses(slices: &Slices) -> Vec<String> {
     let endpoints = slices.endpoints();
     endpoints
         .iter()
-        .map(|endpoint| endpoint.address.to_string())
+        .map(|endpoint| endpoint.destination.to_string())
         .collect()
+}
+
+#[rstest::rstest]
+#[case::app(Slices::of_app(None))]
+#[case::replicas(Slices::new(None))]
+fn keeps_the_pods_while_their_service_is_deleted(#[case] mut slices: Slices) {
+    let old = slice("old", vec![listed("10.0.0.1", "one")]);
+    slices.apply(&old);
+    slices.delete(&old);
+    assert_eq!(addresses(&slices), ["10.0.0.1:8080"]);
+    slices.apply(&slice("new", vec![listed("10.0.0.2", "two")]));
+    assert_eq!(addresses(&slices), ["10.0.0.2:8080"]);
 }
 
 #[test]
@@ -128,4 +143,22 @@ fn skips_invalid_addresses(#[case] text: &str) {
         vec![listed(text, "one"), listed("10.0.0.2", "two")],
     ));
     assert_eq!(addresses(&slices), ["10.0.0.2:8080"]);
+}
+
+#[rstest]
+#[case::relay(Slices::of_app(Some(80)), "trilby-mtls", Destination::Relay, 8080)]
+#[case::released_relay(Slices::of_app(Some(80)), "trilby-relay", Destination::Direct, 8080)]
+#[case::no_relay(Slices::of_app(Some(80)), "app", Destination::Direct, 80)]
+#[case::replica(Slices::new(Some(3523)), "trilby-mtls", Destination::Direct, 3523)]
+fn named_port_leads_to_a_relay_only_in_a_pod_of_the_app(
+    #[case] mut slices: Slices,
+    #[case] name: &str,
+    #[case] destination: fn(std::net::SocketAddr) -> Destination,
+    #[case] port: u16,
+) {
+    let mut slice = slice("a", vec![listed("10.0.0.1", "one")]);
+    slice.ports.as_mut().unwrap()[0].name = Some(name.into());
+    slices.apply(&slice);
+    let expected = destination(([10, 0, 0, 1], port).into());
+    assert_eq!(slices.endpoints()[0].destination, expected);
 }

@@ -1,4 +1,4 @@
-use trilby_proxy_core::subscriptions::{Subscription, Subscriptions};
+use trilby_proxy_core::subscriptions::{Subscription, Subscriptions, cancellation};
 
 use crate::pool::address;
 
@@ -7,8 +7,9 @@ fn passed_on() -> Subscriptions {
     let subscription = Subscription {
         id: "first".to_owned(),
         request: "/v1.0/configuration/store/subscribe?key=a".to_owned(),
-        subscriber: address(1).ip(),
+        subscriber: address(1).ip().unwrap(),
         is_pod: false,
+        is_resumed: false,
     };
     let mut table = Subscriptions::default();
     table.insert("second".to_owned(), subscription);
@@ -18,7 +19,7 @@ fn passed_on() -> Subscriptions {
 #[test]
 fn pod_cancels_with_its_first_id() {
     let (daprd_id, subscription) = passed_on().remove("first").unwrap();
-    let path = subscription.cancellation(&daprd_id);
+    let path = cancellation(&subscription.request, &daprd_id);
     assert_eq!(path, "/v1.0/configuration/store/second/unsubscribe");
 }
 

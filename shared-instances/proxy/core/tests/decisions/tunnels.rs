@@ -1,20 +1,22 @@
 //! Tests how connected clients share calls with the app's pods.
 
-use std::{collections::BTreeSet, net::SocketAddr, time::Instant};
+use std::{collections::BTreeSet, time::Instant};
 
 use trilby_crds::shared_instance::Client;
 use trilby_proxy_core::{
     access::ActorTypes,
     app_config_drift::{AppConfigDrift, Digest, deciding, expects_client},
-    endpoint::Endpoint,
+    endpoint::{Destination, Endpoint},
     pool::{Locality, Pool},
     tunnels::{TooManyTunnels, Tunnels},
 };
 
+use crate::pool::address;
+
 fn pod() -> Endpoint {
     Endpoint {
         node: Some("here".into()),
-        ..Endpoint::bare("10.0.0.1:80".parse().unwrap())
+        ..Endpoint::bare(address(1))
     }
 }
 
@@ -47,7 +49,7 @@ fn now() -> Instant {
 }
 
 /// Returns the endpoints that receive some of ten consecutive calls.
-fn receivers(tunnels: &Tunnels) -> BTreeSet<SocketAddr> {
+fn receivers(tunnels: &Tunnels) -> BTreeSet<Destination> {
     let mut pool = pool(tunnels, &[pod()]);
     let call = |_| {
         let address = pool.choose(now()).unwrap();
@@ -63,7 +65,10 @@ fn client_shares_calls_with_a_pod_on_the_same_node() {
     let (tunnel, _) = tunnels
         .open(client("desk", false), "1", ActorTypes::All)
         .unwrap();
-    assert_eq!(receivers(&tunnels), [pod().address, tunnel].into());
+    assert_eq!(
+        receivers(&tunnels),
+        [pod().destination, tunnel.into()].into()
+    );
 }
 
 #[test]
@@ -75,9 +80,12 @@ fn client_replaces_pods_only_while_it_is_ready() {
     let (tunnel, _) = tunnels
         .open(client("desk", true), "2", ActorTypes::All)
         .unwrap();
-    assert_eq!(receivers(&tunnels), [tunnel].into());
+    assert_eq!(receivers(&tunnels), [tunnel.into()].into());
     tunnels.set_ready(tunnel, false);
-    assert_eq!(receivers(&tunnels), [pod().address, beside].into());
+    assert_eq!(
+        receivers(&tunnels),
+        [pod().destination, beside.into()].into()
+    );
 }
 
 #[test]
@@ -90,9 +98,9 @@ fn second_client_with_the_same_name_gets_a_number_and_no_actors() {
         .open(client("desk", false), "2", ActorTypes::All)
         .unwrap();
     assert_eq!(name, "desk-2");
-    assert!(receivers(&tunnels).is_superset(&[first, second].into()));
+    assert!(receivers(&tunnels).is_superset(&[first.into(), second.into()].into()));
     let pool = pool(&tunnels, &[]);
-    assert!((0..100).all(|actor| pool.owner(actor, |_| true, now()) == Ok(first)));
+    assert!((0..100).all(|actor| pool.owner(actor, |_| true, now()) == Ok(first.into())));
 }
 
 #[test]
@@ -130,10 +138,14 @@ fn client_changes_the_configuration_only_without_ready_pods() {
     let (tunnel, _) = Tunnels::default()
         .open(client("desk", false), "1", ActorTypes::All)
         .unwrap();
-    assert_eq!(deciding(vec![pod().address, tunnel]), [pod().address]);
+    let tunnel = Destination::Tunnel(tunnel);
+    assert_eq!(
+        deciding(vec![pod().destination, tunnel]),
+        [pod().destination]
+    );
     let mut drift = AppConfigDrift::default();
     drift.record_daprd("subscribe", Digest::UNANSWERED);
-    for (endpoint, expected) in [(tunnel, true), (pod().address, false)] {
+    for (endpoint, expected) in [(tunnel, true), (pod().destination, false)] {
         drift.record_endpoint(endpoint, "subscribe", Digest::of_http(404, b""));
         let revision = drift
             .drift(&deciding(vec![endpoint]))

@@ -1,6 +1,7 @@
 //! Finds the sidecar that serves the workflows of an app.
 
-use trilby_model::shared::{GRPC_PORT, Names, PORT_FORWARD_PORT};
+use trilby_check_core::Sharing;
+use trilby_model::shared::{GRPC_PORT, PORT_FORWARD_PORT};
 
 use crate::app::{self, Name};
 use crate::content::{Part, Tone};
@@ -31,14 +32,11 @@ pub(crate) fn sidecar(view: View<'_>, name: Name<'_>) -> Result<LoopbackPort, St
         return Err(needs_own_credentials("workflow instances"));
     }
     let app = view.app_details(name).unwrap_or_default();
-    let pods = app.pods.iter();
+    let pods = app.daprd_pods();
     let mut ready = pods.filter(|(_, pod)| pod.sidecar().is_some_and(|daprd| daprd.is_ready));
     let (key, pod) = ready.next().ok_or("The app has no ready sidecar.")?;
-    let mut instances = view.shared_instances();
-    let is_shared = instances.any(|(key, instance)| app::of_instance(key, instance) == name);
     // The daprd of a shared instance requires a token, which its proxy adds.
-    let is_instance = Names::of(name.1).is_ok_and(|names| *pod.owner.name == names.instance());
-    let port = if is_shared && is_instance {
+    let port = if pod.sharing == Some(Sharing::Replica) {
         PORT_FORWARD_PORT
     } else {
         view.port(&pod.owner, "dapr.io/grpc-port")

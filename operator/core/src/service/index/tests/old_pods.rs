@@ -54,17 +54,17 @@ fn keeps_service_for_the_shared_instance(#[values(1, 2)] observed: u8) {
 }
 
 #[rstest]
-#[case::typo("shared", Some("sidecar"))]
+#[case::typo("shared", Some(Mode::Sidecar))]
 #[case::shared_instances_are_disabled("shared-deployment", None)]
 fn keeps_service_if_the_injector_rejects_the_mode(
     #[case] mode: &str,
-    #[case] cluster_default: Option<&str>,
+    #[case] cluster_default: Option<Mode>,
 ) {
     let mut index = settled("web");
-    index.modes = Modes::new(cluster_default.map(str::to_owned));
-    index.apply_namespace("shop", Some(mode.to_owned()));
+    index.modes = Modes::new(cluster_default, Defaults::default());
+    index.apply_namespace("shop", super::mode(mode));
     assert_eq!(index.plan(&checkout()), ServicePlan::Keep);
-    index.apply_namespace("shop", None);
+    index.apply_namespace("shop", Defaults::default());
     index.apply_workload(annotated("web", &json!({"trilby.dev/mode": mode})));
     assert_eq!(index.plan(&checkout()), ServicePlan::Keep);
 }

@@ -1,0 +1,188 @@
+//! Keeps sidecars from running without the encryption and the middleware that their resources ask for.
+//!
+//! Every decision follows from the current resources and pods, so a new operator makes the same one.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use tonic::Status;
+use trilby_diagnostics::Reason;
+use trilby_identity_core::Workload;
+use trilby_model::Kind;
+use trilby_operator_core::{
+    change::EventType,
+    protection::{Protection, exposure, ignored_keys, require_keys, skips_guard},
+    resource::Resource,
+    rolling_restart::MAX_ROLLING_RESTART,
+    status::uses_middleware,
+};
+use trilby_runtime::{chain, now};
+
+use super::Api;
+use super::caller::{Caller, Stage};
+use super::render::RenderError;
+
+const RESTARTING: &str = "sidecars may still use the middleware of its previous version";
+
+impl Api {
+    /// Refuses a sidecar that would run unprotected with `configuration`.
+    pub(super) async fn admit(
+        &self,
+        app: &Workload,
+        configuration: &Resource,
+    ) -> Result<(), Status> {
+        if *configuration.protection() == Protection::Pipeline {
+            self.available(Kind::Component).await?;
+        }
+        let Some(cause) = self.exposure(app, configuration) else {
+            return Ok(());
+        };
+        let note = format!(
+            "app {} may not start with {configuration:?}: {cause}",
+            app.app_id
+        );
+        self.report(configuration, &note).await;
+        Err(Status::unavailable(note))
+    }
+
+    /// Checks a list of Components against the app's Configurations. Returns a placeholder if a
+    /// running sidecar must discard the list, because it would unload middleware that it needs.
+    pub(super) async fn protect_list(&self, caller: &Caller) -> Result<Option<Vec<u8>>, Status> {
+        let app = &caller.app;
+        for configuration in self.protective_configurations(app).await {
+            if caller.stage == Stage::Starting {
+                // A request does not identify its pod. While the app moves to another Configuration,
+                // the request for the Configuration alone decides.
+                if !self.pods.refer_to_other(app, configuration.name()) {
+                    self.admit(app, &configuration).await?;
+                }
+            } else if let Some(cause) = self.exposure(app, &configuration) {
+                return Ok(Some(configuration.placeholder(&cause)));
+            } else if configuration.generation() > Some(1)
+                && configuration.written() > Some(now() - MAX_ROLLING_RESTART)
+            {
+                return Ok(Some(configuration.placeholder(RESTARTING)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns true if an event would take a guard away from a running sidecar.
+    ///
+    /// The deletion of a guard is never sent, because the sidecar may not have restarted with the
+    /// current Configuration yet. The next list unloads a guard that is no longer needed.
+    pub(super) async fn removes_guard(
+        &self,
+        app: &Workload,
+        resource: &Resource,
+        event: EventType,
+    ) -> bool {
+        if resource.kind() != Kind::Component {
+            return false;
+        }
+        if event == EventType::Deleted && *resource.protection() == Protection::Guard {
+            return true;
+        }
+        let configurations = self.protective_configurations(app).await;
+        configurations.iter().any(|configuration| {
+            self.with_components(app, |all| skips_guard(configuration, all, resource.name()))
+        })
+    }
+
+    /// Returns true if a sidecar of the app would be refused after a restart.
+    pub(super) async fn is_refused(&self, app: &Workload) -> bool {
+        let configurations = self.protective_configurations(app).await;
+        let mut configurations = configurations.iter();
+        configurations.any(|configuration| self.exposure(app, configuration).is_some())
+    }
+
+    /// Returns true if a Configuration of the app has `component` in a pipeline.
+    pub(super) async fn uses_middleware(&self, app: &Workload, component: &Resource) -> bool {
+        let configurations = self.protective_configurations(app).await;
+        let mut configurations = configurations.iter();
+        configurations.any(|configuration| uses_middleware(configuration, component))
+    }
+
+    /// Changes `object`, the content of `component`, so that daprd either protects the app or fails
+    /// to load it. Returns an error if no such change exists.
+    pub(super) async fn enforce(
+        &self,
+        app: &Workload,
+        component: &Resource,
+        object: &mut Value,
+    ) -> Result<(), RenderError> {
+        match component.protection() {
+            Protection::Ineffective(cause) => {
+                return Err(RenderError::Unprotected(cause.to_string()));
+            }
+            Protection::Encryption => {
+                let has_store = !self.pods.lack_built_in_store(app).await?;
+                if let Some(cause) =
+                    self.with_components(app, |all| ignored_keys(object, all, has_store))
+                {
+                    let note = format!("app {} does not get {component:?}: {cause}", app.app_id);
+                    self.report(component, &note).await;
+                    return Err(RenderError::Unprotected(cause));
+                }
+                require_keys(object);
+            }
+            Protection::Guard if object["spec"]["ignoreErrors"] == true => {
+                let is_used = self.uses_middleware(app, component).await;
+                object["spec"]["ignoreErrors"] = (!is_used).into();
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the cause if the app would run unprotected with `configuration`.
+    pub(super) fn exposure(&self, app: &Workload, configuration: &Resource) -> Option<String> {
+        self.with_components(app, |components| exposure(configuration, components))
+    }
+
+    /// Returns the app's Configurations that have middleware or an ineffective access rule.
+    async fn protective_configurations(&self, app: &Workload) -> Vec<Arc<Resource>> {
+        // An operator that has just started must not take an empty store for the cluster's state.
+        for kind in [Kind::Configuration, Kind::Component] {
+            self.stopping
+                .run_until_cancelled(self.stores.of(kind).available())
+                .await;
+        }
+        let mut used = Vec::new();
+        for configuration in self.stores.of(Kind::Configuration).list(&app.namespace) {
+            if *configuration.protection() == Protection::None {
+                continue;
+            }
+            let is_used = self.pods.refer_to(app, configuration.name()).await;
+            let is_used = is_used.unwrap_or_else(|error| {
+                tracing::debug!(
+                    error = chain(&*error),
+                    "failed to list pods; assuming that the app uses {configuration:?}"
+                );
+                true
+            });
+            used.extend(is_used.then_some(configuration));
+        }
+        used
+    }
+
+    fn with_components<T>(&self, app: &Workload, read: impl FnOnce(&[&Resource]) -> T) -> T {
+        let components = self.stores.of(Kind::Component).list(&app.namespace);
+        let mut visible: Vec<&Resource> = components.iter().map(Arc::as_ref).collect();
+        visible.retain(|component| component.is_visible_to(&app.app_id));
+        read(&visible)
+    }
+
+    /// Publishes an Event, because the status of a resource cannot show a cause that depends on the app.
+    async fn report(&self, resource: &Resource, note: &str) {
+        let about = resource.object_ref();
+        let reason = Reason::ProtectionIneffective;
+        if self
+            .events
+            .warn_once(&about, "Withhold", reason, note)
+            .await
+        {
+            tracing::warn!("{note}");
+        }
+    }
+}

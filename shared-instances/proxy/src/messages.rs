@@ -1,0 +1,58 @@
+//! Reads whole messages from a gRPC body, so that a broken upstream never leaves half of one.
+
+use bytes::Bytes;
+use http::{
+    HeaderMap, Response,
+    header::{CONTENT_LENGTH, CONTENT_TYPE},
+};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use trilby_proxy_core::resume::framing::Splitter;
+
+use crate::{body::Body, response::GRPC_STATUS};
+
+/// The messages of a request or a response.
+pub(crate) struct Messages {
+    body: Body,
+    splitter: Splitter,
+    /// The gRPC status and its metadata. It stays empty if the body breaks.
+    pub(crate) trailers: HeaderMap,
+}
+
+impl Messages {
+    pub(crate) fn new(body: Body) -> Self {
+        Self {
+            body,
+            splitter: Splitter::default(),
+            trailers: HeaderMap::new(),
+        }
+    }
+
+    /// A response without messages can have its status in the head.
+    pub(crate) fn of_response(response: Response<Incoming>) -> Self {
+        let (mut head, body) = response.into_parts();
+        if head.headers.contains_key(GRPC_STATUS) {
+            head.headers.remove(CONTENT_TYPE);
+            head.headers.remove(CONTENT_LENGTH);
+        } else {
+            head.headers.clear();
+        }
+        Self {
+            trailers: head.headers,
+            ..Self::new(Body::new(body))
+        }
+    }
+
+    /// Returns the next message without its prefix, or `None` if the body has ended or broken.
+    pub(crate) async fn next(&mut self) -> Option<Bytes> {
+        loop {
+            if let Some(message) = self.splitter.pop() {
+                return Some(message);
+            }
+            match self.body.frame().await?.ok()?.into_data() {
+                Ok(data) => self.splitter.push(&data),
+                Err(frame) => self.trailers = frame.into_trailers().ok()?,
+            }
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests of streams and subscriptions that outlive their replica.
+
+mod configuration;
+mod daprd;
+mod instance;
+mod wire;
+mod work;
