@@ -14,7 +14,10 @@ fn main() -> ExitCode {
         return trilby_proxy::start::signal_drain(process);
     }
     match Proxy::new(flags) {
-        Ok(proxy) => trilby_runtime::run(proxy.service(), |process| proxy.start(process)),
+        // On several threads, hyper's HTTP/2 client races with a GOAWAY frame. It then loses a call, or
+        // reports one as declined that the server has received. daprd needs several cores to keep one
+        // thread busy.
+        Ok(proxy) => trilby_runtime::run_on(1, proxy.service(), |process| proxy.start(process)),
         Err(error) => {
             eprintln!("proxy: {}", trilby_runtime::chain(&error));
             ExitCode::FAILURE

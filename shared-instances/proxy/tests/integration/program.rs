@@ -1,13 +1,27 @@
 use std::{
+    collections::HashSet,
+    convert::Infallible,
     net::SocketAddr,
+    pin::pin,
     process::{Command, Stdio},
+    sync::{Arc, Mutex},
 };
 
+use futures::{StreamExt, stream};
+use http::Request;
+use hyper::{body::Incoming, service::service_fn};
+use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::Semaphore,
+    time::timeout,
+};
+use trilby_net::http2::Windows;
 use trilby_test_process::{Process, Signal};
 
 use crate::{
-    backend::{Backend, unused_address},
+    backend::{Backend, reply, unused_address},
     client::{Caller, Http},
     setup::{DEADLINE, until},
 };
@@ -40,7 +54,7 @@ async fn runs_drains_and_stops() {
             "--enable-metrics=false",
         ]);
     let mut running = Process::spawn(&mut command).unwrap();
-    let connects = async |to| tokio::net::TcpStream::connect(to).await.is_ok();
+    let connects = async |to| TcpStream::connect(to).await.is_ok();
     until("the ports are open", async || {
         connects(guard).await && connects(health).await
     })
@@ -90,6 +104,57 @@ async fn runs_drains_and_stops() {
 
     running.signal(Signal::TERM).unwrap();
     assert!(running.exited(DEADLINE).await.unwrap().success());
+}
+
+/// Serves an app that sends a GOAWAY frame after a few calls on each connection. It responds with status
+/// 409 to a path that it has seen before.
+async fn serve_with_short_connections(listener: TcpListener) {
+    let seen = Arc::new(Mutex::new(HashSet::new()));
+    loop {
+        let (stream, _) = listener.accept().await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        let seen = seen.clone();
+        tokio::spawn(async move {
+            let calls = Semaphore::new(0);
+            let service = service_fn(|request: Request<Incoming>| {
+                calls.add_permits(1);
+                let is_new = seen.lock().unwrap().insert(request.uri().path().to_owned());
+                async move { Ok::<_, Infallible>(reply(if is_new { 200 } else { 409 }, "")) }
+            });
+            let builder = Windows::streaming(64 << 10, 100).server();
+            let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
+            tokio::select! {
+                _ = &mut served => return,
+                _ = calls.acquire_many(5) => served.as_mut().graceful_shutdown(),
+            }
+            served.await.ok();
+        });
+    }
+}
+
+#[tokio::test]
+async fn call_that_meets_a_goaway_frame_is_sent_once() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let [forwarder, health] = [port().await, port().await];
+    let mut command = program();
+    command
+        .arg(format!("--app-address={}", listener.local_addr().unwrap()))
+        .arg(format!("--forwarder-port={}", forwarder.port()))
+        .arg(format!("--healthz-port={}", health.port()))
+        .args(["--http-port=0", "--grpc-port=0", "--enable-metrics=false"]);
+    let _running = Process::spawn(&mut command).unwrap();
+    tokio::spawn(serve_with_short_connections(listener));
+    until("the forwarder listens", async || {
+        TcpStream::connect(forwarder).await.is_ok()
+    })
+    .await;
+    let daprd = Caller::new(forwarder, Http::Two);
+    let call = async |number: u32| {
+        let response = timeout(DEADLINE, daprd.get(&format!("/{number}"))).await;
+        let response = response.unwrap();
+        assert_eq!(response.status, 200, "{response:?}");
+    };
+    stream::iter(0..5_000).for_each_concurrent(8, call).await;
 }
 
 /// Starts a proxy in a network whose outgoing connections can use only the ports 50002 and 50003. Returns
