@@ -238,7 +238,8 @@ fn guard(flags: &GuardFlags) -> guard::Settings {
             connections: flags.client_connections,
             requests: flags.client_requests,
         },
-        memory_limit: Some(flags.daprd_memory_limit).filter(|bytes| *bytes > 0),
+        daprd_memory_limit: Some(flags.daprd_memory_limit).filter(|bytes| *bytes > 0),
+        proxy_memory_limit: Some(flags.proxy_memory_limit).filter(|bytes| *bytes > 0),
         tokens: (!files.is_empty()).then(|| TokenFile::new(files, positive(flags.api_token_grace))),
     }
 }

@@ -203,6 +203,10 @@ pub struct GuardFlags {
     /// Memory limit of daprd in bytes, which bounds the data of the calls in flight; 0 means no limit
     #[arg(long, env = "DAPRD_MEMORY_LIMIT", default_value_t = 0)]
     pub daprd_memory_limit: u64,
+    /// Memory limit of the proxy in bytes, which bounds the responses that pods do not read; 0 means no
+    /// limit
+    #[arg(long, env = "PROXY_MEMORY_LIMIT", default_value_t = 0)]
+    pub proxy_memory_limit: u64,
     /// Close client connections gracefully after about this long, to rebalance clients across
     /// replicas; 0 disables the limit
     #[arg(long, hide = true, default_value = "5m")]

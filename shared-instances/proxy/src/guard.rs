@@ -5,6 +5,7 @@ mod budget;
 mod fair_share;
 mod sizes;
 mod tokens;
+mod unread;
 mod workers;
 
 use std::{
@@ -50,7 +51,9 @@ pub struct Settings {
     /// Limits for each client.
     pub bounds: Bounds,
     /// The memory limit of daprd, in bytes.
-    pub memory_limit: Option<u64>,
+    pub daprd_memory_limit: Option<u64>,
+    /// The memory limit of the proxy, in bytes.
+    pub proxy_memory_limit: Option<u64>,
     /// The valid API tokens. If `None`, no token is required.
     pub tokens: Option<TokenFile>,
 }
@@ -113,7 +116,7 @@ impl Guard {
         Arc::new(Self {
             limits: Mutex::new(Limits::new(settings.bounds)),
             worker_calls: Quota::new(settings.bounds.requests as usize),
-            fair_share: FairShare::new(settings.memory_limit, replicas.clone(), metrics.clone()),
+            fair_share: FairShare::new(&settings, replicas.clone(), metrics.clone()),
             settings,
             metrics,
             replicas,

@@ -7,7 +7,8 @@
 //!    another one. It limits how often calls start, so a slow call keeps its concurrency.
 //! 3. A [`Ledger`] delays a large call until daprd has memory for it.
 //!
-//! Another [`Ledger`] limits the data of the delayed calls, which the proxy holds.
+//! Further [`Ledger`]s limit the data that stays in memory for long: the requests that wait for an app,
+//! the delayed calls, and the responses that wait for their reader.
 
 mod estimates;
 mod kind;
@@ -32,9 +33,26 @@ const AMPLIFICATION: u64 = 24;
 const MIN_BUDGET_BYTES: u64 = 2 << 20;
 /// More data in flight does not make daprd faster.
 const MAX_BUDGET_BYTES: u64 = 64 << 20;
+/// The memory that is set aside for each byte of a request that waits for an app. daprd has finished
+/// decoding it, but keeps a copy for retries, and Go's heap grows to twice the live data.
+const WAITING_AMPLIFICATION: u64 = 4;
 
 /// Returns the bytes that calls may have in flight in a daprd with this memory limit, in bytes.
 pub fn budget(memory_limit: Option<u64>) -> u64 {
-    let spare = memory_limit.map_or(u64::MAX, |limit| limit.saturating_sub(IDLE_DAPRD_BYTES));
-    (spare / AMPLIFICATION).clamp(MIN_BUDGET_BYTES, MAX_BUDGET_BYTES)
+    (spare(memory_limit) / AMPLIFICATION).clamp(MIN_BUDGET_BYTES, MAX_BUDGET_BYTES)
+}
+
+/// Returns the bytes that requests may have while they wait for an app, in a daprd with this memory
+/// limit.
+pub fn waiting_budget(memory_limit: Option<u64>) -> u64 {
+    (spare(memory_limit) / WAITING_AMPLIFICATION).max(4 * MIN_BUDGET_BYTES)
+}
+
+/// Returns the bytes that a proxy with this memory limit may hold for responses that are not read.
+pub fn unread_budget(memory_limit: Option<u64>) -> u64 {
+    memory_limit.unwrap_or(u64::MAX) / 4 * 3
+}
+
+fn spare(memory_limit: Option<u64>) -> u64 {
+    memory_limit.map_or(u64::MAX, |limit| limit.saturating_sub(IDLE_DAPRD_BYTES))
 }

@@ -5,7 +5,7 @@
 
 use std::{
     net::IpAddr,
-    pin::pin,
+    pin::{Pin, pin},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -15,13 +15,15 @@ use http::{Method, Version, request::Parts};
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant as Deadline, sleep, timeout, timeout_at};
 use trilby_net::Quota;
 use trilby_proxy_core::fairness::{self, Estimate, Estimates, Kind, Pace, SMALL_BYTES, Step};
 
 use super::{
+    Settings,
     budget::{Budget, Reservation},
     sizes::{self, Meter},
+    unread::Unread,
 };
 use crate::{
     body::{Body, GuardedBody, ReplayBody},
@@ -50,8 +52,12 @@ pub(super) struct FairShare {
     stores: Arc<Budget>,
     /// daprd's memory for the calls that can wait for an app.
     apps: Arc<Budget>,
+    /// daprd's memory for the requests of such calls, which it keeps until the app responds.
+    waiting: Arc<Budget>,
     /// The proxy's memory for the delayed calls.
     delayed: Arc<Budget>,
+    /// The proxy's memory for the responses that clients do not read.
+    unread: Arc<Budget>,
     replicas: Arc<Replicas>,
     metrics: Metrics,
 }
@@ -98,19 +104,17 @@ impl Overload {
 }
 
 impl FairShare {
-    pub(super) fn new(
-        memory_limit: Option<u64>,
-        replicas: Arc<Replicas>,
-        metrics: Metrics,
-    ) -> Self {
-        let budget = fairness::budget(memory_limit);
+    pub(super) fn new(settings: &Settings, replicas: Arc<Replicas>, metrics: Metrics) -> Self {
+        let budget = fairness::budget(settings.daprd_memory_limit);
         Self {
             estimates: Arc::default(),
             pace: Mutex::new(Pace::new(Instant::now())),
             pace_queues: Quota::new(1),
             stores: Budget::new(budget),
             apps: Budget::new(budget),
+            waiting: Budget::new(fairness::waiting_budget(settings.daprd_memory_limit)),
             delayed: Budget::new(DELAYED_BYTES),
+            unread: Budget::new(fairness::unread_budget(settings.proxy_memory_limit)),
             replicas,
             metrics,
         }
@@ -139,8 +143,14 @@ impl FairShare {
             request_bytes: request_bytes.unwrap_or_default(),
             unannounced: self.estimates.lock().get(client, kind, Instant::now()),
         };
-        let mut reservation = match self.admit(load).await {
-            Ok(reservation) => reservation,
+        let kept_bytes = request_bytes.unwrap_or(load.unannounced.likely);
+        let deadline = Deadline::now() + MAX_DELAY;
+        let admitted = async {
+            let kept = self.keep(load, kept_bytes, deadline).await?;
+            Ok((kept, self.admit(load, deadline).await?))
+        };
+        let (_kept, mut reservation) = match admitted.await {
+            Ok(reservations) => reservations,
             Err(overload) => {
                 Box::pin(discard(parts.version, body)).await;
                 return Err(overload);
@@ -169,13 +179,31 @@ impl FairShare {
         // An app can stream its response for any length of time.
         let reservation = reservation.filter(|_| kind != Kind::Duplex);
         let metered = |body: Body| {
+            let body = Body::new(Unread::new(body, self.unread.clone(), client));
             let body = meter.unwrap_or_else(new_meter).response(body);
             GuardedBody::boxed(body, reservation)
         };
         Ok(response.map(|response| response.map(metered)))
     }
 
-    async fn admit(&self, load: Load) -> Result<Option<Reservation>, Overload> {
+    /// Reserves the memory in which daprd keeps a request of this size while it waits for an app.
+    async fn keep(
+        &self,
+        load: Load,
+        bytes: u64,
+        deadline: Deadline,
+    ) -> Result<Option<Reservation>, Overload> {
+        if !load.kind.waits_for_app() || bytes <= SMALL_BYTES {
+            return Ok(None);
+        }
+        if let Some(reservation) = self.waiting.try_reserve(load.client, bytes) {
+            return Ok(Some(reservation));
+        }
+        let reserving = Box::pin(self.waiting.reserve(load.client, || bytes));
+        self.delay(load, deadline, reserving).await.map(Some)
+    }
+
+    async fn admit(&self, load: Load, deadline: Deadline) -> Result<Option<Reservation>, Overload> {
         let is_paced = self.pace_queues.is_used_by(&load.client) || self.step(load) != Step::Start;
         if !is_paced {
             if load.is_small() {
@@ -185,13 +213,24 @@ impl FairShare {
                 return Ok(Some(reservation));
             }
         }
+        self.delay(load, deadline, Box::pin(self.wait(load, is_paced)))
+            .await
+    }
+
+    /// Holds a call until `waiting` completes. That future is boxed, so that it does not enlarge the
+    /// future of every call.
+    async fn delay<T>(
+        &self,
+        load: Load,
+        deadline: Deadline,
+        waiting: Pin<Box<impl Future<Output = T>>>,
+    ) -> Result<T, Overload> {
         let held = load.request_bytes.min(WINDOW_BYTES.into());
         let held = self.delayed.try_reserve(load.client, held);
         let _held = held.ok_or(Overload::TooMuchData)?;
         self.metrics.delayed.inc();
-        // This path is boxed, so that it does not enlarge the future of every call.
-        let waiting = Box::pin(timeout(MAX_DELAY, self.wait(load, is_paced)));
-        waiting.await.map_err(|_| Overload::TooLate)
+        let waited = timeout_at(deadline, waiting).await;
+        waited.map_err(|_| Overload::TooLate)
     }
 
     async fn wait(&self, mut load: Load, is_paced: bool) -> Option<Reservation> {

@@ -13,8 +13,9 @@ use std::{
 use bytes::Bytes;
 use futures::{StreamExt, future::join_all, stream, stream::FuturesUnordered};
 use http::Request;
-use http_body_util::{BodyExt, StreamBody};
+use http_body_util::{BodyExt, Empty, StreamBody};
 use hyper::body::{Frame, Incoming};
+use hyper_util::rt::TokioIo;
 use rstest::rstest;
 use tokio::{
     io::AsyncWriteExt,
@@ -46,7 +47,7 @@ async fn guard_for(daprd: &Backend) -> SocketAddr {
             connections: 1_500,
             requests: 500,
         },
-        memory_limit: Some(256 << 20),
+        daprd_memory_limit: Some(256 << 20),
         ..open_guard()
     };
     guarding(settings, daprd.address, no_max_age()).await
@@ -218,6 +219,92 @@ async fn pod_with_too_many_large_calls_is_refused_and_others_are_served(
         assert!(matches!(call.status.as_u16(), 200 | 429), "{call:?}");
     }
     assert_eq!(pod.call("POST", SAVE, &[], body.clone()).await.status, 200);
+}
+
+#[tokio::test]
+async fn large_calls_to_a_slow_app_stay_within_the_memory_of_daprd() {
+    // Half of the budget for waiting requests, in a daprd with 256 MiB.
+    const WAITING: usize = 24;
+    const SLOW: &str = "/v1.0/actors/slow/1/method/a";
+    let go = CancellationToken::new();
+    let released = go.clone();
+    let daprd = Backend::start(move |request: Request<Incoming>| {
+        let released = released.clone();
+        async move {
+            let (head, body) = request.into_parts();
+            body.collect().await.unwrap();
+            if head.uri.path() == SLOW {
+                released.cancelled().await;
+            }
+            reply(200, "")
+        }
+    })
+    .await;
+    let address = guard_for(&daprd).await;
+    let pod = Caller::new(address, Http::One);
+    let calls = (0..2 * WAITING).map(|_| pod.call("POST", SLOW, &[], message(MIB)));
+    let observe = async {
+        let received = || {
+            let requests = daprd.requests();
+            requests.iter().filter(|call| call.path == SLOW).count()
+        };
+        until("the share is taken", async || received() >= WAITING).await;
+        // The short reservations expire meanwhile.
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(received(), WAITING);
+        let neighbor = Caller::from(address, Http::One, Some([127, 0, 0, 2]));
+        let served = neighbor.call("POST", "/v1.0/actors/fast/1/method/a", &[], message(MIB));
+        assert_eq!(served.await.status, 200);
+        go.cancel();
+    };
+    let (calls, ()) = tokio::join!(join_all(calls), observe);
+    assert!(calls.iter().all(|call| call.status == 200));
+}
+
+#[tokio::test]
+async fn stalled_readers_of_several_pods_stay_within_the_memory_of_the_proxy() {
+    const ENDLESS: &str = "/v1.0/invoke/app/method/endless";
+    const LIMIT: usize = 8 * MIB;
+    const STALLED_BYTES: usize = 192 << 10;
+    // Each response that daprd is still sending holds a reference.
+    let open = Arc::new(());
+    let counted = Arc::downgrade(&open);
+    let daprd = Backend::start(move |request: Request<Incoming>| {
+        let counted = counted.upgrade();
+        async move {
+            if request.uri().path() != ENDLESS {
+                return reply(200, message(MIB));
+            }
+            let frames = stream::repeat(counted).map(|_| Ok(Frame::data(message(16 << 10))));
+            http::Response::new(BodyExt::boxed(StreamBody::new(frames)))
+        }
+    })
+    .await;
+    let settings = guard::Settings {
+        proxy_memory_limit: Some(LIMIT as u64),
+        ..open_guard()
+    };
+    let address = guarding(settings, daprd.address, no_max_age()).await;
+    let mut stalled = Vec::new();
+    for number in 2..5 {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, number], 0).into()).unwrap();
+        let stream = TokioIo::new(socket.connect(address).await.unwrap());
+        let client = Windows::streaming(64 << 10, 100).client_connection();
+        let (mut sender, connection) = client.handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        for _ in 0..30 {
+            let request = Request::get(format!("http://{address}{ENDLESS}"));
+            let request = request.body(Empty::<Bytes>::new()).unwrap();
+            stalled.push(sender.send_request(request).await);
+        }
+    }
+    until("the excess responses are aborted", async || {
+        Arc::strong_count(&open) * STALLED_BYTES < LIMIT
+    })
+    .await;
+    let healthy = Caller::new(address, Http::Two);
+    assert_eq!(healthy.get("/v1.0/state/s/key").await.body.len(), MIB);
 }
 
 #[tokio::test]

@@ -114,7 +114,8 @@ async fn explains_a_refusal_of_a_pod(#[case] token: Option<&str>, #[case] reason
     tokens.read().await;
     let settings = guard::Settings {
         tokens: Some(tokens),
-        memory_limit: None,
+        daprd_memory_limit: None,
+        proxy_memory_limit: None,
         bounds: Bounds {
             connections: 1,
             requests: 0,

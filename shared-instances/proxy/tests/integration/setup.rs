@@ -157,7 +157,8 @@ pub(crate) fn open_guard() -> guard::Settings {
             connections: 100,
             requests: 100,
         },
-        memory_limit: None,
+        daprd_memory_limit: None,
+        proxy_memory_limit: None,
         tokens: None,
     }
 }

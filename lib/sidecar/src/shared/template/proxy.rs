@@ -72,20 +72,21 @@ fn env(daprd: &Daprd<'_>) -> Vec<EnvVar> {
             "APP_REVISION",
             &format!("metadata.annotations['{APP_REVISION}']"),
         ),
-        daprd_memory_limit(),
+        memory_limit("DAPRD_MEMORY_LIMIT", DAPRD),
+        memory_limit("PROXY_MEMORY_LIMIT", PROXY),
     ]
 }
 
-/// Returns the variable with daprd's memory limit in bytes, which a `LimitRange` may have set. Without
-/// a limit, the value is the memory of the node.
-fn daprd_memory_limit() -> EnvVar {
+/// Returns a variable with a container's memory limit in bytes, which a `LimitRange` may have set.
+/// Without a limit, the value is the memory of the node.
+fn memory_limit(variable: &str, container: &str) -> EnvVar {
     let limit = ResourceFieldSelector {
-        container_name: Some(DAPRD.into()),
+        container_name: Some(container.into()),
         resource: "limits.memory".into(),
         divisor: Some(Quantity("1".into())),
     };
     EnvVar {
-        name: "DAPRD_MEMORY_LIMIT".into(),
+        name: variable.into(),
         value: None,
         value_from: Some(EnvVarSource {
             resource_field_ref: Some(limit),

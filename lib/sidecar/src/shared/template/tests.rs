@@ -146,7 +146,9 @@ fn the_proxy_starts_first_and_stops_last() {
             {"name": "NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},
             {"name": "APP_REVISION", "valueFrom": {"fieldRef": {"fieldPath": "metadata.annotations['trilby.dev/app-revision']"}}},
             {"name": "DAPRD_MEMORY_LIMIT", "valueFrom": {"resourceFieldRef":
-                {"containerName": "daprd", "resource": "limits.memory", "divisor": "1"}}}],
+                {"containerName": "daprd", "resource": "limits.memory", "divisor": "1"}}},
+            {"name": "PROXY_MEMORY_LIMIT", "valueFrom": {"resourceFieldRef":
+                {"containerName": "proxy", "resource": "limits.memory", "divisor": "1"}}}],
         "ports": [{"name": "proxy-health", "containerPort": 3511},
             {"name": "proxy-metrics", "containerPort": 9091}],
         "startupProbe": probe(60), "readinessProbe": probe(3),
