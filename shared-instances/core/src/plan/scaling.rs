@@ -62,7 +62,7 @@ impl Scaling {
         let is_derived = has_derived_replicas(instance);
         let is_deployment = plan.strategy() == Strategy::Deployment;
         let is_automatic = is_derived && is_deployment && plan.spec.autoscaling.is_none();
-        let single = demand.needs_one_replica(plan).filter(|_| is_automatic);
+        let single = demand.needs_one_replica(plan);
         let needed = match stored {
             _ if is_automatic && single.is_none() => needed_replicas(&demand),
             Some(stored) if !is_derived || plan.spec.autoscaling.is_some() => stored,
@@ -79,9 +79,16 @@ impl Scaling {
             replicas,
             size,
         };
-        let single = single
-            .filter(|_| demand.pods > 1)
-            .map(|cause| format!("the instance keeps one replica, because {cause}"));
+        let single = single.and_then(|cause| {
+            if replicas > 1 {
+                Some(format!(
+                    "the instance must have one replica instead of {replicas}, because {cause}"
+                ))
+            } else {
+                (is_automatic && demand.pods > 1)
+                    .then(|| format!("the instance keeps one replica, because {cause}"))
+            }
+        });
         let signed = |count| i32::try_from(count).unwrap_or(i32::MAX);
         Self {
             // A new number takes effect through the field, so that a user's concurrent change wins.

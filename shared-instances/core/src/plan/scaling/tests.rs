@@ -179,6 +179,17 @@ fn in_memory_store_keeps_one_replica_and_is_reported() {
     );
 }
 
+#[test]
+fn replicas_that_a_user_sets_are_reported_if_they_split_data() {
+    let mut registry = app(6, 1);
+    registry.apply_instance(instance(&json!({"replicas": 3})));
+    add_component(&mut registry, "state.in-memory", &json!([]));
+    let scaling = scaling(&registry);
+    assert_eq!((scaling.replicas, scaling.change), (3, None));
+    let expected = "the instance must have one replica instead of 3, because Component \"bus\"";
+    assert!(scaling.limitations[0].starts_with(expected), "{scaling:?}");
+}
+
 #[rstest]
 #[case::grows_ahead_of_starting_pods(30, 9, 4, None, 16)]
 #[case::never_far_ahead(30, 3, 1, None, 4)]
