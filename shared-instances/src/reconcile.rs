@@ -106,7 +106,7 @@ async fn run(reconciler: &mut Reconciler<'_>, mut job: ReconcileJob) -> Result<(
             Action::UpdateStatus { name, status } => reconciler.update_status(&name, &status).await,
             Action::Issue(plan) => reconciler.issue(&plan).await,
             Action::RemoveReports { name, pods } => reconciler.remove_reports(&name, pods).await,
-            Action::Stop { workload, uid } => reconciler.delete_object(&workload, &uid).await,
+            Action::Remove { object, uid } => reconciler.delete_object(&object, &uid).await,
             Action::Delete { name, uid, version } => reconciler.delete(&name, uid, version).await,
         };
         if result.is_ok() {

@@ -155,6 +155,15 @@ impl<'a> App<'a> {
         !self.shared.is_empty() || self.keys_in_use().next().is_some()
     }
 
+    /// Returns true if the app has no workload and no API key, and all its pods are terminating.
+    pub(crate) fn is_deleted(&self) -> bool {
+        let pods = self.registry.pods(self.name);
+        self.registry.workloads(self.name).is_empty()
+            && self.sidecars.is_empty()
+            && self.keys.is_empty()
+            && pods.iter().all(|pod| pod.is_terminating)
+    }
+
     /// Returns true if some of the app's workloads use sidecars and no workload requests a shared
     /// instance.
     pub(crate) fn has_switched_to_sidecars(&self) -> bool {

@@ -21,7 +21,7 @@ use crate::app::App;
 use crate::derived::replicas_patch;
 use crate::instance::{CONFIGURATION, has_own_settings, idle_after, is_managed};
 use crate::keys::key_plans;
-use crate::kind::LocalObjectKey;
+use crate::kind::{LocalObjectKey, ObjectKind};
 use crate::manager::{MANAGED_BY, MANAGER};
 use crate::objects::handover::{TERMINATION_TIME, hand_over};
 use crate::objects::inputs::TemplateInputs;
@@ -143,13 +143,18 @@ fn reconcile(
     }
     // The settings come from the workloads. If a managed instance has no workloads and no keys
     // left, its objects keep their last settings.
-    let is_orphaned = is_managed(instance) && !app.is_requested();
+    let is_orphaned = is_managed(instance) && (!app.is_requested() || app.is_deleted());
     if !is_frozen && !is_orphaned {
         report_accounts(app, &plan, decision);
         scale(app, instance, &plan, decision);
         decision.inputs = TemplateInputs::new(app, &plan);
         decision.actions.push(Action::Apply(Box::new(plan)));
         return "the instance is requested";
+    }
+    if is_orphaned && app.is_deleted() {
+        // As with sidecars, calls to a deleted app fail at once, and do not wait for a pod.
+        let service = LocalObjectKey::new(ObjectKind::Service, &plan.names.dapr_service());
+        decision.actions.extend(removal(app, &plan, service));
     }
     // In a conflict too, the proxy stops daprd when the last bound pod is gone.
     let has_sidecars = is_frozen || app.has_switched_to_sidecars();
@@ -250,11 +255,14 @@ fn is_retained(app: &App<'_>, instance: &SharedInstance) -> bool {
 
 fn stop(app: &App<'_>, plan: &Plan) -> Option<Action> {
     let workload = LocalObjectKey::new(plan.workload_kind(), &plan.names.instance());
-    let observed = app
-        .registry
-        .object(app.name, workload.kind, &workload.name)?;
+    removal(app, plan, workload)
+}
+
+/// Returns the action that deletes an object, if it exists and belongs to the instance.
+fn removal(app: &App<'_>, plan: &Plan, object: LocalObjectKey) -> Option<Action> {
+    let observed = app.registry.object(app.name, object.kind, &object.name)?;
     let uid = observed.uid.to_string();
-    (observed.owner.as_deref() == Some(plan.uid())).then_some(Action::Stop { workload, uid })
+    (observed.owner.as_deref() == Some(plan.uid())).then_some(Action::Remove { object, uid })
 }
 
 /// Returns the Configuration that restricted the keys in a deleted instance, unless the app's

@@ -86,10 +86,10 @@ pub enum Action {
         /// Names of the deleted pods.
         pods: Vec<String>,
     },
-    /// Delete the Deployment or DaemonSet of an idle instance, and keep its other objects.
-    Stop {
-        /// The Deployment or DaemonSet.
-        workload: LocalObjectKey,
+    /// Delete one object of an idle instance, and keep its other objects.
+    Remove {
+        /// The workload, or the Service that other apps call.
+        object: LocalObjectKey,
         /// UID that the object must still have.
         uid: String,
     },

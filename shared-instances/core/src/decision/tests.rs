@@ -8,7 +8,7 @@ use crate::fixtures::{
 use crate::kind::BoundKind;
 use crate::registry::binding::Binding;
 use crate::registry::pods::PodSettings;
-use crate::{Apps, ObjectKind, Settings, WatchedKind};
+use crate::{Apps, Settings, WatchedKind};
 
 const NOW: i64 = 1_000_000;
 
@@ -28,7 +28,8 @@ fn names(decision: &Decision) -> Vec<&'static str> {
         Action::UpdateStatus { .. } => "update status",
         Action::Issue(_) => "issue",
         Action::RemoveReports { .. } => "remove reports",
-        Action::Stop { .. } => "stop",
+        Action::Remove { object, .. } if object.kind == ObjectKind::Service => "remove service",
+        Action::Remove { .. } => "stop",
         Action::Delete { .. } => "delete",
     };
     decision.actions.iter().map(name).collect()
@@ -332,9 +333,14 @@ fn pods_and_workloads_prevent_idle_deletion() {
 /// Returns a registry for an app that has switched to sidecars. The registry still holds the shared
 /// instance that Trilby created, and that instance's Services.
 fn switched_to_sidecars(idle_since: Option<i64>) -> Registry {
+    let mut registry = with_objects(idle_since);
+    registry.apply_workload(sidecar("web"));
+    registry
+}
+
+fn with_objects(idle_since: Option<i64>) -> Registry {
     let mut registry = Registry::default();
     registry.apply_instance(idle(idle_since, None));
-    registry.apply_workload(sidecar("web"));
     let objects = [
         (ObjectKind::Service, "checkout-dapr"),
         (ObjectKind::Deployment, "checkout-shared"),
@@ -348,6 +354,21 @@ fn switched_to_sidecars(idle_since: Option<i64>) -> Registry {
         registry.apply(WatchedKind::Objects(kind), &object);
     }
     registry
+}
+
+#[test]
+fn deleted_app_takes_no_calls_while_its_pods_terminate() {
+    let mut registry = with_objects(None);
+    let mut bound = pod("web-1", 5);
+    registry.apply(WatchedKind::Pods, &bound);
+    assert_eq!(names(&decide(&registry)), ["update status"]);
+    bound["metadata"]["deletionTimestamp"] = json!(at(NOW).to_string());
+    registry.apply(WatchedKind::Pods, &bound);
+    let actions = names(&decide(&registry));
+    assert_eq!(actions, ["remove service", "update status"]);
+    // An app that is scaled to zero still gets its calls, which start it.
+    registry.apply_workload(shared("web", 0));
+    assert_eq!(names(&decide(&registry)), ["apply"]);
 }
 
 fn handover_patch(registry: &Registry) -> Value {

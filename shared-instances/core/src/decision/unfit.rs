@@ -136,7 +136,7 @@ mod tests {
         let actions = decide(&registry).actions;
         let stops = actions
             .iter()
-            .any(|action| matches!(action, Action::Stop { .. }));
+            .any(|action| matches!(action, Action::Remove { .. }));
         assert_eq!(stops, sidecars > 0, "{actions:?}");
     }
 
