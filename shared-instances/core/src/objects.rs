@@ -44,9 +44,7 @@ pub fn objects(
     }
     objects.push(desired(Kind::Role, &access::role(plan, inputs))?);
     objects.push(desired(Kind::RoleBinding, &access::binding(plan))?);
-    if let Some(lease) = lease::lease(plan, inputs)? {
-        objects.push(desired(Kind::Lease, &lease)?);
-    }
+    objects.push(desired(Kind::Lease, &lease::lease(plan, inputs)?)?);
     objects.push(desired(Kind::ConfigMap, &usage(plan))?);
     for service in services::services(plan, inputs) {
         objects.push(desired(Kind::Service, &service)?);

@@ -1,9 +1,11 @@
 //! The listeners through which apps reach daprd's API. These listeners authenticate clients and
 //! enforce per-client limits.
 
+mod actor_streams;
 mod budget;
 mod fair_share;
 mod sizes;
+mod subscribers;
 mod tokens;
 mod unread;
 mod workers;
@@ -42,7 +44,9 @@ use crate::{
     upstream::{self, SendError, Upstream},
 };
 
+use actor_streams::ActorStreams;
 use fair_share::{FairShare, Overload};
+use subscribers::Subscribers;
 pub use tokens::TokenFile;
 
 /// Settings that control access to daprd's API.
@@ -66,6 +70,8 @@ pub struct Guard {
     /// The calls of workflow workers that are in flight, by client.
     worker_calls: Quota<IpAddr>,
     fair_share: FairShare,
+    subscribers: Arc<Subscribers>,
+    actor_streams: ActorStreams,
     metrics: Metrics,
     replicas: Arc<Replicas>,
 }
@@ -117,6 +123,8 @@ impl Guard {
             limits: Mutex::new(Limits::new(settings.bounds)),
             worker_calls: Quota::new(settings.bounds.requests as usize),
             fair_share: FairShare::new(&settings, replicas.clone(), metrics.clone()),
+            subscribers: Subscribers::new(replicas.forwarder().clone()),
+            actor_streams: ActorStreams::default(),
             settings,
             metrics,
             replicas,
@@ -285,15 +293,24 @@ impl Guard {
             upstream: client.upstream(),
             daprd: to,
         };
-        let is_worker = Kind::of(parts.uri.path(), &parts.headers) == Some(Kind::Worker);
+        let kind = Kind::of(parts.uri.path(), &parts.headers);
         let send = |parts, body| async move {
-            let sent = self.replicas.send(caller, parts, body);
-            match clients {
-                Clients::WithToken { draining, .. } if is_worker => {
+            let send = |body| self.replicas.send(caller, parts, body);
+            match (kind, clients) {
+                (Some(Kind::Worker), Clients::WithToken { draining, .. }) => {
                     let replicas = self.replicas.clone();
-                    Box::pin(workers::until_drained(sent, draining.clone(), replicas)).await
+                    Box::pin(workers::until_drained(
+                        send(body),
+                        draining.clone(),
+                        replicas,
+                    ))
+                    .await
                 }
-                _ => sent.await,
+                (Some(Kind::Topic), _) => {
+                    Box::pin(self.subscribers.open(client.ip, body, send)).await
+                }
+                (Some(Kind::Actors), _) => Box::pin(self.actor_streams.open(body, send)).await,
+                _ => send(body).await,
             }
         };
         let body = ReplayBody::new(body);

@@ -179,6 +179,9 @@ impl Proxy {
             let introduction = OptionFuture::from(introduction).map(drop);
             self.start_app(client.as_ref(), introduction, &process);
         }
+        if let Some((client, name)) = client.as_ref().zip(self.config.lease.clone()) {
+            self.follow_lease(client, name, &process);
+        }
         self.start_guard(replicas, tls, &process).await
     }
 

@@ -64,11 +64,8 @@ pub enum Problem {
          replica is replaced; subscribe again when the stream closes, or subscribe over HTTP"
     )]
     ConfigurationStream,
-    /// The app receives messages over a gRPC stream, for which no relay enforces a Component's limits.
-    #[error(
-        "the app uses streaming subscriptions, so the limits of its Components apply to each \
-         replica, and not to each pod"
-    )]
+    /// The app receives messages over a gRPC stream, so it needs the limits of its brokers multiplied.
+    #[error("the app uses streaming subscriptions")]
     MessageStream,
     /// The app has set custom metadata.
     #[error(

@@ -11,7 +11,9 @@ use serde_json::{Value, json};
 use trilby_model::{is_in_scope, quoted};
 
 pub use self::size::ReplicaSize;
-use self::table::{Effect, LOCAL_TYPES, SERIAL_BINDINGS, SETTINGS, Setting, lacks_group};
+use self::table::{
+    CONCURRENCY_MODE, Effect, LOCAL_TYPES, SERIAL_BINDINGS, SETTINGS, Setting, lacks_group,
+};
 use super::obstacles::publishers;
 
 /// Number of pods for which one replica is enough, unless their load requires more replicas.
@@ -198,7 +200,7 @@ impl AppLimits<'_> {
 
     fn limits(&self) -> impl Iterator<Item = Limit> {
         let limits = self.component.limits.iter().copied();
-        limits.filter(|limit| self.receives || !limit.is_for_events())
+        limits.filter(|limit| self.receives || limit.is_for_senders())
     }
 }
 
@@ -206,7 +208,11 @@ impl AppLimits<'_> {
 
 impl Limit {
     fn read(component: &Value, setting: &'static Setting) -> Option<Self> {
-        let own = value(component, setting.name);
+        let mut own = value(component, setting.name);
+        if component["spec"]["type"] == "pubsub.jetstream" && setting.name == CONCURRENCY_MODE {
+            // Only this Component also accepts the shorter name.
+            own = own.or_else(|| value(component, "concurrency"));
+        }
         let text = own.as_deref().unwrap_or(setting.default);
         let value = match setting.effect {
             Effect::Serial(mode) => text.eq_ignore_ascii_case(mode).then_some(1),
@@ -224,14 +230,21 @@ impl Limit {
     }
 
     const fn is_for_events(self) -> bool {
-        !matches!(self.setting.effect, Effect::Connections | Effect::Rate)
+        !matches!(
+            self.setting.effect,
+            Effect::Connections | Effect::Subscriptions | Effect::Rate
+        )
+    }
+
+    const fn is_for_senders(self) -> bool {
+        matches!(self.setting.effect, Effect::Connections | Effect::Rate)
     }
 
     /// Returns the value that a replica of this size gets.
     fn served(self, size: ReplicaSize) -> u32 {
         let times = |factor| self.value.saturating_mul(factor);
         match self.setting.effect {
-            Effect::Workers => times(size.sidecars()),
+            Effect::Workers | Effect::Subscriptions => times(size.sidecars()),
             Effect::Events { max } => times(size.sidecars()).min(max).max(self.value),
             Effect::ExpiringEvents | Effect::Serial(_) => self.value,
             Effect::Connections if self.is_default => self.value,
@@ -247,7 +260,7 @@ impl Limit {
         let served = u64::from(self.served(layout.size));
         let total = served * u64::from(replicas);
         let of_sidecars = u64::from(self.value) * u64::from(pods);
-        if total == 0 || total >= of_sidecars {
+        if total == 0 || total >= of_sidecars || *effect == Effect::Subscriptions {
             return None;
         }
         let instead = format!("{total} instead of the {of_sidecars} of {pods} sidecars");

@@ -46,14 +46,15 @@ pub(super) fn role(plan: &Plan, inputs: &TemplateInputs) -> Role {
             ..rule("", "configmaps", &["patch"])
         },
         rule("discovery.k8s.io", "endpointslices", &["list", "watch"]),
-    ]);
-    if plan.has_app() {
-        let verbs = ["get", "list", "watch", "update"];
-        rules.push(PolicyRule {
+        PolicyRule {
             resource_names: Some(vec![plan.names.instance()]),
-            ..rule("coordination.k8s.io", "leases", &verbs)
-        });
-    }
+            ..rule(
+                "coordination.k8s.io",
+                "leases",
+                &["get", "list", "watch", "update"],
+            )
+        },
+    ]);
     // A user-provided service account would gain this permission in every pod that uses it.
     if !inputs.secret_verbs.is_empty() && plan.spec.service_account_name.is_none() {
         rules.push(rule("", "secrets", inputs.secret_verbs));

@@ -66,10 +66,9 @@ impl TemplateInputs {
         let workload = registry.object(app.name, plan.workload_kind(), &plan.names.instance());
         let revision = workload.and_then(|workload| workload.revision.as_deref());
         let components = registry.components(namespace);
-        // An address can hide any number of pods.
         let event_limits = registry
             .components(namespace)
-            .filter(|_| plan.app_port().is_some())
+            .filter(|_| plan.enforces_event_limits())
             .filter_map(|component| component.event_limit(app.id()));
         Self {
             mtls: registry.has_mtls(),

@@ -90,7 +90,7 @@ impl<'a> Demand<'a> {
             workflow_limits: plan
                 .configuration()
                 .map_or(&[], |name| registry.workflow_limits(namespace, name)),
-            enforces_limits: !has_streams && (plan.app_port().is_some() || !plan.has_app()),
+            enforces_limits: plan.enforces_event_limits(),
         }
     }
 

@@ -38,6 +38,12 @@ pub(crate) struct Scaling {
 // === impl Plan ===
 
 impl Plan {
+    /// Returns true if each event passes a point at which the limit for its pod is enforced. An address
+    /// can hide any number of pods.
+    pub(crate) fn enforces_event_limits(&self) -> bool {
+        self.app_port().is_some() || !self.has_app()
+    }
+
     /// Returns the condition that lists the app's limitations, if it has any.
     pub(crate) fn limited(&self) -> Option<ConditionValue> {
         let message = self.scaling.limitations.join("\n");

@@ -50,7 +50,7 @@ impl StatusInputs {
         let pods = app.registry.pods(app.name);
         let endpoints = app.registry.endpoints(app.name, &names.app_service());
         let mut problems = Usage::new(app, names).problems();
-        // This matters only together with a limit, which the condition `Limited` reports.
+        // This report only tells the controller that the app receives events.
         problems.remove(&Problem::MessageStream);
         Self {
             conflict,

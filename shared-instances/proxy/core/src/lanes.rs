@@ -77,12 +77,15 @@ impl EventLimits {
         let (name, limit) = self
             .of_message(headers)
             .or_else(|| self.of_binding(path, body))?;
-        let has_topics = limit.is_per_topic && limit.route.is_none();
-        let topic = has_topics.then(|| topic(path, body)).flatten();
-        Some(Lane {
-            id: rendezvous::hash(&[name, &topic.unwrap_or_default()]),
-            events: limit.events,
-        })
+        Some(limit.lane(name, || topic(path, body)))
+    }
+
+    /// Returns the lane of a streaming subscription, given its first message
+    /// (`SubscribeTopicEventsRequestInitialAlpha1`).
+    pub fn of_subscription(&self, request: &[u8]) -> Option<Lane> {
+        let request = nested(request, 1).next()?.ok()?;
+        let name = text(request, 1)?;
+        Some(self.0.get(&name)?.lane(&name, || text(request, 2)))
     }
 
     fn of_message(&self, headers: &HeaderMap) -> Option<(&String, &EventLimit)> {
@@ -109,8 +112,24 @@ fn topic(path: &str, body: &[u8]) -> Option<String> {
         "OnBulkTopicEvent" | "OnBulkTopicEventAlpha1" => BULK_TOPIC_FIELD,
         _ => return Some(serde_json::from_slice::<JsonMessage>(body).ok()?.topic),
     };
-    let topic = nested(body.get(GRPC_PREFIX_BYTES..)?, field).next()?.ok()?;
-    String::from_utf8(topic.to_vec()).ok()
+    text(body.get(GRPC_PREFIX_BYTES..)?, field)
+}
+
+fn text(message: &[u8], field: u32) -> Option<String> {
+    String::from_utf8(nested(message, field).next()?.ok()?.to_vec()).ok()
+}
+
+// === impl EventLimit ===
+
+impl EventLimit {
+    fn lane(&self, component: &str, topic: impl FnOnce() -> Option<String>) -> Lane {
+        let has_topics = self.is_per_topic && self.route.is_none();
+        let topic = has_topics.then(topic).flatten();
+        Lane {
+            id: rendezvous::hash(&[component, &topic.unwrap_or_default()]),
+            events: self.events,
+        }
+    }
 }
 
 // === impl Lane ===

@@ -17,13 +17,17 @@ impl Forwarder {
         *self.event_limits.lock() = Arc::new(limits);
     }
 
+    pub(crate) fn event_limits(&self) -> Arc<EventLimits> {
+        self.event_limits.lock().clone()
+    }
+
     /// Returns the lane of an event, and the body to send in place of `body`.
     pub(super) async fn lane(
         &self,
         parts: &Parts,
         body: &ReplayBody,
     ) -> Result<(Option<Lane>, ReplayBody), Failure> {
-        let limits = self.event_limits.lock().clone();
+        let limits = self.event_limits();
         let path = parts.uri.path();
         let lane = |body: &[u8]| limits.lane(path, &parts.headers, body);
         if !limits.needs_body(path, &parts.headers) {

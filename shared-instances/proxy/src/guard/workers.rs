@@ -3,21 +3,18 @@
 //! From then on, the worker's results reach other replicas, and those have no worker until it
 //! reconnects. The stream closes with the status OK, because the JavaScript SDK stops after an error.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use futures::{FutureExt, StreamExt, future::join, stream};
+use futures::{FutureExt, future::join, stream};
 use http::Response;
-use http_body_util::StreamBody;
-use hyper::body::Frame;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use trilby_proxy_core::resume::framing::framed;
 
 use crate::{
     body::Body,
-    messages::Messages,
+    messages::{self, Messages},
     replicas::{Replicas, Sent},
-    response::{self, GRPC_STATUS, Rejection, grpc_success},
+    response::{self, GRPC_STATUS, grpc_success},
     server::DRAIN_MAX_AGE,
 };
 
@@ -51,23 +48,16 @@ pub(super) async fn until_drained(
         return Ok(response);
     }
     let (head, body) = response.into_parts();
-    let frames = stream::unfold(Some((Messages::new(body), drained)), async |open| {
+    let items = stream::unfold(Some((Messages::new(body), drained)), async |open| {
         let (mut items, mut drained) = open?;
         let trailers = tokio::select! {
             item = items.next() => match item {
-                Some(item) => return Some((Frame::data(framed(&item)), Some((items, drained)))),
-                None if items.trailers.is_empty() => {
-                    Rejection::Broken.grpc_status("the connection to daprd was lost")
-                }
-                None => items.trailers,
+                Some(item) => return Some((Ok(item), Some((items, drained)))),
+                None => items.status(),
             },
             () = &mut drained => grpc_success(),
         };
-        Some((Frame::trailers(trailers), None))
+        Some((Err(trailers), None))
     });
-    let frames = frames.map(Ok::<_, Infallible>);
-    Ok(Response::from_parts(
-        head,
-        Body::new(StreamBody::new(frames)),
-    ))
+    Ok(Response::from_parts(head, messages::body(items)))
 }

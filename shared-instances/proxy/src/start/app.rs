@@ -51,18 +51,20 @@ impl Proxy {
             "app-config",
             forwarder.clone().watch_config(process.stopping()),
         );
-        if let Some((client, lease)) = client.zip(config.lease.clone()) {
-            let following = lease::follow(
-                forwarder.clone(),
-                Api::namespaced(client.clone(), &config.namespace),
-                lease,
-                unique_name(),
-                process.health().clone(),
-                self.draining.clone(),
-                process.stopping(),
-            );
-            spawn(process, "lease", following);
-        }
+    }
+
+    /// Follows the Lease, which has the exclusive bindings and the limits of Components.
+    pub(super) fn follow_lease(&self, client: &Client, name: String, process: &Process) {
+        let following = lease::follow(
+            self.forwarder.clone(),
+            Api::namespaced(client.clone(), &self.config.namespace),
+            name,
+            unique_name(),
+            process.health().clone(),
+            self.draining.clone(),
+            process.stopping(),
+        );
+        spawn(process, "lease", following);
     }
 
     /// Streams the app's endpoints, and its pods that have a sidecar.

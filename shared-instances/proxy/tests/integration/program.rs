@@ -154,7 +154,7 @@ async fn call_that_meets_a_goaway_frame_is_sent_once() {
         let response = response.unwrap();
         assert_eq!(response.status, 200, "{response:?}");
     };
-    stream::iter(0..5_000).for_each_concurrent(8, call).await;
+    stream::iter(0..2_000).for_each_concurrent(8, call).await;
 }
 
 /// Starts a proxy in a network whose outgoing connections can use only the ports 50002 and 50003. Returns

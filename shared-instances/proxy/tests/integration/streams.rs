@@ -3,5 +3,6 @@
 mod configuration;
 mod daprd;
 mod instance;
+mod pods;
 mod wire;
 mod work;

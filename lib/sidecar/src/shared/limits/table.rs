@@ -28,10 +28,13 @@ pub(super) enum Effect {
     Serial(&'static str),
     /// The connections to a server. The default is a minimum, which grows with the node's CPUs.
     Connections,
+    /// The connections to a broker, of which each subscription of each pod occupies one.
+    Subscriptions,
     /// The requests per second.
     Rate,
 }
 
+pub(super) const CONCURRENCY_MODE: &str = "concurrencyMode";
 const EVENTS: Effect = Effect::Events {
     max: i32::MAX.unsigned_abs(),
 };
@@ -61,27 +64,28 @@ const REDIS: &[&str] = &[
     "bindings.redis",
     "configuration.redis",
     "lock.redis",
-    "pubsub.redis",
     "state.redis",
 ];
 
 #[rustfmt::skip]
-pub(super) static SETTINGS: [Setting; 18] = [
+pub(super) static SETTINGS: [Setting; 19] = [
     row(&["pubsub.redis"], "concurrency", "10", Effect::Workers),
     row(&["pubsub.rabbitmq"], "prefetchCount", "", Effect::Events { max: 255 }),
-    row(&["pubsub.rabbitmq"], "concurrency", "", Effect::Serial("single")),
+    row(&["pubsub.rabbitmq"], CONCURRENCY_MODE, "", Effect::Serial("single")),
     row(&["pubsub.pulsar"], "maxConcurrentHandlers", "100", EVENTS),
     row(&["pubsub.pulsar"], "processMode", "", Effect::Serial("sync")),
     row(&["pubsub.gcp.pubsub"], "maxOutstandingMessages", "", EVENTS),
-    row(&["pubsub.jetstream"], "concurrency", "single", Effect::Serial("single")),
+    row(&["pubsub.jetstream"], CONCURRENCY_MODE, "single", Effect::Serial("single")),
     row(SERVICE_BUS, "maxConcurrentHandlers", "", EVENTS),
     row(SERVICE_BUS, "maxActiveMessages", "", EVENTS),
     row(SERVICE_BUS_BINDING, "maxConcurrentHandlers", "1", EVENTS),
     row(SERVICE_BUS_BINDING, "maxActiveMessages", "1", EVENTS),
     row(SQS, "concurrencyLimit", "", Effect::ExpiringEvents),
-    row(SQS, "concurrencyMode", "", Effect::Serial("single")),
+    row(SQS, CONCURRENCY_MODE, "", Effect::Serial("single")),
     row(&["bindings.zeebe.jobworker"], "concurrency", "4", Effect::ExpiringEvents),
     row(POSTGRESQL, "maxConns", "4", Effect::Connections),
+    // The real default is 10 for each CPU of the node. Connections are opened only when they are needed.
+    row(&["pubsub.redis"], "poolSize", "100", Effect::Subscriptions),
     row(REDIS, "poolSize", "", Effect::Connections),
     row(&["bindings.mysql"], "maxOpenConns", "", Effect::Connections),
     row(&["middleware.http.ratelimit"], "maxRequestsPerSecond", "100", Effect::Rate),

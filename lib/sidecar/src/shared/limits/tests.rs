@@ -9,8 +9,8 @@ fn component(type_: &str, settings: &Value) -> Value {
 }
 
 #[rstest]
-#[case::default("pubsub.redis", json!({}), json!({"concurrency": "160"}))]
-#[case::number("pubsub.redis", json!({"Concurrency": 2}), json!({"concurrency": "32"}))]
+#[case::default("pubsub.redis", json!({}), json!({"concurrency": "160", "poolSize": "1600"}))]
+#[case::number("pubsub.redis", json!({"Concurrency": 2, "poolSize": 5}), json!({"concurrency": "32", "poolSize": "80"}))]
 #[case::capped("pubsub.rabbitmq", json!({"prefetchCount": "50"}), json!({"prefetchCount": "255"}))]
 #[case::pool("state.postgresql", json!({"maxConns": "5"}), json!({"maxConns": "40"}))]
 #[case::rate("middleware.http.ratelimit", json!({}), json!({"maxRequestsPerSecond": "800"}))]
@@ -22,10 +22,10 @@ fn multiplies_limits(#[case] type_: &str, #[case] settings: Value, #[case] expec
 
 #[rstest]
 #[case::unlimited("pubsub.rabbitmq", json!({"prefetchCount": "0"}))]
-#[case::serial("pubsub.rabbitmq", json!({"prefetchCount": "5", "concurrency": "single"}))]
+#[case::serial("pubsub.rabbitmq", json!({"prefetchCount": "5", "concurrencyMode": "single"}))]
 #[case::would_expire("pubsub.snssqs", json!({"concurrencyLimit": "5"}))]
 #[case::default_pool("state.postgresql", json!({}))]
-#[case::invalid("pubsub.redis", json!({"concurrency": "many"}))]
+#[case::invalid("pubsub.redis", json!({"concurrency": "many", "poolSize": "some"}))]
 #[case::partitions("pubsub.kafka", json!({}))]
 fn keeps_other_settings(#[case] type_: &str, #[case] settings: Value) {
     let mut scaled = component(type_, &settings);
@@ -39,7 +39,11 @@ fn keeps_a_limit_from_a_secret() {
     original["spec"]["metadata"][0]["secretKeyRef"] = json!({"name": "limits"});
     let mut scaled = original.clone();
     scale_component(&mut scaled, ReplicaSize::covering(16));
-    assert_eq!(scaled, original);
+    assert_eq!(
+        scaled["spec"]["metadata"][0],
+        original["spec"]["metadata"][0]
+    );
+    assert_eq!(value(&scaled, "concurrency").unwrap(), "unknown");
 }
 
 #[rstest]
@@ -47,7 +51,12 @@ fn keeps_a_limit_from_a_secret() {
 #[case::scaled_pool("state.postgresql", json!({"maxConns": 5}), "")]
 #[case::default_pool("state.postgresql", json!({}), "one pod needs, such as 4")]
 #[case::capped("pubsub.rabbitmq", json!({"prefetchCount": 50}), "1500 of 30 sidecars; set spec.replicas to 6")]
-#[case::serial("pubsub.jetstream", json!({}), "another concurrency, or set spec.replicas to 30")]
+#[case::serial("pubsub.jetstream", json!({}), "another concurrencyMode, or set spec.replicas to 30")]
+#[case::parallel("pubsub.jetstream", json!({"concurrencyMode": "parallel"}), "")]
+#[case::short_name("pubsub.jetstream", json!({"concurrency": "parallel"}), "")]
+#[case::mode_wins("pubsub.jetstream", json!({"concurrency": "parallel", "concurrencyMode": "single"}), "to 30")]
+#[case::single("pubsub.rabbitmq", json!({"concurrencyMode": "single"}), "to 30")]
+#[case::ignored_name("pubsub.rabbitmq", json!({"concurrency": "single", "prefetchCount": 1}), "")]
 #[case::serial_binding("bindings.rabbitmq", json!({}), "2 instead of the 30 of 30 sidecars; set spec.replicas to 30")]
 #[case::output_binding("bindings.rabbitmq", json!({"direction": "output"}), "")]
 #[case::rate("middleware.http.ratelimit", json!({}), "set it to 188")]

@@ -128,6 +128,7 @@ fn args(daprd: &Daprd<'_>) -> Vec<String> {
     let options = daprd.options;
     let mut args = app(daprd);
     let mut add = |flag: &str, value: String| args.extend([flag.to_owned(), value]);
+    add("--lease", daprd.instance.names.instance());
     add("--instance", daprd.instance.app_id().to_owned());
     if let Some(bytes) = options.limits.max_body_bytes() {
         add("--max-body-bytes", bytes.to_string());
@@ -185,7 +186,6 @@ fn app(daprd: &Daprd<'_>) -> Vec<String> {
     let pairs = [
         ("--app-protocol", app.protocol_without_tls().to_owned()),
         ("--forwarder-port", FORWARDER_PORT.to_string()),
-        ("--lease", daprd.instance.names.instance()),
         (
             "--handover-delay",
             format!("{}s", stop::handover_delay(daprd.pod_delay)),

@@ -131,7 +131,7 @@ fn the_proxy_starts_first_and_stops_last() {
         "name": "proxy", "image": "proxy:test", "imagePullPolicy": "Always",
         "restartPolicy": "Always", "command": ["/proxy"],
         "args": ["--app-service", "app1-shared-app", "--app-port", "8080", "--app-protocol", "http",
-            "--forwarder-port", "3510", "--lease", "app1-shared", "--handover-delay", "3s",
+            "--forwarder-port", "3510", "--handover-delay", "3s", "--lease", "app1-shared",
             "--instance", "app1", "--reserved-ports", "3500,50001,50002,9090",
             "--healthz-port", "3511", "--metrics-port", "9091",
             "--api-token-file", "/var/run/secrets/trilby.dev/token/accepted",

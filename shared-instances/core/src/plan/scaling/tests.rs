@@ -254,14 +254,28 @@ fn app_without_limits_never_has_its_replicas_replaced() {
 }
 
 #[test]
-fn streaming_subscriber_keeps_the_limits_of_a_sidecar() {
+fn app_without_a_port_gets_larger_replicas_once_it_subscribes() {
     let mut registry = app(6, 2);
+    let mut workload = shared("web", 10);
+    workload.replicas = 6;
+    workload.settings.remove("dapr.io/app-port");
+    registry.apply_workload(workload);
+    for name in 0..6 {
+        let pod = json!({"metadata": {
+            "name": name.to_string(), "namespace": "shop", "creationTimestamp": at(0).to_string(),
+            "labels": {"trilby.dev/bound-to": "checkout"},
+        }});
+        registry.apply(WatchedKind::Pods, &pod);
+    }
     add_component(&mut registry, "pubsub.redis", &json!([]));
+    assert_eq!(scaling(&registry).size, ReplicaSize::ONE);
     let problems = [trilby_model::shared::Problem::MessageStream];
     report(&mut registry, &json!({"problems": problems}));
-    let scaling = scaling(&registry);
-    assert_eq!(scaling.size, ReplicaSize::ONE);
-    assert!(scaling.limitations[0].ends_with("set spec.replicas to 6"));
+    let decision = decide(&registry, &key(), at(NOW));
+    assert_eq!(decision.inputs.event_limits.0["bus"].events.get(), 10);
+    let scaling = planned(decision).scaling;
+    assert_eq!(scaling.size.sidecars(), 4);
+    assert_eq!(scaling.limitations, [""; 0]);
 }
 
 #[rstest]

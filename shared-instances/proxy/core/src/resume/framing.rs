@@ -14,6 +14,11 @@ impl Splitter {
         self.0.extend_from_slice(data);
     }
 
+    /// Returns the size of the data that has not been returned yet.
+    pub fn pending_bytes(&self) -> usize {
+        self.0.len()
+    }
+
     /// Returns the next message without its prefix, if it is complete.
     pub fn pop(&mut self) -> Option<Bytes> {
         let ([_, length @ ..], rest) = self.0.split_first_chunk::<GRPC_PREFIX_BYTES>()?;

@@ -21,8 +21,12 @@ use tokio::{
 };
 use trilby_net::Listener;
 use trilby_proxy::{
-    forwarder::PodChannel, heartbeats::Heartbeats, relay::Inbound, replicas::Replicas,
-    server::ConnectionLifetime, tls::Role,
+    forwarder::{Forwarder, PodChannel},
+    heartbeats::Heartbeats,
+    relay::Inbound,
+    replicas::Replicas,
+    server::ConnectionLifetime,
+    tls::Role,
 };
 use trilby_proxy_core::endpoint::{Destination, Endpoint};
 use trilby_test_process::free_ports;
@@ -47,6 +51,7 @@ pub(super) struct Replica {
     pub(super) router: Arc<Replicas>,
     /// The address at which daprd calls the app.
     pub(super) forwarder: SocketAddr,
+    pub(super) forwarding: Arc<Forwarder>,
     pub(super) lifetime: ConnectionLifetime,
     calls: UnboundedReceiver<End>,
     /// The status of daprd's health endpoint.
@@ -150,12 +155,18 @@ impl Replica {
             ..ForwarderOptions::default()
         };
         let forwarding = forwarding(options).await;
-        let router = replicas(daprd.address, "", Some(address.ip()), forwarding.forwarder);
+        let router = replicas(
+            daprd.address,
+            "",
+            Some(address.ip()),
+            forwarding.forwarder.clone(),
+        );
         let lifetime = serve(address, daprd.address, daprd.address, &router);
         Self {
             daprd,
             router,
             forwarder: forwarding.address,
+            forwarding: forwarding.forwarder,
             lifetime,
             calls,
             health,
