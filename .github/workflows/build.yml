@@ -66,6 +66,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+          # The suite `upgrade` builds the previous release.
+          fetch-depth: 0
       - uses: ./.github/actions/setup
       - name: Build the images and Debian packages
         run: |

@@ -59,6 +59,25 @@ pub(crate) fn prepare(
 
 /// Loads the images of `binaries`, daprd and Redis into a running cluster.
 pub(crate) fn load(cluster: &Cluster, tools: &Tools, binaries: &Binaries<'_>) -> Result<Images> {
+    let daprd = images::daprd(tools)?;
+    let names = Images {
+        registry: Images::LOCAL_REGISTRY.to_owned(),
+        tag: load_programs(cluster, binaries)?,
+        daprd: daprd.name.clone(),
+    };
+    // The tutorials use the sample app under its published name.
+    let Binaries {
+        base, folder, etcd, ..
+    } = binaries;
+    let version = env!("CARGO_PKG_VERSION");
+    let mut needed = base.program_images(&["testapp"], folder, etcd, REGISTRY, version)?;
+    needed.extend([daprd, images::redis()?]);
+    cluster.load(&needed, Progress)?;
+    Ok(names)
+}
+
+/// Loads the images of `binaries` into a running cluster, and returns their tag.
+pub(crate) fn load_programs(cluster: &Cluster, binaries: &Binaries<'_>) -> Result<String> {
     let Binaries {
         base,
         programs,
@@ -66,21 +85,9 @@ pub(crate) fn load(cluster: &Cluster, tools: &Tools, binaries: &Binaries<'_>) ->
         etcd,
     } = binaries;
     let tag = build::tag(folder, programs)?;
-    let registry = Images::LOCAL_REGISTRY;
-    let mut needed = base.program_images(programs, folder, etcd, registry, &tag)?;
-    let daprd = images::daprd(tools)?;
-    let names = Images {
-        registry: registry.to_owned(),
-        tag,
-        daprd: daprd.name.clone(),
-    };
-    needed.extend([daprd, images::redis()?]);
-    cluster.load(&needed, Progress)?;
-    // The tutorials use the sample app under its published name.
-    let version = env!("CARGO_PKG_VERSION");
-    let sample = base.program_images(&["testapp"], folder, etcd, REGISTRY, version)?;
-    cluster.load(&sample, Progress)?;
-    Ok(names)
+    let images = base.program_images(programs, folder, etcd, Images::LOCAL_REGISTRY, &tag)?;
+    cluster.load(&images, Progress)?;
+    Ok(tag)
 }
 
 /// Starts the local cluster with the images of `profile`. Returns the command that runs the tests

@@ -28,6 +28,7 @@ mod rehearsal;
 mod release;
 mod soak;
 mod test;
+mod upgrade;
 
 use std::{path::Path, process::ExitCode};
 
@@ -69,6 +70,8 @@ enum Command {
     Ecosystem(ecosystem::Ecosystem),
     /// Test Trilby on several nodes, with enforced network policies, and on other versions of Kubernetes
     Environments(environments::Environments),
+    /// Upgrade a running cluster from the previous release, under traffic
+    Upgrade(upgrade::Upgrade),
     /// Benchmark Trilby against Dapr: startup time, memory, CPU and behavior under load
     Bench(bench::Bench),
     /// Compare how Trilby's and Dapr's injectors patch the same pods
@@ -105,7 +108,7 @@ impl Command {
             Self::Bench(args) if args.needs_cluster() => on_cluster(),
             Self::Parity(args) if args.needs_cluster() => on_cluster(),
             Self::Cluster(command) if command.is_start() => on_cluster(),
-            Self::Soak(_) | Self::Rehearse => on_cluster(),
+            Self::Soak(_) | Self::Rehearse | Self::Upgrade(_) => on_cluster(),
             Self::Qualify(_) | Self::Environments(_) => {
                 [&on_cluster()[..], &[Prerequisite::Micromamba]].concat()
             }
@@ -145,6 +148,7 @@ fn run() -> Result<()> {
         Command::Parity(args) => parity::run(&workspace, &args),
         Command::Ecosystem(args) => ecosystem::run(&workspace, &args),
         Command::Environments(args) => environments::run(&workspace, &args),
+        Command::Upgrade(args) => upgrade::run(&workspace, &args),
         Command::Bench(args) => bench::run(&workspace, &args),
         Command::Compare => bench::compare(&workspace),
         Command::Soak(args) => soak::run(&workspace, &args),

@@ -1,6 +1,10 @@
 //! Installs the control plane with Helm.
 
-use std::{env, path::Path};
+use std::{
+    env,
+    ffi::OsString,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context, Result, ensure};
 use trilby_cluster::Cluster;
@@ -32,6 +36,15 @@ pub struct Images {
     pub tag: String,
     /// Full name of the sidecar image, including registry and tag.
     pub daprd: String,
+}
+
+/// The release from which `cargo xtask upgrade` upgrades.
+#[derive(Clone, Debug)]
+pub struct PreviousRelease {
+    /// Root of the release's source, which contains its chart.
+    pub source: PathBuf,
+    /// Tag of the release's images in the local cluster.
+    pub tag: String,
 }
 
 /// A Helm release of the control plane chart.
@@ -73,6 +86,35 @@ impl Images {
         [
             (Self::TAG_VARIABLE, &self.tag),
             (Self::DAPRD_VARIABLE, &self.daprd),
+        ]
+    }
+}
+
+// === impl PreviousRelease ===
+
+impl PreviousRelease {
+    const SOURCE_VARIABLE: &str = "TRILBY_PREVIOUS_SOURCE";
+    const TAG_VARIABLE: &str = "TRILBY_PREVIOUS_TAG";
+
+    /// Returns the release that `cargo xtask upgrade` has built for this process.
+    ///
+    /// # Errors
+    /// Fails if the variables of [`PreviousRelease::environment`] are not set.
+    pub fn from_environment() -> Result<Self> {
+        let variable = |name| {
+            env::var(name).with_context(|| format!("{name} is not set: run `cargo xtask upgrade`"))
+        };
+        Ok(Self {
+            source: variable(Self::SOURCE_VARIABLE)?.into(),
+            tag: variable(Self::TAG_VARIABLE)?,
+        })
+    }
+
+    /// Returns the environment variables that pass the release to a test.
+    pub fn environment(self) -> [(&'static str, OsString); 2] {
+        [
+            (Self::SOURCE_VARIABLE, self.source.into()),
+            (Self::TAG_VARIABLE, self.tag.into()),
         ]
     }
 }

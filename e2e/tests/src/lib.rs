@@ -21,6 +21,6 @@ pub mod steps;
 mod tutorial;
 
 pub use apps::{Apps, pod};
-pub use install::{Images, Install, SERVICES};
+pub use install::{Images, Install, PreviousRelease, SERVICES};
 pub use kube::{CONTROL_PLANE, Kube};
 pub use tutorial::Tutorial;

@@ -46,6 +46,11 @@
   description: "[Migrations](method.md#migrations) from Dapr and back, under load"
   command: test --release --long --only migration
 
+- name: upgrade
+  tier: blocking
+  description: "[An upgrade](method.md#upgrades) from the previous release, under load"
+  command: upgrade
+
 - name: rehearsal
   tier: blocking
   description: "An interrupted release to a local registry, and its installation"

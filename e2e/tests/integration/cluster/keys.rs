@@ -4,7 +4,7 @@
 mod attacks;
 mod connect;
 mod lifecycle;
-mod request;
+pub(crate) mod request;
 mod restore;
 mod restrictions;
 

@@ -23,6 +23,7 @@ mod replicas;
 mod rollout;
 mod scaling;
 mod tokens;
+mod upgrade;
 pub(crate) mod workflows;
 
 use std::{collections::BTreeMap, time::Duration};

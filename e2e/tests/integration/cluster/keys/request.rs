@@ -9,7 +9,7 @@ use super::create_key;
 
 /// An HTTP request, or a gRPC call with one message.
 #[derive(Clone, Debug)]
-pub(super) struct Request {
+pub(crate) struct Request {
     method: &'static str,
     path: String,
     headers: Vec<String>,
@@ -18,7 +18,7 @@ pub(super) struct Request {
 
 /// The address and the token with which a client reaches a shared instance.
 #[derive(Clone, Debug)]
-pub(super) struct Client {
+pub(crate) struct Client {
     /// The URL without a path.
     pub(super) url: String,
     pub(super) token: String,
@@ -49,7 +49,7 @@ impl Request {
         }
     }
 
-    pub(super) fn get(path: &str) -> Self {
+    pub(crate) fn get(path: &str) -> Self {
         Self::http("GET", path)
     }
 
@@ -75,7 +75,7 @@ impl Request {
 
 impl Client {
     /// Creates a key for `app_id`. `flags` are further arguments of `trilby key create`.
-    pub(super) fn with_key(apps: &Apps<'_>, name: &str, app_id: &str, flags: &str) -> Self {
+    pub(crate) fn with_key(apps: &Apps<'_>, name: &str, app_id: &str, flags: &str) -> Self {
         let line = format!("--app-id {app_id} {flags}");
         let token = create_key(apps, name, line.trim_end())["DAPR_API_TOKEN"].clone();
         let client = Self {
@@ -147,7 +147,7 @@ impl Client {
 
     /// Checks that the response contains `text`, and returns the response.
     #[track_caller]
-    pub(super) fn assert_gets(&self, request: &Request, text: &str) -> String {
+    pub(crate) fn assert_gets(&self, request: &Request, text: &str) -> String {
         let response = self.send(request);
         assert!(
             response.contains(text),

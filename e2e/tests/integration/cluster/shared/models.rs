@@ -16,7 +16,7 @@ use crate::cluster::{
     stage::{wait_for_terminations, with_apps},
 };
 
-const TIMEOUT: Duration = Duration::from_mins(2);
+pub(super) const TIMEOUT: Duration = Duration::from_mins(2);
 /// A second subscription of the app, with a dead letter topic.
 const DEAD_LETTERS: &str = "\
 apiVersion: dapr.io/v2alpha1
@@ -134,7 +134,7 @@ fn work_waits_for_an_app_without_pods(#[case] mode: Option<&str>) {
     });
 }
 
-fn start<'a>(apps: &Apps<'_>, mode: Option<&'a str>, replicas: u8) -> TestApp<'a> {
+pub(super) fn start<'a>(apps: &Apps<'_>, mode: Option<&'a str>, replicas: u8) -> TestApp<'a> {
     broker(apps);
     let app = TestApp {
         replicas,
@@ -170,7 +170,7 @@ fn save_url(actor: usize) -> String {
 }
 
 /// Makes a change while calls and messages flow, and while workflows and jobs wait.
-fn assert_harmless(apps: &Apps<'_>, round: u32, change: impl FnOnce() + Send) {
+pub(super) fn assert_harmless(apps: &Apps<'_>, round: u32, change: impl FnOnce() + Send) {
     let waiting = round * WAITING..(round + 1) * WAITING;
     workflows::start_with_timer(apps, waiting.clone(), 10);
     waiting.clone().for_each(|number| schedule(apps, number));
