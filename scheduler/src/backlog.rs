@@ -147,7 +147,7 @@ mod tests {
             quorum: Quorum {
                 partition,
                 hosts: hosts.clone(),
-                share: partition,
+                ..Quorum::default()
             },
             revision: i64::MAX,
         });

@@ -49,7 +49,7 @@ use crate::{
     backlog::{Backlogs, Share},
     job::Outcome,
     name,
-    partition::Partition,
+    partition::{Partition, Quorum},
     restore,
 };
 
@@ -70,7 +70,7 @@ pub enum WriteResult {
 /// The state machine for the jobs of one replica. See the [module documentation](self).
 #[derive(Debug, Default)]
 pub struct Engine {
-    partition: Partition,
+    quorum: Quorum,
     phase: Phase,
     /// Number of the current generation of jobs. Each [`Engine::load`] increments it. Jobs of older
     /// generations do not fire, and [`Engine::finish_load`] drops them.
@@ -84,6 +84,8 @@ pub struct Engine {
     queue: BTreeSet<(Timestamp, Version)>,
     /// Names of the due jobs that no stream accepts.
     staged: BTreeSet<Arc<str>>,
+    /// Names of the jobs that have left the memory since the last [`Engine::take_removed`].
+    removed: Vec<Arc<str>>,
     /// Counts the staged jobs and the unresolved triggers. The trigger of a deleted job counts too,
     /// because the app may still be running that job.
     backlogs: Backlogs,
@@ -120,20 +122,25 @@ impl Engine {
         self.phase == Phase::Stopped
     }
 
+    /// Returns true if the engine fires jobs, and has finished loading them.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.phase == Phase::Loaded
+    }
+
     /// Takes ownership of all jobs, and fires those that are in memory without a load.
     pub(crate) fn resume(&mut self) {
-        self.partition = Partition { index: 0, count: 1 };
+        self.quorum.partition = Partition { index: 0, count: 1 };
         self.phase = Phase::Loaded;
     }
 
-    /// Begins to load the jobs of `partition`. From now on, only jobs that are passed to
-    /// [`Engine::put`] after this call fire.
+    /// Begins to load the jobs that `quorum` assigns to this replica. From now on, only jobs that are
+    /// passed to [`Engine::put`] after this call fire.
     ///
     /// Call [`Engine::put`] for every stored job, and then [`Engine::finish_load`]. Jobs of other
     /// partitions are ignored. Calling this method again restarts the load.
-    pub fn load(&mut self, partition: Partition) {
+    pub fn load(&mut self, quorum: Quorum) {
         self.phase = Phase::Loading;
-        self.partition = partition;
+        self.quorum = quorum;
         self.generation = self.generation.wrapping_add(1);
         self.queue.clear();
     }
@@ -179,7 +186,7 @@ impl Engine {
     pub fn put(&mut self, job: StoredJob) -> Result<Option<Write>, JobError> {
         let name: Arc<str> = job.name.as_str().into();
         let is_held = self.restore.is_some() && restore::id_of(&job.value) == self.restore;
-        let found = Entry::new(job, self.partition, self.generation, &mut self.backlogs);
+        let found = Entry::new(job, &self.quorum, self.generation, &mut self.backlogs);
         if let (Ok(Some((entry, _))), Some(known)) = (&found, self.jobs.get_mut(&name))
             && known.is_as_recent_as(entry)
         {
@@ -244,6 +251,12 @@ impl Engine {
             }
             _ => {}
         }
+        self.removed.push(name);
+    }
+
+    /// Returns the names of the jobs that were deleted, replaced or evicted since the last call.
+    pub(crate) fn take_removed(&mut self) -> Vec<Arc<str>> {
+        std::mem::take(&mut self.removed)
     }
 
     /// Returns the next due job, if any, and marks it as in flight. Pass each trigger exactly once
@@ -362,8 +375,8 @@ impl Engine {
     /// Due jobs count only after [`Engine::next_due`] has returned them, so the result is also
     /// `None` while one is still queued.
     pub fn backlog(&self, app: &NamespacedName, now: Timestamp) -> Option<Share> {
-        let is_counted = self.phase == Phase::Loaded && self.deadline().is_none_or(|due| due > now);
-        is_counted.then(|| self.backlogs.share(app, self.partition, now))
+        let is_counted = self.is_loaded() && self.deadline().is_none_or(|due| due > now);
+        is_counted.then(|| self.backlogs.share(app, self.quorum.partition, now))
     }
 
     /// Frees the memory of apps that no longer have jobs.

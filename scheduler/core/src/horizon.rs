@@ -202,6 +202,14 @@ impl Horizon {
         }
     }
 
+    /// Keeps a job whose delivery was interrupted, unless another leader may have changed it.
+    pub(crate) fn keep(&mut self, now: Timestamp, name: &str) -> Evicted {
+        if self.jobs.get(name).is_some_and(|job| job.is_inherited) {
+            return self.reload(now, name);
+        }
+        self.set_stage(now, name, Stage::Throttled)
+    }
+
     /// Records that the progress of a sent job is stored, and that the job is next due at `due`.
     pub(crate) fn requeue(&mut self, now: Timestamp, name: &str, due: Timestamp) -> Evicted {
         let Some(job) = self

@@ -175,6 +175,14 @@ pub(crate) fn is_workflow(consumer: &str) -> bool {
     !is_app(consumer) && target.starts_with(WORKFLOW_TYPE_PREFIX)
 }
 
+/// Returns the part of the actor type that the workflow steps and the activities of one app share.
+/// Returns `None` for other jobs. `name` is a composed name or a [`consumer`] prefix.
+pub(crate) fn workflow_app(name: &str) -> Option<&str> {
+    let (_, actor_type) = namespace_and_target(name);
+    let (app, kind) = actor_type.rsplit_once('.')?;
+    (is_workflow(name) && matches!(kind, "workflow" | "activity")).then_some(app)
+}
+
 /// Returns the part of a composed name that all reminders of one workflow instance share. Returns
 /// `None` for other jobs, including a workflow's activities.
 pub(crate) fn workflow_instance(name: &str) -> Option<&str> {

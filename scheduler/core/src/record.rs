@@ -152,6 +152,10 @@ pub struct Leadership {
     /// The encoded [`Host`].
     #[prost(message, optional, tag = "3")]
     pub replica_data: Option<Any>,
+    /// True if the replica supports [`crate::Quorum::assigns_by_app`]. Dapr's scheduler ignores this
+    /// field, and does not write it.
+    #[prost(bool, tag = "1000")]
+    pub assigns_by_app: bool,
 }
 
 /// The gRPC address of a replica. Matches `dapr.proto.scheduler.v1.Host`.

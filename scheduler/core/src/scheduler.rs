@@ -130,6 +130,8 @@ impl Scheduler {
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
         let due = if let Some(end) = self.reconnection_pause.end(now) {
             Some(end)
+        } else if self.is_leased(now) && self.may_finish_collecting() {
+            Some(now)
         } else if self.is_leased(now) {
             let due = self.jobs.engine.deadline().into_iter();
             due.chain(self.workflow_pause.deadline()).min()
@@ -149,6 +151,7 @@ impl Scheduler {
     /// every few seconds, because a sidecar may never acknowledge such a delivery.
     pub fn sweep(&mut self, now: Timestamp) -> Vec<Command> {
         self.streams.sweep(now);
+        self.with_horizon(|leader| leader.evict_interrupted(now));
         self.settle(now);
         self.jobs.engine.sweep(now);
         std::mem::take(&mut self.jobs.commands)
@@ -209,13 +212,17 @@ impl Scheduler {
         now < self.leased_until
     }
 
+    fn may_finish_collecting(&self) -> bool {
+        self.streams.is_collecting() && self.jobs.engine.is_loaded()
+    }
+
     fn handle_partition(&mut self, now: Timestamp, event: PartitionEvent) {
         let Mode::Partitioned = self.mode else { return };
         match event {
             PartitionEvent::Quorum { quorum, revision } => {
-                self.jobs.engine.load(quorum.partition);
-                self.streams.set_share(now, quorum.share);
                 self.has_had_peers |= quorum.hosts.len() > 1;
+                self.jobs.engine.load(quorum.clone());
+                self.streams.set_quorum(quorum);
                 if self.has_had_peers {
                     // During the pause of the previous change, no replica has sent another step.
                     if self.reconnection_pause.end(now).is_none() {
@@ -275,6 +282,9 @@ impl Scheduler {
         }
         for _ in 0..MAX_FIRED_PER_BATCH {
             let Some(trigger) = self.jobs.engine.next_due(now) else {
+                if self.may_finish_collecting() {
+                    self.streams.finish_collecting(now);
+                }
                 return;
             };
             self.with_horizon(|leader| {
@@ -336,6 +346,9 @@ impl Scheduler {
     /// that the horizon needs.
     fn settle(&mut self, now: Timestamp) {
         loop {
+            for name in self.jobs.engine.take_removed() {
+                self.streams.cancel_reservation(now, &name);
+            }
             let outputs = self.streams.take_outputs();
             if outputs.is_empty() {
                 return self.with_horizon(|leader| leader.request_reads(now));

@@ -6,6 +6,7 @@
 
 mod gates;
 mod id;
+mod interruptions;
 mod route;
 mod subscription;
 
@@ -22,10 +23,11 @@ pub use self::id::StreamId;
 pub use self::subscription::{Limit, Subscription, SubscriptionError, TargetType};
 use self::{
     gates::{Gates, Permit},
+    interruptions::Reservation,
     route::Route,
     subscription::MAX_LIMITS,
 };
-use crate::{engine::Trigger, horizon::Size, job::Outcome, partition::Partition};
+use crate::{engine::Trigger, horizon::Size, job::Outcome, partition::Quorum};
 
 /// Number of obsolete deliveries that a stream may keep in flight. A deleted reminder can still be
 /// running, so its delivery keeps counting toward the concurrency limits.
@@ -66,11 +68,15 @@ pub enum Output {
 /// The open streams of one replica, with their routes and concurrency limits.
 #[derive(Debug, Default)]
 pub struct Streams {
-    share: Partition,
+    quorum: Quorum,
     open: HashMap<StreamId, Stream>,
     /// The streams of each app or actor type, keyed by the name prefix of its jobs.
     routes: HashMap<String, Route>,
     gates: HashMap<String, Gates<Handover>>,
+    /// The actor types whose gates collect their jobs. See [`interruptions`].
+    collecting: BTreeSet<String>,
+    /// The permits of the jobs whose streams have closed, by the job's name.
+    reserved: HashMap<Arc<str>, Reservation>,
     /// A stream with this much in flight gets a job only if no other stream has less.
     busy_size: Option<Size>,
     outputs: Vec<Output>,
@@ -133,14 +139,17 @@ impl Streams {
         if limits.len().max(known.map(Gates::len).sum()) > MAX_LIMITS {
             return Err(SubscriptionError::Limits);
         }
-        for consumer in &consumers {
-            let route = self.routes.entry(consumer.clone()).or_default();
-            route.add(stream, address);
-        }
         for (consumer, limit) in &limits {
             let gates = self.gates.entry(consumer.clone());
             let gates = gates.or_insert_with(|| Gates::new(limit.actor_type.clone()));
             gates.add(limit);
+        }
+        for consumer in &consumers {
+            if !self.is_served(consumer) {
+                self.collect(consumer);
+            }
+            let route = self.routes.entry(consumer.clone()).or_default();
+            route.add(stream, address);
         }
         let opened = Stream {
             address,
@@ -207,12 +216,15 @@ impl Streams {
         if !self.is_served(consumer) {
             return self.resolve(now, handover, None, Outcome::Undeliverable);
         }
+        if let Some(reservation) = self.reserved.remove(&handover.trigger.version.name) {
+            return self.send(now, handover, reservation.permit);
+        }
         let Some(gates) = self.gates.get_mut(consumer) else {
             return self.send(now, handover, Permit::default());
         };
         let consumer = consumer.to_owned();
         let key = handover.trigger.concurrency_key();
-        if let Some(permit) = gates.enter(&key, self.share) {
+        if let Some(permit) = gates.enter(&key, self.quorum.share_of(&consumer)) {
             self.send(now, handover, permit);
         } else {
             let name = handover.trigger.version.name.clone();
@@ -252,7 +264,7 @@ impl Streams {
             }
         }
         for (handover, permit) in closed.in_flight.into_values() {
-            self.leave(handover.trigger.consumer(), &permit);
+            self.reserve(now, &handover.trigger, permit);
             self.resolve(now, handover, Some(stream), Outcome::Undeliverable);
         }
         let limited = closed.limits.into_iter().map(|(consumer, _)| consumer);
@@ -288,15 +300,6 @@ impl Streams {
         }
     }
 
-    /// Sets this replica's share of each concurrency limit, after the number of replicas has
-    /// changed.
-    pub fn set_share(&mut self, now: Timestamp, share: Partition) {
-        self.share = share;
-        for consumer in self.gates.keys().cloned().collect::<Vec<_>>() {
-            self.send_waiting(now, &consumer);
-        }
-    }
-
     /// Routes the unacknowledged jobs of a closed stream away from its sidecar.
     fn avoid_sidecar(&mut self, closed: &Stream) {
         let Some(address) = closed.address else {
@@ -320,7 +323,7 @@ impl Streams {
     fn send_waiting(&mut self, now: Timestamp, consumer: &str) {
         while let Some(gates) = self.gates.get_mut(consumer) {
             if self.routes.contains_key(consumer) {
-                let Some((handover, permit)) = gates.next(self.share) else {
+                let Some((handover, permit)) = gates.next(self.quorum.share_of(consumer)) else {
                     break;
                 };
                 self.send(now, handover, permit);

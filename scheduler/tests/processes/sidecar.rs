@@ -66,14 +66,21 @@ impl Jobs {
         client: &mut SchedulerClient<Channel>,
         app_id: &str,
     ) -> Result<Self, Status> {
-        let (requests, sent) = mpsc::channel(16);
-        let initial = WatchJobRequestType::Initial(WatchJobsRequestInitial {
+        let initial = WatchJobsRequestInitial {
             app_id: app_id.into(),
             namespace: "default".into(),
             ..WatchJobsRequestInitial::default()
-        });
+        };
+        Self::subscribe(client, initial).await
+    }
+
+    pub(crate) async fn subscribe(
+        client: &mut SchedulerClient<Channel>,
+        initial: WatchJobsRequestInitial,
+    ) -> Result<Self, Status> {
+        let (requests, sent) = mpsc::channel(16);
         let first = WatchJobsRequest {
-            watch_job_request_type: Some(initial),
+            watch_job_request_type: Some(WatchJobRequestType::Initial(initial)),
         };
         requests.send(first).await.unwrap();
         let jobs = client

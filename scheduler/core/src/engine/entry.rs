@@ -11,7 +11,7 @@ use crate::{
     backlog::{App, Backlogs},
     job::{Outcome, Ticks},
     name::{self, NameError},
-    partition::Partition,
+    partition::Quorum,
     record::{Counter, Job, JobMetadata, Spec, partition_id},
     schedule::ScheduleError,
 };
@@ -174,11 +174,11 @@ impl Entry {
     /// job can be queued. Returns `None` if another replica owns the job.
     pub(super) fn new(
         stored: StoredJob,
-        partition: Partition,
+        quorum: &Quorum,
         generation: u32,
         backlogs: &mut Backlogs,
     ) -> Result<Option<(Self, Option<Change>)>, JobError> {
-        if !partition.owns(partition_id(&stored.value)?) {
+        if !quorum.owns(&stored.name, partition_id(&stored.value)?) {
             return Ok(None);
         }
         let job = Job::decode(&*stored.value)?;

@@ -94,7 +94,8 @@ impl Replica {
         if replicas.iter().any(|replica| replica.total != total) {
             return Ok(Step::Wait);
         }
-        self.quorum(keys).map(Step::Quorum)
+        let assigns_by_app = replicas.iter().all(|replica| replica.assigns_by_app);
+        self.quorum(keys, assigns_by_app).map(Step::Quorum)
     }
 
     /// Returns the value of this replica's key while it counts `total` replicas.
@@ -106,11 +107,12 @@ impl Replica {
             total: total as u64,
             uid: self.uid,
             replica_data: Any::from_msg(&host).ok(),
+            assigns_by_app: true,
         };
         leadership.encode_to_vec()
     }
 
-    fn quorum(&self, keys: &[LeadershipKey]) -> Result<Quorum, DecodeError> {
+    fn quorum(&self, keys: &[LeadershipKey], assigns_by_app: bool) -> Result<Quorum, DecodeError> {
         let mut keys: Vec<_> = keys.iter().collect();
         keys.sort_by(|one, other| one.key.cmp(&other.key));
         let hosts = keys
@@ -127,6 +129,7 @@ impl Replica {
             partition: part(keys.iter().position(|found| found.key == self.key)),
             share: part(sorted.iter().position(|address| *address == self.address)),
             hosts,
+            assigns_by_app,
         })
     }
 }
@@ -204,6 +207,19 @@ mod tests {
         let step = replicas[1].next_step(&keys).unwrap();
         assert!(matches!(step, Step::Update { .. }), "{step:?}");
         assert_eq!(settle(&mut keys, &replicas[1..])[0].hosts.len(), 2);
+    }
+
+    #[test]
+    fn replicas_assign_by_app_only_if_all_of_them_can() {
+        let mut keys = Vec::new();
+        let replicas = [replica(0), replica(1)];
+        assert!(settle(&mut keys, &replicas)[0].assigns_by_app);
+        let dapr = Leadership {
+            assigns_by_app: false,
+            ..Leadership::decode(&*replicas[1].value(2)).unwrap()
+        };
+        put(&mut keys, &replicas[1], dapr.encode_to_vec());
+        assert!(!settle(&mut keys, &replicas[..1])[0].assigns_by_app);
     }
 
     #[test]

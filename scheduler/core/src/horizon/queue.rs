@@ -24,7 +24,7 @@ pub(crate) struct Resident {
 pub(crate) enum Stage {
     /// The job waits for its due time. Only such a job is evicted to make room.
     Queued,
-    /// The job is due, and waits for a concurrency limit.
+    /// The job is due, and waits for a concurrency limit or keeps its place in one.
     Throttled,
     /// The job waits for its acknowledgment, or for the write that stores its progress.
     Sent,

@@ -1,7 +1,7 @@
 //! Keeps the jobs in memory in step with the [horizon](crate::horizon), for
 //! [`Ownership::Leader`](super::Ownership::Leader).
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{
     explanation::Decision,
@@ -14,6 +14,10 @@ use crate::{
     streams::Streams,
     usage::size,
 };
+
+/// How long an interrupted job stays in memory while no stream accepts it. The memory of apps that
+/// are not running must not grow without a bound.
+const INTERRUPTION_TIME: SignedDuration = SignedDuration::from_mins(2);
 
 /// The state of a replica that is the leader or can become the leader.
 pub(super) struct Leader<'s> {
@@ -84,6 +88,7 @@ impl Leader<'_> {
             // A page has repeated a job that is in memory.
             Some((State::InFlight(_), _)) => return,
             Some((State::Queued, _)) => Stage::Queued,
+            Some((State::Staged, _)) => Stage::Throttled,
             Some(_) => Stage::Sent,
             None => return self.forget(now, &name),
         };
@@ -107,6 +112,10 @@ impl Leader<'_> {
             Some((State::Queued, due)) => {
                 self.horizon.requeue(now, name, stored_due.unwrap_or(due))
             }
+            // The jobs that wait for its place in a limit could keep it from being read again.
+            Some((State::Staged, _)) if self.streams.is_reserved(name) => {
+                self.horizon.keep(now, name)
+            }
             Some((State::Staged, _)) => self.horizon.reload(now, name),
             Some(_) => return,
         };
@@ -118,6 +127,16 @@ impl Leader<'_> {
         if let Some((State::Queued, _)) = self.jobs.engine.state(name) {
             let evicted = self.horizon.reload(now, name);
             self.evict(evicted);
+        }
+    }
+
+    /// Evicts the interrupted jobs whose app has not returned.
+    pub(super) fn evict_interrupted(&mut self, now: Timestamp) {
+        for name in self.streams.reserved_since(now - INTERRUPTION_TIME) {
+            if let Some((State::Staged, _)) = self.jobs.engine.state(&name) {
+                let evicted = self.horizon.reload(now, &name);
+                self.evict(evicted);
+            }
         }
     }
 

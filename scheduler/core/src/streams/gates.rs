@@ -20,6 +20,8 @@ pub(super) struct Gates<T> {
     /// The waiting reminders by concurrency key, each with its arrival sequence number.
     waiting: BTreeMap<Key, VecDeque<(u64, T)>>,
     arrivals: u64,
+    /// True while all gates are closed, until [`Self::finish_collecting`].
+    is_collecting: bool,
     /// Metric updates that the caller has not yet collected.
     pub(super) metrics: Vec<GateMetric>,
 }
@@ -52,6 +54,15 @@ pub enum GateMetric {
     Throttled(String),
 }
 
+// === impl Permit ===
+
+impl Permit {
+    /// Returns true if no concurrency limit applies to the reminder.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 // === impl Gate ===
 
 impl Gate {
@@ -69,6 +80,7 @@ impl<T> Gates<T> {
             by_key: BTreeMap::new(),
             waiting: BTreeMap::new(),
             arrivals: 0,
+            is_collecting: false,
             metrics: Vec::new(),
         }
     }
@@ -105,7 +117,9 @@ impl<T> Gates<T> {
         keys.extend(key.clone().map(Some));
         keys.retain(|key| self.by_key.contains_key(key));
         if let Some(closed) = keys.iter().find(|key| !self.is_open(key, share)) {
-            self.metrics.push(GateMetric::Throttled(self.name(closed)));
+            if !self.is_collecting {
+                self.metrics.push(GateMetric::Throttled(self.name(closed)));
+            }
             return None;
         }
         self.count(&keys, 1);
@@ -146,6 +160,25 @@ impl<T> Gates<T> {
         let key = first?.0.clone();
         let permit = self.enter(&key, share)?;
         Some((self.pop(&key)?, permit))
+    }
+
+    /// Makes every reminder wait if a concurrency limit applies to it.
+    pub(super) fn collect(&mut self) {
+        self.is_collecting = true;
+    }
+
+    /// Ends [`Self::collect`], and sorts the waiting reminders by `position`.
+    pub(super) fn finish_collecting(&mut self, position: impl Fn(&T) -> i64) {
+        self.is_collecting = false;
+        let mut waiting: Vec<_> = self.waiting.values_mut().flatten().collect();
+        waiting.sort_by_key(|(arrival, reminder)| (position(reminder), *arrival));
+        for (arrival, _) in waiting {
+            self.arrivals += 1;
+            *arrival = self.arrivals;
+        }
+        for queue in self.waiting.values_mut() {
+            queue.make_contiguous().sort_by_key(|(arrival, _)| *arrival);
+        }
     }
 
     /// Removes the waiting reminders for which `keep` returns false.
@@ -205,7 +238,8 @@ impl<T> Gates<T> {
     }
 
     fn is_open(&self, key: &Key, share: Partition) -> bool {
-        self.by_key.get(key).is_none_or(|gate| gate.is_open(share))
+        let is_open = |gate: &Gate| !self.is_collecting && gate.is_open(share);
+        self.by_key.get(key).is_none_or(is_open)
     }
 
     /// Removes a concurrency limit if it is unused. A limit is in use while a stream declares it or

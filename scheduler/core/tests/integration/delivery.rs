@@ -1,6 +1,7 @@
 //! Tests for how one replica delivers its jobs to streams.
 
 mod backlog;
+mod exact_limits;
 mod explanations;
 pub(crate) mod fixture;
 mod frozen_sidecar;

@@ -47,6 +47,41 @@ fn only_workflows_wait_after_a_change_of_the_leader() {
     assert_eq!(drain(&mut leader), ["step"]);
 }
 
+/// Returns a leader with a limit of 1 whose only stream has closed during the job `running`. More
+/// jobs than a queue can hold are due before that job.
+fn interrupted_under_a_limit() -> Leader {
+    let mut leader = Leader::new();
+    let stream = leader.open(limited(&[(None, 1)]));
+    leader.put("running", reminder("type", None));
+    leader.wait(0);
+    for number in 0..20 {
+        let (metadata, spec) = reminder("type", None);
+        let due_time = Some("2025-01-01T00:00:00Z".into());
+        leader.put(&number.to_string(), (metadata, Spec { due_time, ..spec }));
+    }
+    leader.wait(0);
+    leader.close(stream);
+    leader
+}
+
+#[test]
+fn an_interrupted_job_keeps_its_place_in_a_limit() {
+    let mut leader = interrupted_under_a_limit();
+    leader.open(limited(&[(None, 1)]));
+    let names = drain(&mut leader);
+    assert_eq!((&*names[0], names.len()), ("running", 21));
+}
+
+#[test]
+fn an_interrupted_job_leaves_the_memory_if_its_app_does_not_return() {
+    let mut leader = interrupted_under_a_limit();
+    leader.wait(120);
+    leader.scheduler.sweep(leader.now);
+    assert_eq!(leader.in_memory(), 0);
+    leader.open(limited(&[(None, 1)]));
+    assert_eq!(drain(&mut leader).len(), 21);
+}
+
 #[test]
 fn a_leader_delays_the_retry_of_an_interrupted_workflow_step() {
     let mut leader = Leader::new();

@@ -91,11 +91,7 @@ fn an_app_stays_busy_for_thirty_seconds_after_its_last_job() {
 #[rstest]
 #[case::no_quorum(PartitionEvent::QuorumLost)]
 #[case::no_lease(Event::Leased { until: jiff::Timestamp::UNIX_EPOCH })]
-#[case::loading(PartitionEvent::Quorum { quorum: Quorum {
-    partition: Partition::default(),
-    hosts: Vec::new(),
-    share: Partition::default(),
-}, revision: i64::MAX })]
+#[case::loading(PartitionEvent::Quorum { quorum: Quorum::default(), revision: i64::MAX })]
 fn a_replica_that_may_lack_jobs_reports_no_backlog(#[case] event: impl Into<Event>) {
     let mut replica = Fixture::new();
     replica.handle(event);

@@ -129,8 +129,8 @@ impl Fixture {
         self.handle(PartitionEvent::Quorum {
             quorum: Quorum {
                 partition: part,
-                hosts: Vec::new(),
                 share: part,
+                ..Quorum::default()
             },
             revision: i64::MAX,
         });

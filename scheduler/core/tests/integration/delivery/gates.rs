@@ -34,13 +34,13 @@ fn any_outcome_makes_room_for_the_next(
 }
 
 #[test]
-fn a_closed_stream_makes_room() {
+fn the_job_of_a_closed_stream_goes_first() {
     let mut replica = replica(&[(None, 1)], &["a"; 3]);
     assert_eq!(sent(&mut replica), ["a0"]);
     replica.open(limited(&[(None, 1)]));
     let stream = trilby_scheduler_core::StreamId(1);
     replica.handle(Event::Closed { stream });
-    assert_eq!(sent(&mut replica), ["a1"], "the oldest waiter goes first");
+    assert_eq!(sent(&mut replica), ["a0"], "the app may still run it");
 }
 
 #[test]

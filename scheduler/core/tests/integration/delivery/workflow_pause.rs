@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 use trilby_scheduler_core::{
-    Event, Outcome, Partition, PartitionEvent, Quorum, StreamId, Subscription, streams::Limit,
+    Event, Outcome, PartitionEvent, Quorum, StreamId, Subscription, streams::Limit,
 };
 
 use crate::delivery::fixture::{Fixture, job, reminder, reminder_of, subscription};
@@ -17,9 +17,8 @@ fn reach_quorum(replica: &mut Fixture, replicas: usize) {
 fn reach_quorum_at(replica: &mut Fixture, replicas: usize, revision: i64) {
     replica.handle(PartitionEvent::Quorum {
         quorum: Quorum {
-            partition: Partition::default(),
             hosts: vec!["host".to_owned(); replicas],
-            share: Partition::default(),
+            ..Quorum::default()
         },
         revision,
     });

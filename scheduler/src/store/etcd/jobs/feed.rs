@@ -9,7 +9,7 @@ use tonic::Status;
 use trilby_k8s::PodEvents;
 use trilby_proto::etcd::{Event as Change, KeyValue, event::EventType};
 use trilby_scheduler_core::{
-    Event, Load, Partition, PartitionEvent, Quorum, StoredJob, Usage,
+    Event, Load, PartitionEvent, Quorum, StoredJob, Usage,
     etcd::keys::{JOBS, RESTORE},
     record::{has_schedule, partition_id},
     usage::size,
@@ -49,7 +49,7 @@ pub(super) struct Feed {
 #[derive(Clone, Copy)]
 struct Reporter<'f> {
     feed: &'f Feed,
-    own: Partition,
+    quorum: &'f Quorum,
     usage: &'f Mutex<Usage>,
 }
 
@@ -98,10 +98,9 @@ impl Feed {
     }
 
     async fn follow(&self, quorum: Quorum) -> Result<Infallible, Status> {
-        let hosts = quorum.hosts.clone();
         let reporter = Reporter {
             feed: self,
-            own: quorum.partition,
+            quorum: &quorum,
             usage: &self.usage,
         };
         // The previous quorum may have been replaced without a gap.
@@ -112,10 +111,13 @@ impl Feed {
         // This event pauses jobs while sidecars react to the list, so no request to etcd may come
         // between the two.
         self.dispatcher
-            .send(PartitionEvent::Quorum { quorum, revision })
+            .send(PartitionEvent::Quorum {
+                quorum: quorum.clone(),
+                revision,
+            })
             .await;
         self.dispatcher.send(PartitionEvent::Restore(restore)).await;
-        self.hosts.send_replace(Some(hosts));
+        self.hosts.send_replace(Some(quorum.hosts.clone()));
 
         // The quotas apply to the previous usage until the new one is complete.
         let usage = Mutex::default();
@@ -194,7 +196,8 @@ impl Reporter<'_> {
     fn counter_to_read(self, change: &Change) -> Option<String> {
         let job = change.kv.as_ref()?;
         let is_job = job.key.starts_with(JOBS.as_bytes());
-        let is_needed = is_job && !self.is_foreign(&job.value) && has_schedule(&job.value);
+        let is_needed =
+            is_job && !self.is_foreign(name(job, JOBS), &job.value) && has_schedule(&job.value);
         is_needed.then(|| counter_key(name(job, JOBS)))
     }
 
@@ -211,7 +214,7 @@ impl Reporter<'_> {
             self.feed.dispatcher.send(event).await;
         } else if !changed.key.starts_with(JOBS.as_bytes()) {
             // The leadership keys sort between the jobs and the restore.
-        } else if is_put && self.is_foreign(&changed.value) {
+        } else if is_put && self.is_foreign(name(&changed, JOBS), &changed.value) {
             // Do not copy the payload of a job that another replica owns.
             let name = name(&changed, JOBS).to_owned();
             self.put_foreign(name, &changed.value).await;
@@ -225,7 +228,7 @@ impl Reporter<'_> {
     }
 
     async fn put(self, job: StoredJob) {
-        if self.is_foreign(&job.value) {
+        if self.is_foreign(&job.name, &job.value) {
             return self.put_foreign(job.name, &job.value).await;
         }
         self.count(&job.name, &job.value);
@@ -244,7 +247,7 @@ impl Reporter<'_> {
     }
 
     /// Returns true if another replica owns the encoded job.
-    fn is_foreign(self, record: &[u8]) -> bool {
-        partition_id(record).is_ok_and(|id| !self.own.owns(id))
+    fn is_foreign(self, name: &str, record: &[u8]) -> bool {
+        partition_id(record).is_ok_and(|id| !self.quorum.owns(name, id))
     }
 }
