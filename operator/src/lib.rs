@@ -25,7 +25,6 @@ mod object;
 mod operator_replicas;
 mod pods;
 mod resource_log;
-mod scheduler_replicas;
 mod secrets;
 mod services;
 mod sidecars;

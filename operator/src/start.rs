@@ -17,7 +17,6 @@ use trilby_runtime::Process;
 use crate::api::Api;
 use crate::caches::Caches;
 use crate::metrics::Metrics;
-use crate::scheduler_replicas::SchedulerReplicas;
 use crate::store::Stores;
 use crate::system::{self, System};
 use crate::watch::follow;
@@ -202,7 +201,6 @@ impl Operator {
         let cluster = validate.then(|| webhook::Cluster {
             components: Arc::clone(caches.stores.of(Kind::Component)),
             pods: caches.pods.clone(),
-            schedulers: SchedulerReplicas::new(self.client.clone(), &self.namespace),
             modes: self.follow_modes(),
         });
         let serving = webhook::serve(addresses, identity.clone(), cluster, self.process.clone());

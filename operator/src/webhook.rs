@@ -21,7 +21,6 @@ use trilby_operator_core::{modes::Modes, validation};
 use trilby_runtime::Process;
 
 use crate::pods::Pods;
-use crate::scheduler_replicas::SchedulerReplicas;
 use crate::store::Store;
 
 pub(crate) use ca_bundles::{update_conversion, update_validation};
@@ -40,7 +39,6 @@ const MAX_TREE_BYTES: usize = 8 * MAX_CONVERSION_BYTES;
 #[derive(Clone)]
 pub(crate) struct Cluster {
     pub(crate) components: Arc<Store>,
-    pub(crate) schedulers: SchedulerReplicas,
     pub(crate) modes: Arc<RwLock<Modes>>,
     pub(crate) pods: Pods,
 }
@@ -74,14 +72,13 @@ fn router(cluster: Option<Cluster>) -> Router {
         return router;
     };
     let validate = any(async move |body: Bytes| {
-        let schedulers = cluster.schedulers.count().await;
         let components = |namespace: &str| cluster.components.list(namespace);
         handle_review(&body, |review| {
             let sharing = validation::Sharing {
                 modes: &cluster.modes.read(),
                 bound_apps: &|namespace| cluster.pods.bound_apps(namespace),
             };
-            validation::respond(review, schedulers, &sharing, components)
+            validation::respond(review, &sharing, components)
         })
     });
     let limit = DefaultBodyLimit::max(MAX_VALIDATION_BYTES);
@@ -123,50 +120,16 @@ mod tests {
     use super::*;
 
     async fn post(path: &str, body: String) -> (StatusCode, Value) {
-        post_with(&ApiServer::new(), path, body).await
-    }
-
-    async fn post_with(server: &ApiServer, path: &str, body: String) -> (StatusCode, Value) {
         let request = Request::post(path).body(Body::from(body)).unwrap();
         let router = router(Some(Cluster {
             components: Store::new(Kind::Component),
-            schedulers: SchedulerReplicas::new(server.client(), "dapr-system"),
             modes: Arc::default(),
-            pods: Pods::new(server.client(), None),
+            pods: Pods::new(ApiServer::new().client(), None),
         }));
         let response = router.oneshot(request).await.unwrap();
         let status = response.status();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         (status, serde_json::from_slice(&body).unwrap_or_default())
-    }
-
-    #[rstest]
-    #[case::etcd(3, json!({}), 1)]
-    #[case::one_replica(1, json!({}), 0)]
-    #[case::postgresql(3, json!({"trilby.dev/job-store": "postgresql"}), 0)]
-    #[tokio::test(start_paused = true)]
-    async fn warns_about_a_limit_that_the_installed_scheduler_exceeds(
-        #[case] replicas: u32,
-        #[case] labels: Value,
-        #[case] expected: usize,
-    ) {
-        let server = ApiServer::new();
-        let spec = json!({"replicas": replicas, "selector": {}, "template": {"metadata": {"labels": labels}}});
-        let scheduler = json!({"metadata": {"name": "dapr-scheduler-server"}, "spec": spec});
-        server.put(
-            "/apis/apps/v1/namespaces/dapr-system/statefulsets",
-            scheduler,
-        );
-        let object = json!({
-            "metadata": {"name": "c", "namespace": "shop"},
-            "spec": {"workflow": {"globalMaxConcurrentActivityInvocations": 1}},
-        });
-        let kind = json!({"group": "dapr.io", "kind": "Configuration"});
-        let review = json!({"request": {"kind": kind, "object": object}});
-        let (_, review) = post_with(&server, "/validate", review.to_string()).await;
-        assert_eq!(review["response"]["allowed"], true);
-        let warnings = review["response"]["warnings"].as_array().unwrap();
-        assert_eq!(warnings.len(), expected, "{warnings:?}");
     }
 
     #[tokio::test]

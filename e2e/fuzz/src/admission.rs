@@ -132,7 +132,7 @@ fn check_validation(mut review: Value) {
             modes: &modes,
             bound_apps: &|_| ["a".into()].into(),
         };
-        let reply = validation::respond(review.clone(), 3, &sharing, |_| Vec::new());
+        let reply = validation::respond(review.clone(), &sharing, |_| Vec::new());
         reply.map(|mut reply| reply["response"].take())
     };
     let Some(response) = respond(&review) else {

@@ -28,7 +28,6 @@ pub use self::{
     encryption::{encrypts_state, is_encryption_key},
     problem::{Effect, Problem},
     values::nearest,
-    workflow::scheduler_limits,
 };
 
 /// Returns the problems in the resource `object`. `kind` is the resource's kind, such as

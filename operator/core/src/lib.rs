@@ -20,7 +20,6 @@ pub mod access_policy;
 pub mod canary;
 pub mod change;
 pub mod change_queue;
-pub mod concurrency;
 mod guards;
 pub mod index;
 pub mod modes;

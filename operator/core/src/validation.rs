@@ -12,7 +12,6 @@ use trilby_model::Kind;
 use trilby_sidecar::{misspelt, workload::pod_of};
 
 use crate::access_policy::{REQUIRES_SINCE, first_requirement};
-use crate::concurrency::exceeded_limit;
 use crate::resource::Resource;
 use crate::status::{changed_store, missing_components, removed_store, second_store};
 
@@ -24,11 +23,9 @@ const MAX_WARNING_BYTES: usize = 256;
 /// Returns the response to an `AdmissionReview`, or `None` if the review has no request.
 ///
 /// A problem that the old object already had does not cause a rejection, so unrelated updates still
-/// succeed. `components` returns the Components of a namespace. `schedulers` is the number of
-/// scheduler replicas that divide a concurrency limit.
+/// succeed. `components` returns the Components of a namespace.
 pub fn respond(
     mut review: Value,
-    schedulers: u32,
     sharing: &Sharing<'_>,
     components: impl Fn(&str) -> Vec<Arc<Resource>>,
 ) -> Option<Value> {
@@ -43,7 +40,7 @@ pub fn respond(
         .partition(|problem| problem.effect >= Effect::Fails && !before.contains(problem));
     let tolerated = tolerated.iter().map(ToString::to_string);
     let warnings = tolerated
-        .chain(contextual_warnings(&request, schedulers, &components))
+        .chain(contextual_warnings(&request, &components))
         .chain(misspelled_annotations(&request))
         .map(warning)
         .chain(sharing::workload_warnings(
@@ -102,12 +99,11 @@ fn object_problems(request: &Value, field: &str) -> Vec<Problem> {
     problems.unwrap_or_default()
 }
 
-/// Returns warnings that depend on other resources in the namespace, on the old object, on the
-/// scheduler or on the version of the sidecars. These problems never cause a rejection, because the
-/// user may update the other objects next.
+/// Returns warnings that depend on other resources in the namespace, on the old object or on the
+/// version of the sidecars. These problems never cause a rejection, because the user may update the
+/// other objects next.
 fn contextual_warnings(
     request: &Value,
-    schedulers: u32,
     components: impl Fn(&str) -> Vec<Arc<Resource>>,
 ) -> Vec<String> {
     let before = &request["oldObject"];
@@ -134,7 +130,6 @@ fn contextual_warnings(
         .map(|problem| problem.to_string())
         .chain(missing)
         .chain(requirement)
-        .chain(exceeded_limit(&object["spec"], schedulers))
         .chain(undefined_policy(&object["spec"]))
         .chain(workflow_metrics(&object["spec"]))
         .collect()
@@ -209,7 +204,7 @@ mod tests {
             let is_same_namespace = namespace == store.namespace();
             Vec::from_iter(is_same_namespace.then(|| Arc::new(store)))
         };
-        let review = respond(review, 3, &no_sharing(), components).unwrap();
+        let review = respond(review, &no_sharing(), components).unwrap();
         assert_eq!(review["kind"], "AdmissionReview");
         assert_eq!(review["response"]["uid"], "u");
         review["response"].clone()
@@ -294,13 +289,6 @@ mod tests {
         json!(null), Ok("spec.rules[0].activities[1].requires: sidecars older than 1.19.0"))]
     #[case::no_requirement("WorkflowAccessPolicy",
         in_default("p", json!({"spec": {"rules": [{"workflows": [{"requires": []}]}]}})), json!(null), Ok(""))]
-    #[case::limit_below_replicas("Configuration",
-        in_default("c", json!({"spec": {"workflow": {"activityConcurrencyLimits": [{"name": "a", "maxConcurrent": 2}]}}})),
-        json!(null), Ok("spec.workflow.activityConcurrencyLimits[0].maxConcurrent: up to 3 "))]
-    #[case::enforced_limits("Configuration",
-        in_default("c", json!({"spec": {"workflow": {"globalMaxConcurrentWorkflowInvocations": 3,
-            "globalMaxConcurrentActivityInvocations": 0, "maxConcurrentActivityInvocations": 1}}})),
-        json!(null), Ok(""))]
     #[case::workflow_metrics("Configuration",
         in_default("c", json!({"spec": {"metrics": {"workflow": {}}}})), json!(null), Ok("spec.metrics.workflow:"))]
     #[case::undefined_policy("Resiliency",
@@ -340,6 +328,6 @@ mod tests {
     #[case(json!({"request": 1}))]
     #[case(json!([]))]
     fn review_without_request_has_no_response(#[case] review: Value) {
-        assert_eq!(respond(review, 1, &no_sharing(), |_| Vec::new()), None);
+        assert_eq!(respond(review, &no_sharing(), |_| Vec::new()), None);
     }
 }

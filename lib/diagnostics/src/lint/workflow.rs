@@ -21,7 +21,7 @@ pub(super) fn check(workflow: &Value, found: &mut Problems) {
     for (name, value) in map(&workflow["stateRetentionPolicy"]) {
         found.typed_duration(format!("spec.workflow.stateRetentionPolicy.{name}"), value);
     }
-    let count = scheduler_limits(workflow).count();
+    let count = count_limits(workflow);
     if count > MAX_LIMITS {
         let text = format!(
             "has {count} concurrency limits, so the scheduler sends no jobs, reminders or workflows \
@@ -34,19 +34,15 @@ pub(super) fn check(workflow: &Value, found: &mut Problems) {
     }
 }
 
-/// Returns the field path and the value of each concurrency limit that daprd passes to the
-/// scheduler. `workflow` is `spec.workflow` of a Configuration.
-pub fn scheduler_limits(workflow: &Value) -> impl Iterator<Item = (String, u64)> {
-    let global = GLOBAL_LIMITS.map(|name| (format!("spec.workflow.{name}"), &workflow[name]));
-    let named = NAMED_LIMITS.into_iter().flat_map(move |group| {
+/// Returns the number of concurrency limits that daprd passes to the scheduler.
+fn count_limits(workflow: &Value) -> usize {
+    let global = GLOBAL_LIMITS.map(|name| &workflow[name]);
+    let named = NAMED_LIMITS.into_iter().flat_map(|group| {
         let limits = list(&workflow[group]).filter(|(_, limit)| limit["name"].is_string());
-        limits.map(move |(index, limit)| {
-            let field = format!("spec.workflow.{group}[{index}].maxConcurrent");
-            (field, &limit["maxConcurrent"])
-        })
+        limits.map(|(_, limit)| &limit["maxConcurrent"])
     });
-    let limits = global.into_iter().chain(named);
-    limits.filter_map(|(field, value)| Some((field, value.as_u64().filter(|value| *value > 0)?)))
+    let limits = global.into_iter().chain(named).filter_map(Value::as_u64);
+    limits.filter(|limit| *limit > 0).count()
 }
 
 fn check_named_limits(group: &str, limits: &Value, found: &mut Problems) {

@@ -9,7 +9,7 @@ fn warnings(kind: &str, mut object: Value, existing: &Value) -> Vec<String> {
     object["metadata"] = json!({"name": "b", "namespace": "default"});
     let request = json!({"kind": {"group": "dapr.io", "kind": kind}, "object": object});
     let components = |_: &str| vec![Arc::new(component_with("a", existing))];
-    let mut review = respond(json!({"request": request}), 1, &no_sharing(), components).unwrap();
+    let mut review = respond(json!({"request": request}), &no_sharing(), components).unwrap();
     serde_json::from_value(review["response"]["warnings"].take()).unwrap()
 }
 

@@ -128,7 +128,7 @@ mod tests {
             modes: &modes,
             bound_apps: &|_| BTreeSet::new(),
         };
-        let response = respond(review, 1, &sharing, components).unwrap()["response"].take();
+        let response = respond(review, &sharing, components).unwrap()["response"].take();
         assert_eq!(response["allowed"], true);
         let warnings = response["warnings"].as_array().unwrap();
         assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
