@@ -107,15 +107,15 @@ impl Api {
         }
     }
 
-    /// Makes the service redirect sidecars to other replicas while `clock` reports a jump.
+    /// Makes the service redirect sidecars to other replicas while `clock` reports a wrong time.
     pub(crate) fn with_clock(self, clock: JumpDetector) -> Self {
         Self { clock, ..self }
     }
 
-    /// Returns the time. Fails like [`Self::ready`] if the clock has jumped.
+    /// Returns the time. Fails like [`Self::ready`] if the clock is in doubt.
     fn now(&self) -> Result<Timestamp, Status> {
         let now = self.clock.now();
-        now.map_err(|_| Status::cancelled("the clock of this replica has jumped"))
+        now.map_err(|_| Status::cancelled("the clock of this replica may be wrong"))
     }
 
     /// Waits until the replicas have a quorum. Fails with `CANCELLED`, because only that status

@@ -1,27 +1,24 @@
-//! Detects jumps of the wall clock.
-//!
-//! A job that has fired early cannot be taken back, and a due time that was computed with a wrong
-//! clock stays wrong. A replica whose clock jumps therefore leaves its work to the other replicas,
-//! until one of them confirms the new time.
+//! Detects jumps of the wall clock, and compares that clock with others.
+//! [`trilby_scheduler_core::clock`] has the rules.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
-use futures::future::join_all;
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
+use trilby_k8s::api_server_time;
 use trilby_proto::scheduler::v1::{WatchHostsRequest, scheduler_client::SchedulerClient};
 use trilby_runtime::now;
+use trilby_scheduler_core::clock::{Comparison, agrees};
 
 use crate::security::{Security, connect_to_replica};
 
 /// The header in which a response to `WatchHosts` has the replica's time, in seconds since the Unix
 /// epoch. The `date` header does not work, because hyper caches it until the clock has advanced.
 pub(crate) const TIME_HEADER: &str = "trilby-time";
-/// Timeout for reading the time of another replica.
+/// Timeout for reading the time of a witness.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// The smallest step of the wall clock that counts as a jump.
-const MIN_JUMP: SignedDuration = SignedDuration::from_mins(1);
 
 /// Compares the wall clock with the monotonic clock. Clones share their state.
 ///
@@ -36,6 +33,16 @@ struct Reading {
     monotonic: Instant,
 }
 
+/// Reads the clocks with which this replica compares its own.
+#[derive(Clone, Default)]
+pub(crate) struct Witnesses {
+    pub(crate) security: Option<Security>,
+    /// The Kubernetes API client. Set only in kubernetes mode.
+    pub(crate) api_server: Option<kube::Client>,
+}
+
+// === impl JumpDetector ===
+
 impl JumpDetector {
     /// Returns the wall-clock time, or the size of the jump if the clock has jumped since the last
     /// accepted time. The size is positive if the clock is ahead.
@@ -43,7 +50,7 @@ impl JumpDetector {
         let now = now();
         let expected = self.0.lock().map(|at| at.wall + at.monotonic.elapsed());
         match expected.map(|expected| now.duration_since(expected)) {
-            Some(jump) if jump.abs() >= MIN_JUMP => Err(jump),
+            Some(jump) if !agrees(jump) => Err(jump),
             _ => Ok(now),
         }
     }
@@ -55,15 +62,40 @@ impl JumpDetector {
     }
 }
 
-/// Returns true if the clock of any replica at these addresses agrees with the local one.
-pub(crate) async fn is_confirmed_by_any(
-    addresses: &BTreeSet<String>,
-    security: Option<&Security>,
-) -> bool {
-    let reads = addresses.iter();
-    let reads = reads.map(|address| timeout(READ_TIMEOUT, read_time(address, security)));
-    let mut times = join_all(reads).await.into_iter().flatten().flatten();
-    times.any(|time| now().duration_since(time).abs() < MIN_JUMP)
+// === impl Witnesses ===
+
+impl Witnesses {
+    /// Compares the local clock with those of the API server and of the replicas at these addresses.
+    /// Returns as soon as one of them agrees, so that an unreachable witness causes no delay.
+    pub(crate) async fn compare(&self, addresses: &BTreeSet<String>) -> Comparison {
+        let replicas = addresses.iter();
+        let replicas = replicas.map(|address| read_time(address, self.security.as_ref()).boxed());
+        let reads = replicas.chain([self.read_api_server().boxed()]);
+        let mut reads: FuturesUnordered<_> =
+            reads.map(|read| timeout(READ_TIMEOUT, read)).collect();
+        let mut comparison = Comparison::default();
+        while comparison != Comparison::Confirmed
+            && let Some(read) = reads.next().await
+        {
+            if let Ok(Some(time)) = read {
+                comparison = comparison.with(now().duration_since(time));
+            }
+        }
+        tracing::debug!(?comparison, "compared the clock with other clocks");
+        comparison
+    }
+
+    async fn read_api_server(&self) -> Option<Timestamp> {
+        let time = api_server_time(self.api_server.as_ref()?).await;
+        time.inspect_err(|error| tracing::debug!(%error, "failed to read the API server's clock"))
+            .ok()?
+    }
+}
+
+impl fmt::Debug for Witnesses {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Witnesses").finish_non_exhaustive()
+    }
 }
 
 /// Returns `None` if the replica is unreachable. That includes a clock that is so wrong that

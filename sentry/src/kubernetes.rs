@@ -1,7 +1,6 @@
 //! The Kubernetes validator and sentry's other Kubernetes-only tasks. The validator authenticates
 //! service account tokens with the API server.
 
-mod clock;
 mod pods;
 mod reachable;
 mod retry;
@@ -27,7 +26,6 @@ use trilby_sentry_core::validator::{
 
 use retry::with_retries;
 
-pub(crate) use clock::api_server_time;
 pub use pods::{Namespaces, Pods};
 pub(crate) use pods::{Sidecar, dependent_pod};
 pub(crate) use reachable::monitor_api_server;

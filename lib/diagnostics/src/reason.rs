@@ -1165,8 +1165,8 @@ reasons! { findings {
         "if the Event repeats, check etcd's errors in the pod's log, and run `trilby scheduler \
          recover --dry-run` to find out whether the volume is corrupt";
     MembershipLost Warning
-        "a scheduler replica lost its etcd lease or stalled, or its clock jumped. The other replicas \
-         take over its jobs",
+        "a scheduler replica lost its etcd lease or stalled, or its clock is wrong. The other \
+         replicas take over its jobs",
         "if the Event repeats, check the network between the replicas, their CPU, their volumes \
          and their clocks";
     EtcdRestarted Warning

@@ -2,6 +2,7 @@
 
 mod ca_bundle;
 mod client;
+mod clock;
 mod config_map;
 mod connection;
 mod error;
@@ -21,6 +22,7 @@ mod work_queue;
 
 pub use ca_bundle::{keep_ca_bundle, webhook_patch};
 pub use client::{client, context_client, open_connection};
+pub use clock::api_server_time;
 pub use config_map::{ConfigMapData, follow_config_map};
 pub use connection::connect;
 pub use error::{ClientError, is_conflict, is_forbidden, is_inaccessible, is_missing};

@@ -19,6 +19,7 @@
 //! The stored messages are byte for byte the same as those of Dapr's scheduler (see [`record`]).
 
 pub mod backlog;
+pub mod clock;
 pub mod commit_queue;
 pub mod election;
 pub mod engine;

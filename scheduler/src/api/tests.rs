@@ -16,10 +16,10 @@ use trilby_proto::scheduler::v1::{
     concurrency_limit::Target, job_target_metadata::Type, scheduler_server::SchedulerServer,
     watch_jobs_request::WatchJobRequestType,
 };
-use trilby_scheduler_core::Ownership;
+use trilby_scheduler_core::{Ownership, clock::Comparison};
 
 use super::*;
-use crate::{Flags, clock::is_confirmed_by_any, dispatcher::Dispatcher, store};
+use crate::{Flags, clock::Witnesses, dispatcher::Dispatcher, store};
 
 const CALLER_ID: &str = "spiffe://elsewhere/ns/default/app";
 
@@ -308,9 +308,10 @@ async fn replica_without_a_quorum_confirms_the_time() {
     let addresses = [incoming.local_addr().unwrap().to_string()].into();
     let mut server = Windows::CLIENT.grpc_server();
     let server = server.add_service(SchedulerServer::new(api(&hosts)));
+    let witnesses = Witnesses::default();
     tokio::select! {
         result = server.serve_with_incoming(incoming) => panic!("{result:?}"),
-        is_confirmed = is_confirmed_by_any(&addresses, None) => assert!(is_confirmed),
+        comparison = witnesses.compare(&addresses) => assert_eq!(comparison, Comparison::Confirmed),
     }
-    assert!(!is_confirmed_by_any(&addresses, None).await);
+    assert_eq!(witnesses.compare(&addresses).await, Comparison::Unknown);
 }

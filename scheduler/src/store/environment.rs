@@ -8,7 +8,11 @@ use trilby_k8s::PodEvents;
 use trilby_runtime::{Health, Process};
 use trilby_scheduler_core::Usage;
 
-use crate::{clock::JumpDetector, metrics::Metrics, security::Security};
+use crate::{
+    clock::{JumpDetector, Witnesses},
+    metrics::Metrics,
+    security::Security,
+};
 
 /// The properties of a store that the process needs before it opens the store.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +54,7 @@ pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) health: Health,
     pub(crate) clock: JumpDetector,
-    pub(crate) security: Option<Security>,
+    pub(crate) witnesses: Witnesses,
     pub(crate) pod_events: PodEvents,
 }
 
@@ -64,7 +68,7 @@ impl Member {
             address: "localhost:50006".to_owned(),
             health: Health::default(),
             clock: JumpDetector::default(),
-            security: None,
+            witnesses: Witnesses::default(),
             pod_events: PodEvents::default(),
         }
     }

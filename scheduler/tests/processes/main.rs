@@ -13,6 +13,7 @@ mod backlog;
 mod capacity;
 mod cli;
 mod client_api;
+mod clocks;
 mod concurrency;
 mod dapr_1_19;
 mod deaths;

@@ -2,6 +2,7 @@
 
 mod backlog;
 pub(crate) mod backups;
+mod clocks;
 mod connections;
 mod copies;
 mod failover;

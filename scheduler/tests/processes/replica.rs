@@ -106,6 +106,15 @@ impl Replica {
         self.restart();
     }
 
+    /// Restarts the scheduler with additional environment variables.
+    pub(crate) fn restart_with_environment(
+        &mut self,
+        variables: impl IntoIterator<Item = (String, String)>,
+    ) {
+        self.environment.extend(variables);
+        self.restart();
+    }
+
     /// Restarts the scheduler without a flag.
     pub(crate) fn restart_without(&mut self, flag: &str) {
         self.flags.retain(|existing| existing != flag);

@@ -20,7 +20,7 @@ use trilby_sentry_core::{
     rotation::BundleEvent,
 };
 
-use crate::kubernetes::{Namespaces, api_server_time, dependent_pod};
+use crate::kubernetes::{Namespaces, dependent_pod};
 
 /// Name of both the Secret and the `ConfigMap`.
 pub(super) const NAME: &str = "dapr-trust-bundle";
@@ -102,7 +102,8 @@ impl Secret {
     }
 
     pub(super) async fn time(&self) -> Result<Option<Timestamp>> {
-        api_server_time(&self.client).await
+        let time = trilby_k8s::api_server_time(&self.client).await;
+        time.context("failed to read the API server's clock")
     }
 
     /// Fails if `secret` was deleted less than [`RECREATION_DELAY`] ago. The periodic

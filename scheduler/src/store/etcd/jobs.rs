@@ -77,6 +77,8 @@ pub(crate) struct EtcdStore {
     /// True if this replica's ID is known to be unique among running processes. This is the case if
     /// this process runs the replica's etcd member or the file store.
     pub(super) is_unique: bool,
+    /// The gRPC addresses of the other replicas in `--etcd-initial-cluster`.
+    pub(super) peers: Vec<String>,
     /// The size of the stored jobs. [`JobStore::run`] keeps it up to date.
     pub(super) usage: Arc<Mutex<Usage>>,
     /// Set if this replica runs an etcd member.
@@ -210,6 +212,7 @@ impl JobStore for EtcdStore {
         let membership = Membership::new(
             &self.member,
             self.is_unique,
+            self.peers.clone(),
             &self.etcd,
             &subscribers.dispatcher,
         );
@@ -233,6 +236,7 @@ impl EtcdStore {
             etcd,
             member: Member::for_tests(),
             is_unique: true,
+            peers: Vec::new(),
             usage: Arc::default(),
             capacity: None,
             migration: None,

@@ -103,6 +103,7 @@ impl Opener<'_> {
         let server = Server::new(&self.settings, topology.clone())?;
         let etcd = server.client();
         let store = EtcdStore {
+            peers: self.peer_addresses()?,
             capacity: Some(self.maintain(&etcd)),
             replicas: topology.map(|topology| {
                 let recovery = server.recovery(process, topology.clone());
@@ -118,6 +119,15 @@ impl Opener<'_> {
             Ok(())
         });
         Ok(store)
+    }
+
+    /// Returns the gRPC addresses of the other replicas. Omits those on this replica's host, where the
+    /// port belongs to this replica.
+    fn peer_addresses(&self) -> Result<Vec<String>> {
+        let (own, others) = server::peers(&self.settings)?;
+        let remote = others.into_iter().filter(|peer| peer.host != own.host);
+        let port = self.settings.port;
+        Ok(remote.map(|peer| format!("{}:{port}", peer.host)).collect())
     }
 
     async fn write_peer_certificate(&self, security: &Security) -> Result<()> {
@@ -164,6 +174,7 @@ impl Opener<'_> {
             etcd,
             member: self.environment.member.clone(),
             is_unique: self.settings.flags.etcd_embed,
+            peers: Vec::new(),
             usage: self.environment.usage.clone(),
             capacity: None,
             replicas: None,

@@ -36,6 +36,7 @@ pub(super) enum Cause {
     Outdated(i64),
     Synchronizing,
     Watermark,
+    Clock,
     Other,
 }
 
@@ -123,6 +124,10 @@ impl Cause {
             Self::Watermark => (
                 "the record of the previous database is unreadable",
                 "restore access to it, or run helm upgrade if it is a missing ConfigMap",
+            ),
+            Self::Clock => (
+                "the clocks of this replica and of the database differ",
+                "synchronize both with NTP",
             ),
             Self::Other => ("a statement failed", "read the server's log"),
         }

@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 use trilby_runtime::now;
 use trilby_scheduler_core::{
     LeaderEvent,
+    clock::{Comparison, agrees},
     election::{Candidate, Decision, EXPIRY, Lease, RENEW_INTERVAL, Standing, TERM},
 };
 
 use super::{
-    connection::Connection,
+    connection::{Connection, only},
     database::Database,
     events,
     fault::{Cause, Fault},
@@ -231,6 +233,7 @@ impl<'l> Leadership<'l> {
     /// Each candidate announces itself before it looks for others, so that two cannot miss each
     /// other. The stored watermark introduces replicas that have never shared a database.
     async fn acquire(&mut self, connection: &Connection, seen: &Lease) -> Result<(), Fault> {
+        self.check_clock(connection).await?;
         let _candidacy = self.peers.stand();
         if !self.peers.synchronize(true).await {
             return Ok(());
@@ -243,6 +246,19 @@ impl<'l> Leadership<'l> {
             None if is_unchanged => self.begin_term(connection, seen).await,
             _ => Ok(()),
         }
+    }
+
+    /// Fails unless the database, another replica or the API server has this replica's time.
+    async fn check_clock(&self, connection: &Connection) -> Result<(), Fault> {
+        let statement = "SELECT extract(epoch FROM clock_timestamp())::int8";
+        let seconds = only(connection.query(statement, &[]).await?)?.try_get(0)?;
+        let offset = now().duration_since(Timestamp::from_second(seconds).unwrap_or_default());
+        let others = self.peers.addresses().into_iter().collect();
+        if agrees(offset) || self.member.witnesses.compare(&others).await == Comparison::Confirmed {
+            return Ok(());
+        }
+        let detail = format!("by {} s", offset.as_secs());
+        Err(Fault::new(Cause::Clock, detail))
     }
 
     async fn begin_term(&mut self, connection: &Connection, seen: &Lease) -> Result<(), Fault> {

@@ -17,13 +17,12 @@ use tonic::Status;
 use trilby_proto::etcd::{TxnRequest, compare::TargetUnion};
 use trilby_runtime::{Backoff, Target, chain, now};
 use trilby_scheduler_core::{
-    PartitionEvent, Quorum, etcd::keys::LEADERSHIP, etcd::membership::LeadershipKey,
-    etcd::membership::Replica, etcd::membership::Step,
+    PartitionEvent, Quorum, clock::Comparison, clock::Trust, etcd::keys::LEADERSHIP,
+    etcd::membership::LeadershipKey, etcd::membership::Replica, etcd::membership::Step,
 };
 
 use crate::store::etcd::events;
 use crate::{
-    clock::is_confirmed_by_any,
     dispatcher::DispatcherHandle,
     store::{
         environment::Member,
@@ -61,6 +60,9 @@ pub(super) struct Membership {
     quorum: watch::Sender<Option<Quorum>>,
     /// The addresses of the replicas in the latest quorum.
     last_hosts: Mutex<Vec<String>>,
+    /// The addresses of the other replicas that the flags name.
+    peers: Vec<String>,
+    trust: Mutex<Trust>,
     /// A readiness condition that is unmet while the replica's volume or clock keeps it out.
     may_be_member: Target,
 }
@@ -76,6 +78,8 @@ enum Failure {
     Hung,
     #[error("the clock has jumped by {} s, and no other replica has confirmed the time yet", .0.as_secs())]
     Jumped(SignedDuration),
+    #[error("the clock differs by {} s from that of another replica or of the API server", .0.as_secs())]
+    WrongClock(SignedDuration),
     #[error("etcd request failed: {0}")]
     Etcd(String),
     #[error("a key under {LEADERSHIP} was not written by a scheduler; delete it")]
@@ -94,6 +98,7 @@ impl Membership {
     pub(super) fn new(
         member: &Member,
         is_unique: bool,
+        peers: Vec<String>,
         etcd: &Client,
         dispatcher: &DispatcherHandle,
     ) -> Self {
@@ -104,6 +109,8 @@ impl Membership {
             dispatcher: dispatcher.source(),
             quorum: watch::Sender::new(None),
             last_hosts: Mutex::default(),
+            peers,
+            trust: Mutex::default(),
             may_be_member: member.health.target("scheduler-membership"),
         }
     }
@@ -122,10 +129,7 @@ impl Membership {
             let started = Instant::now();
             if let Err(failure) = self.join(&stopping).await {
                 self.stop_firing();
-                if matches!(failure, Failure::Hung | Failure::Jumped(_)) {
-                    self.may_be_member.unready();
-                }
-                events::membership_lost(&self.member.pod_events, &chain(&failure));
+                self.report(&failure);
                 if started.elapsed() > RETRY_INTERVALS[1] {
                     backoff.reset();
                 }
@@ -134,12 +138,22 @@ impl Membership {
         }
     }
 
+    fn report(&self, failure: &Failure) {
+        if matches!(
+            failure,
+            Failure::Hung | Failure::Jumped(_) | Failure::WrongClock(_)
+        ) {
+            self.may_be_member.unready();
+        }
+        events::membership_lost(&self.member.pod_events, &chain(failure));
+    }
+
     /// Acquires a lease and participates in the cluster. Returns `Ok` only after `stopping` is
     /// canceled.
     async fn join(&self, stopping: &CancellationToken) -> Result<(), Failure> {
         let granted = stopping.run_until_cancelled(async {
             self.wait_for_liveness(true).await;
-            self.wait_for_correct_clock().await;
+            self.wait_for_correct_clock().await?;
             Lease::grant(&self.etcd).await
         });
         let granted = granted.await;
@@ -201,24 +215,41 @@ impl Membership {
         }
     }
 
-    /// Waits until a jump of the clock is reverted, or the new time counts as correct.
-    async fn wait_for_correct_clock(&self) {
-        while self.member.clock.now().is_err() && !self.is_time_acceptable().await {
+    /// Waits until the clock counts as correct, after the start of the process or after a jump.
+    async fn wait_for_correct_clock(&self) -> Result<(), Status> {
+        let clock = &self.member.clock;
+        loop {
+            let trust = *self.trust.lock();
+            if trust != Trust::Unchecked && clock.now().is_ok() {
+                break;
+            }
+            let (members, _) = leadership_keys(&self.etcd).await?;
+            let comparison = self.compare_clock(&members).await;
+            if trust.accepts(comparison, !members.is_empty()) {
+                break;
+            }
+            if let Comparison::Contradicted(offset) = comparison {
+                *self.trust.lock() = Trust::Refuted;
+                if trust == Trust::Unchecked {
+                    // From now on, the offset counts as a jump away from the witness's time.
+                    clock.accept(now() - offset);
+                    self.report(&Failure::WrongClock(offset));
+                }
+            }
             sleep(CLOCK_INTERVAL).await;
         }
-        self.member.clock.accept(now());
+        *self.trust.lock() = Trust::Accepted;
+        clock.accept(now());
+        Ok(())
     }
 
-    /// Returns true if another replica has the same time, or if no other replica fires the jobs.
-    async fn is_time_acceptable(&self) -> bool {
-        let Ok((members, _)) = leadership_keys(&self.etcd).await else {
-            return false;
-        };
-        // A replica of the latest quorum may have left because of the same jump.
+    async fn compare_clock(&self, members: &[LeadershipKey]) -> Comparison {
+        // A replica that is not a member may be waiting for a witness too.
         let mut others = BTreeSet::from_iter(self.last_hosts.lock().clone());
+        others.extend(self.peers.iter().cloned());
         others.extend(members.iter().filter_map(|member| member.address().ok()));
         others.remove(&self.member.address);
-        members.is_empty() || is_confirmed_by_any(&others, self.member.security.as_ref()).await
+        self.member.witnesses.compare(&others).await
     }
 
     async fn participate(&self, lease: i64, stopping: &CancellationToken) -> Result<(), Failure> {
@@ -327,7 +358,7 @@ mod tests {
             health: health.clone(),
             ..Member::for_tests()
         };
-        Membership::new(&member, true, etcd, &dispatcher)
+        Membership::new(&member, true, Vec::new(), etcd, &dispatcher)
     }
 
     #[tokio::test]
