@@ -177,11 +177,11 @@ global:
     # Actor placement Service in the release namespace, as `name:port`. Required if
     # `global.actors.serviceName` is not `placement`.
     serviceAddress: ""
-    # Time for which actors stay assigned to an unreachable sidecar, such as `2m`. This keeps an
-    # actor from running twice during a network partition, but the actors of a failed node are
-    # unavailable for that long. `0s` moves the actors immediately, as Dapr does. Any other value
-    # also makes `trilby.dev/tcp-keepalive` the default. See docs/guides/high-availability.md.
-    unreachableHostTimeout: 0s
+    # Time for which actors stay assigned to an unreachable sidecar, unless its lease lasts longer.
+    # If `null`, the time is 30 seconds. `0s` moves the actors immediately, as Dapr does, so that an
+    # actor can run twice. Any other value also makes `trilby.dev/tcp-keepalive` the default, which
+    # protects sidecars without a lease. See docs/guides/high-availability.md.
+    unreachableHostTimeout: null
   reminders:
     # Name of a custom service that sidecars use for actor reminders. If empty, sidecars use their
     # default.
@@ -649,11 +649,10 @@ dapr_placement:
   logLevel: info
   # Image of placement. A name without a slash uses `global.registry` and `global.tag`.
   image: {name: placement}
-  # Run three placement replicas, even if `global.ha.enabled` is false.
-  # `dapr_placement.replicaCount` overrides the number.
+  # Has no effect, because placement runs three replicas by default.
   ha: false
-  # Number of placement replicas, which must be odd. If `null`, placement runs three replicas in HA
-  # mode and one otherwise.
+  # Number of placement replicas, which must be odd. If `null`, placement runs three replicas. With
+  # one, the loss of its node stops all actors.
   replicaCount: null
   # Scale the placement StatefulSet to zero replicas. Actors do not work without placement.
   scaleZero: false
@@ -951,10 +950,10 @@ dapr_sidecar_injector:
   # serve requests. It has no effect on pods with several containers.
   nativeSidecarInJobs: true
   # Number of seconds for which the containers of a pod with a sidecar keep running after the pod is
-  # deleted. `null` and 0 add no delay, as with Dapr. With 25, no calls fail in a rolling update,
-  # because other sidecars cache a pod's address for 20 seconds. The delay also postpones restarts
-  # after a failed liveness probe, and uses up a shortened grace period, as on spot nodes.
-  # See docs/concepts/injection.md#shutdown.
+  # deleted. If `null`, the delay is 2 seconds, so that daprd stops before the app. 0 adds no delay,
+  # as with Dapr. With 25, no calls fail in a rolling update, because other sidecars cache a pod's
+  # address for 20 seconds. The delay also postpones restarts after a failed liveness probe, and uses
+  # up a shortened grace period, as on spot nodes. See docs/concepts/injection.md#shutdown.
   shutdownDelaySeconds: null
   # Cluster-wide defaults for Dapr annotations, such as `{dapr.io/log-level: debug}`. A default
   # applies if neither the pod nor its namespace has the annotation. Every tenant can read these values.

@@ -2,6 +2,7 @@
 
 mod caller;
 mod client_tls;
+mod guard_versions;
 mod list;
 mod protection;
 mod render;
@@ -14,11 +15,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use kube::Client;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use trilby_k8s::Events;
 use trilby_model::Kind;
 use trilby_net::{Quota, Share};
+use trilby_operator_core::loaded_guards::LoadedGuards;
 
 use crate::app_pods::AppPods;
 use crate::caches::Caches;
@@ -45,6 +48,7 @@ pub struct Api {
     /// `None` unless canary rollouts are enabled.
     canaries: Option<Arc<Canaries>>,
     restarts: Arc<RollingRestarts>,
+    guards: Arc<Mutex<LoadedGuards>>,
     events: Events,
     /// Size of the list responses that are waiting to be sent, in KiB by namespace.
     unsent: Quota<Box<str>>,
@@ -74,6 +78,7 @@ impl Api {
             operators: OperatorReplicas::new(client.clone(), namespace),
             canaries: None,
             restarts: Arc::default(),
+            guards: Arc::default(),
             events: Events::new(client.clone(), "dapr-operator"),
             unsent: Quota::new(MAX_UNSENT_KIB),
             rendered: Quota::new(MAX_UNSENT_KIB),

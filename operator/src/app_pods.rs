@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use trilby_identity_core::Workload;
 use trilby_model::NamespacedName;
-use trilby_operator_core::pods::PodIndex;
+use trilby_operator_core::{pods::PodIndex, tokens::TokenSecret};
 use trilby_runtime::BoxError;
 
 use crate::pods::Pods;
@@ -124,6 +124,21 @@ impl AppPods {
             0 => Ok(lack(&*self.recent_list(&app).await?)),
             _ => Ok(self.watch.any(&app, lack)),
         }
+    }
+
+    /// Returns the token Secrets of the app's known pods. Every sidecar needs this result to start, so
+    /// the pods of an unknown app are not listed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the watch has not listed the pods in time.
+    pub(crate) async fn token_secrets(
+        &self,
+        app: &Workload,
+    ) -> Result<Vec<TokenSecret>, Arc<PodsError>> {
+        let app = key(app);
+        within_timeout(&app, self.watch.labeled_listed().map(Ok)).await?;
+        Ok(self.watch.token_secrets(&app))
     }
 
     /// Returns the number of pods of the app, or `None` if the watch has none.

@@ -21,6 +21,7 @@ use trilby_model::{APP_ID, NamespacedName};
 use trilby_operator_core::{
     pods::{PodIndex, PodSummary},
     status::AppPod,
+    tokens::TokenSecret,
 };
 
 /// Field selector for the pods that can have a running sidecar. A pod that has terminated must not
@@ -119,11 +120,17 @@ impl Pods {
 
     /// Returns true if `test` holds for one of the indexes that can contain pods of the app.
     pub(crate) fn any(&self, app: &NamespacedName, test: impl Fn(&PodIndex) -> bool) -> bool {
+        self.0.state.read().indexes_of(app).any(test)
+    }
+
+    /// Returns the token Secrets of the app's sidecars, without duplicates.
+    pub(crate) fn token_secrets(&self, app: &NamespacedName) -> Vec<TokenSecret> {
         let state = self.0.state.read();
-        let ahead = state.ahead_of_watch.get(app);
-        let ahead = ahead.filter(|(listed_at, _)| listed_at.elapsed() < MAX_WATCH_LAG);
-        let mut indexes = state.indexes.values().chain(ahead.map(|(_, pods)| pods));
-        indexes.any(test)
+        let named = state
+            .indexes_of(app)
+            .flat_map(|pods| pods.token_secrets(app));
+        let named: BTreeSet<_> = named.collect();
+        named.into_iter().cloned().collect()
     }
 
     /// Returns the IDs of the apps in `namespace` that use a shared instance.
@@ -210,6 +217,13 @@ impl Pods {
 // === impl State ===
 
 impl State {
+    /// Returns the indexes that can contain pods of the app.
+    fn indexes_of(&self, app: &NamespacedName) -> impl Iterator<Item = &PodIndex> {
+        let ahead = self.ahead_of_watch.get(app);
+        let ahead = ahead.filter(|(listed_at, _)| listed_at.elapsed() < MAX_WATCH_LAG);
+        self.indexes.values().chain(ahead.map(|(_, pods)| pods))
+    }
+
     /// Forgets the listed pods whose state the watch now knows.
     fn catch_up(&mut self, event: &Event<PodSummary>) {
         let (Event::Apply(pod) | Event::Delete(pod)) = event else {

@@ -22,6 +22,7 @@ use trilby_operator_core::{
     secret_cache::{Detail, Priority, SecretCache, SecretKey, SecretState},
     secrets::Secret,
     status::Presence,
+    tokens::TokenSecret,
 };
 
 use crate::store::Stores;
@@ -125,6 +126,28 @@ impl Secrets {
             found.insert(name.into(), presence(&self.state(&key, None).await?));
         }
         Ok(found)
+    }
+
+    /// Returns a message for each Secret whose token is empty, without caching its values.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if no read of a Secret has succeeded in time.
+    pub(crate) async fn empty_tokens(
+        &self,
+        namespace: &str,
+        tokens: &[TokenSecret],
+    ) -> Result<Vec<String>, SecretError> {
+        let mut messages = Vec::new();
+        for token in tokens {
+            let key = (NamespacedName::new(namespace, &token.name), Detail::Keys);
+            if let SecretState::Found(secret) = self.state(&key, None).await?
+                && secret.has_empty_token()
+            {
+                messages.push(token.empty_token_message(namespace));
+            }
+        }
+        Ok(messages)
     }
 
     /// Returns the presence of each Secret of a resource without waiting. If a Secret has not been

@@ -16,7 +16,7 @@ const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(15);
 /// Reports that these hosts are unreachable and keep their actors for now.
 pub(crate) fn hosts_held(events: &PodEvents, namespace: &str, hosts: &str) {
     let text = "hosts are unreachable; their actors stay assigned to them until they reconnect, they are \
-         confirmed to have stopped, or --unreachable-host-timeout expires";
+         confirmed to have stopped, or their leases and --unreachable-host-timeout expire";
     tracing::warn!(hosts, "{text}");
     let note = format!("namespace {namespace}, {hosts}: {text}");
     events.publish("Disseminate", Reason::ActorHostUnreachable, note);
@@ -25,8 +25,9 @@ pub(crate) fn hosts_held(events: &PodEvents, namespace: &str, hosts: &str) {
 /// Reports that these hosts were unreachable for longer than the timeout. Their actors now move to
 /// other hosts.
 pub(crate) fn holds_expired(events: &PodEvents, namespace: &str, hosts: &str) {
-    let text = "removed unreachable hosts after --unreachable-host-timeout; if they are still \
-                running, their actors can run twice: stop or restart these sidecars";
+    let text = "removed unreachable hosts after --unreachable-host-timeout; they have no lease, \
+                so their actors can run twice if they are still running: stop or restart these \
+                sidecars";
     tracing::warn!(hosts, "{text}");
     let note = format!("namespace {namespace}, {hosts}: {text}");
     events.publish("Disseminate", Reason::ActorHostRemoved, note);

@@ -4,6 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgAction, Args, Parser, ValueEnum};
 use trilby_config::{GoDuration, args::boolean};
+use trilby_model::{Release, lease};
 use trilby_placement_core::{Peers, Settings};
 
 use crate::{election::RECONNECT_TIME, state::TrustedCallers};
@@ -63,15 +64,20 @@ pub struct Flags {
     /// delay of up to 250ms)
     #[arg(long, default_value = "0s")]
     disseminate_coalesce_window: GoDuration,
-    /// Maximum time that an unreachable sidecar keeps its actors
+    /// Time that an unreachable sidecar keeps its actors, unless its lease lasts longer
     ///
-    /// Calls to these actors can fail during this time. Afterward, the actors move. If the sidecar
-    /// is still running, they can then be active on two sidecars at once. The actors move earlier
-    /// if the sidecar reconnects, its port refuses connections, or its pod is deleted. If the value
-    /// is 0, the actors move immediately, as in Dapr. Set the same value on the scheduler, so that
-    /// it retries the reminders of these actors for long enough.
-    #[arg(long, default_value = "0s")]
+    /// Calls to these actors can fail during this time. The actors move earlier if the sidecar
+    /// reconnects, its port refuses connections, or its pod is deleted. If the value is 0, the actors
+    /// move immediately, as in Dapr, and can then be active on two sidecars at once. Set the same
+    /// value on the scheduler, so that it retries the reminders of these actors for long enough.
+    #[arg(long, default_value = "30s")]
     unreachable_host_timeout: GoDuration,
+    /// Oldest daprd version among the sidecars that are not in a watched pod
+    ///
+    /// With a version from 1.18.5 to 1.19, these sidecars get leases, and stop their actors when they
+    /// lose placement. A lease blocks all actor calls of daprd 1.17.
+    #[arg(long)]
+    daprd_version: Option<String>,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]
     pub trust_domain: String,
@@ -188,6 +194,12 @@ impl Flags {
             unreachable_host_timeout: self.unreachable_host_timeout.as_std().unwrap_or_default(),
             replicated: self.has_peers(),
         }
+    }
+
+    /// Returns the duration of the leases of sidecars that are not in a watched pod.
+    pub(crate) fn default_host_lease(&self) -> Option<Duration> {
+        let release = Release::parse(self.daprd_version.as_deref()?)?;
+        release.supports_leases().then_some(lease::DAPRD_DEFAULT)
     }
 
     /// Returns the keepalive settings.

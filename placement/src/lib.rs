@@ -18,6 +18,7 @@ mod actor_types;
 mod election;
 mod events;
 mod flags;
+mod frame_cache;
 mod held_hosts;
 mod leader_lease;
 mod leadership;

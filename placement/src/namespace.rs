@@ -15,6 +15,7 @@ use trilby_placement_core::{
 };
 
 use crate::{
+    frame_cache::{FrameCache, Recipient},
     held_hosts::HeldHosts,
     send_queue::SendQueue,
     shared::{Config, Message, Shared},
@@ -36,11 +37,6 @@ pub(crate) struct Task {
     started: Instant,
     stopped: bool,
 }
-
-/// A cache of encoded placement orders, shared by all streams. It keeps the latest order of each
-/// kind (LOCK, reset, UPDATE, UNLOCK). Each entry records the table version and the `Hosts`
-/// revision at the time of encoding.
-type FrameCache = [Option<(u64, u64, Frames)>; 4];
 
 /// The maximum number of messages that are handled before `flush` is called on the state machine.
 const MAX_BATCH: usize = 256;
@@ -125,9 +121,10 @@ impl Task {
         match message {
             Message::Opened {
                 stream,
-                host,
+                mut host,
                 queue,
             } => {
+                host.lease = self.shared.lease_of(&self.name, &host.name);
                 self.queues.insert(stream, queue);
                 self.event(Event::Opened { stream, host });
             }
@@ -192,12 +189,7 @@ impl Task {
             match command {
                 Command::Send { stream, order } => self.send(stream, order),
                 Command::Close { stream, timeout } => {
-                    tracing::warn!(
-                        "closing unresponsive stream: {timeout}. If the host is still draining long \
-                         actor calls, its actors can now run twice; lower the app's \
-                         drainOngoingCallTimeout, or raise --disseminate-timeout or \
-                         --unreachable-host-timeout"
-                    );
+                    tracing::warn!("closing unresponsive stream: {timeout}");
                     if let Some(queue) = self.queues.remove(&stream) {
                         queue.end(Status::deadline_exceeded(timeout.to_string()));
                     }
@@ -217,26 +209,23 @@ impl Task {
         let Some(queue) = self.queues.get(&stream) else {
             return;
         };
-        let queue = Arc::clone(queue);
-        let frame = self.frames(order).bytes(queue.accepts_gzip());
-        queue.send(order, frame);
-    }
-
-    fn frames(&mut self, order: Order) -> &Frames {
-        let key = (order.version, self.core.hosts().revision());
-        let slot = &mut self.frames[order.step as usize];
-        let cached = slot
-            .take()
-            .filter(|(version, revision, _)| (*version, *revision) == key);
-        let (.., frames) = slot.insert(cached.unwrap_or_else(|| {
-            let config = &self.shared.config;
-            let frames = Frames::new(order, self.core.hosts().table(), config.replication_factor);
+        let recipient = Recipient {
+            accepts_gzip: queue.accepts_gzip(),
+            has_lease: self.core.has_lease(stream),
+        };
+        let config = &self.shared.config;
+        let hosts = self.core.hosts();
+        let encode = |order: Order| {
+            let frames = Frames::new(order, hosts.table(), config.replication_factor);
             if order.step == Step::Update {
                 report_table_size(config, &self.name, frames.uncompressed_len());
             }
-            (key.0, key.1, frames)
-        }));
-        frames
+            frames
+        };
+        let bytes = self
+            .frames
+            .bytes(order, hosts.revision(), recipient, encode);
+        queue.send(order, bytes);
     }
 
     fn stop(&mut self, status: &Status) {

@@ -189,10 +189,17 @@ impl Namespaces {
     /// Records a pod event. Only pods that have a sidecar are watched.
     pub(crate) fn handle_pod_event(&self, event: PodEvent) {
         let mut pods = self.shared.pods.lock();
-        if pods.handle_event(event) {
-            let terminating = pods.terminating();
-            drop(pods);
+        let terminating = pods.handle_event(event).then(|| pods.terminating());
+        let identified = pods.take_identified();
+        drop(pods);
+        if let Some(terminating) = terminating {
             self.set_terminating(terminating);
+        }
+        let registry = self.shared.registry.lock();
+        for (namespace, event) in identified {
+            if let Some(open) = registry.open.get(&namespace) {
+                let _ = open.mailbox.send(Message::Event(event));
+            }
         }
     }
 
@@ -225,7 +232,10 @@ impl Namespaces {
                 "took over namespace"
             );
             let core = match table {
-                Some(table) => Namespace::with_table(settings, table, Now::ZERO, WARM_UP_TIMEOUT),
+                Some(table) => {
+                    let lease_of = |name: &str| self.shared.lease_of(namespace, name);
+                    Namespace::with_table(settings, table, lease_of, Now::ZERO, WARM_UP_TIMEOUT)
+                }
                 None => Namespace::with_unknown_hosts(settings, WARM_UP_TIMEOUT),
             };
             let open = self.start_task(&registry, namespace, core);

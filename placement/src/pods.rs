@@ -5,6 +5,8 @@
 //! then abort the calls in flight. Placement therefore moves actors off a terminating pod early.
 //! When a pod is deleted, placement also stops reserving actors for the pod's unreachable host.
 //!
+//! The image and the flags of a pod's daprd show whether it can hold a lease.
+//!
 //! Followers also watch pods, so that a new leader knows which pods were deleted during the
 //! election.
 
@@ -22,7 +24,7 @@ use kube::{Client, api::ListParams};
 use serde::{Deserialize, Deserializer};
 use tokio::time::Instant;
 use trilby_k8s::{Event, scoped_api};
-use trilby_model::NamespacedName;
+use trilby_model::{DAPRD, NamespacedName, lease};
 
 /// The injector's label on pods that have a sidecar.
 const SIDECAR_LABEL: &str = "dapr.io/app-id";
@@ -40,8 +42,27 @@ pub(crate) type PodEvent = Event<SidecarPod>;
 pub(crate) struct SidecarPod {
     #[serde(deserialize_with = "reduced_metadata")]
     metadata: ObjectMeta,
+    /// The duration of the lease that the pod's daprd can hold.
+    #[serde(default, rename = "spec", deserialize_with = "lease_of_spec")]
+    lease: Option<Duration>,
     #[serde(default)]
     status: Status,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Spec {
+    containers: Vec<Container>,
+    init_containers: Vec<Container>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Container {
+    name: String,
+    image: String,
+    command: Vec<String>,
+    args: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -67,15 +88,18 @@ pub(crate) struct PodAddresses {
     /// For each namespace and IP address, the time at which the last pod that used this address
     /// stopped.
     stopped: HashMap<(String, IpAddr), Instant>,
-    /// The number of running pods by namespace and address. Pods on the host network share an
+    /// The lease of each running pod, by namespace and address. Pods on the host network share an
     /// address.
-    users: HashMap<(String, IpAddr), usize>,
+    users: HashMap<(String, IpAddr), Vec<Option<Duration>>>,
+    /// The addresses whose pods have changed since the last [`Self::take_identified`].
+    changed: Vec<(String, IpAddr)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct RunningPod {
     addresses: Vec<IpAddr>,
     is_terminating: bool,
+    lease: Option<Duration>,
 }
 
 /// Forwards pod changes in the namespace `scope` to `on_event`. An empty scope means all
@@ -123,6 +147,31 @@ impl PodAddresses {
         self.users.contains_key(&(namespace.into(), address))
     }
 
+    /// Returns the duration of the lease of the sidecar with this address. Returns `None` unless all
+    /// pods with the address agree.
+    pub(crate) fn lease_at(&self, namespace: &str, address: IpAddr) -> Option<Duration> {
+        let (first, others) = self
+            .users
+            .get(&(namespace.into(), address))?
+            .split_first()?;
+        first.filter(|_| others.iter().all(|other| other == first))
+    }
+
+    /// Returns an event for each address whose pods have changed since the last call, with its
+    /// namespace. A sidecar keeps its lease if its pod is deleted, because it may still be running.
+    pub(crate) fn take_identified(&mut self) -> Vec<(String, trilby_placement_core::Event)> {
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        let used = changed.filter(|address| self.users.contains_key(address));
+        let events = used.map(|(namespace, address)| {
+            let lease = self.lease_at(&namespace, address);
+            (
+                namespace,
+                trilby_placement_core::Event::Identified { address, lease },
+            )
+        });
+        events.collect()
+    }
+
     /// Returns the addresses of the pods that are being deleted, by namespace.
     pub(crate) fn terminating(&self) -> HashMap<String, Arc<BTreeSet<IpAddr>>> {
         let mut namespaces: HashMap<String, BTreeSet<IpAddr>> = HashMap::new();
@@ -136,29 +185,41 @@ impl PodAddresses {
 
     /// Replaces the state of a pod. Returns true if a terminating pod changed.
     fn set(&mut self, key: NamespacedName, pod: Option<RunningPod>) -> bool {
-        let before = self.running.remove(&key);
-        for address in before.iter().flat_map(|pod| &pod.addresses) {
-            self.remove_user((key.namespace.to_string(), *address));
+        if self.running.get(&key) == pod.as_ref() {
+            return false;
         }
-        for address in pod.iter().flat_map(|pod| &pod.addresses) {
-            self.add_user((key.namespace.to_string(), *address));
+        let before = self.running.remove(&key);
+        if let Some(before) = &before {
+            for address in &before.addresses {
+                self.remove_user((key.namespace.to_string(), *address), before.lease);
+            }
+        }
+        if let Some(pod) = &pod {
+            for address in &pod.addresses {
+                self.add_user((key.namespace.to_string(), *address), pod.lease);
+            }
         }
         let is_terminating = before.iter().chain(&pod).any(|pod| pod.is_terminating);
-        let is_changed = before != pod;
         self.running.extend(pod.map(|pod| (key, pod)));
-        is_terminating && is_changed
+        is_terminating
     }
 
-    fn add_user(&mut self, address: (String, IpAddr)) {
+    fn add_user(&mut self, address: (String, IpAddr), lease: Option<Duration>) {
         self.stopped.remove(&address);
-        *self.users.entry(address).or_default() += 1;
+        self.users.entry(address.clone()).or_default().push(lease);
+        self.changed.push(address);
     }
 
-    fn remove_user(&mut self, address: (String, IpAddr)) {
-        if let Some(count @ 2..) = self.users.remove(&address) {
-            self.users.insert(address, count - 1);
-        } else {
+    fn remove_user(&mut self, address: (String, IpAddr), lease: Option<Duration>) {
+        let mut leases = self.users.remove(&address).unwrap_or_default();
+        if let Some(at) = leases.iter().position(|other| *other == lease) {
+            leases.swap_remove(at);
+        }
+        if leases.is_empty() {
             self.stopped.insert(address, Instant::now());
+        } else {
+            self.users.insert(address.clone(), leases);
+            self.changed.push(address);
         }
     }
 }
@@ -179,6 +240,7 @@ impl SidecarPod {
         (!has_completed).then(|| RunningPod {
             addresses: addresses.collect(),
             is_terminating: self.metadata.deletion_timestamp.is_some(),
+            lease: self.lease,
         })
     }
 }
@@ -194,6 +256,16 @@ fn reduced_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Object
         deletion_timestamp: all.deletion_timestamp,
         ..ObjectMeta::default()
     })
+}
+
+fn lease_of_spec<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    let spec = Option::<Spec>::deserialize(deserializer)?.unwrap_or_default();
+    let mut containers = spec.containers.iter().chain(&spec.init_containers);
+    let daprd = containers.find(|container| container.name == DAPRD);
+    Ok(daprd.and_then(|daprd| {
+        let arguments = daprd.command.iter().chain(&daprd.args);
+        lease::duration(&daprd.image, arguments.map(String::as_str))
+    }))
 }
 
 #[cfg(test)]
@@ -237,6 +309,31 @@ pub(crate) mod tests {
             "a new pod with the same name must replace the terminating one"
         );
         assert!(pods.terminating().is_empty());
+    }
+
+    #[test]
+    fn an_address_has_a_lease_only_if_all_of_its_pods_can_hold_one() {
+        let with_daprd = |name: &str, image: &str| -> SidecarPod {
+            let args = ["--actors-disseminate-timeout", "15s"];
+            let pod = json!({"metadata": {"namespace": "shop", "name": name},
+                "spec": {"initContainers": [{"name": "daprd", "image": image, "args": args}]},
+                "status": {"podIPs": [{"ip": "10.0.0.1"}]}});
+            serde_json::from_value(pod).unwrap()
+        };
+        let mut pods = PodAddresses::default();
+        let mut after = |event| {
+            pods.handle_event(event);
+            let identified = pods.take_identified().len();
+            (pods.lease_at("shop", [10, 0, 0, 1].into()), identified)
+        };
+        let new = with_daprd("new", "daprd:1.18.12");
+        let old = with_daprd("old", "daprd:1.17.21");
+        let lease = Some(Duration::from_secs(15));
+        assert_eq!(after(Event::Apply(new.clone())), (lease, 1));
+        assert_eq!(after(Event::Apply(new.clone())), (lease, 0));
+        assert_eq!(after(Event::Apply(old.clone())), (None, 1));
+        assert_eq!(after(Event::Delete(old)), (lease, 1));
+        assert_eq!(after(Event::Delete(new)), (None, 0));
     }
 
     #[test]

@@ -3,8 +3,9 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    net::IpAddr,
+    net::{IpAddr, SocketAddr},
     sync::Arc,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -42,6 +43,8 @@ pub struct Config {
     pub gauges: Gauges,
     /// The lease that must be valid for tables to be sent.
     pub lease: LeaderLease,
+    /// The duration of the leases of sidecars that are not in a watched pod (`--daprd-version`).
+    pub default_host_lease: Option<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -101,6 +104,17 @@ pub(crate) enum Message {
 // === impl Shared ===
 
 impl Shared {
+    /// Returns the duration of the lease that the host with this name can hold, if any.
+    pub(crate) fn lease_of(&self, namespace: &str, name: &str) -> Option<Duration> {
+        let pods = self.pods.lock();
+        match name.parse::<SocketAddr>() {
+            Ok(address) if pods.is_in_use(namespace, address.ip()) => {
+                pods.lease_at(namespace, address.ip())
+            }
+            _ => self.config.default_host_lease,
+        }
+    }
+
     /// Closes a namespace if it has no streams left. Returns true if the namespace's task should
     /// exit. Only that task calls this method. This ensures that the old task finishes its work
     /// before a new task starts for the same namespace.
@@ -170,13 +184,14 @@ impl SettledTable {
 pub(crate) fn test_config(lease: LeaderLease) -> Config {
     Config {
         settings: Settings {
-            timeout: std::time::Duration::from_secs(8),
-            window: std::time::Duration::ZERO,
-            unreachable_host_timeout: std::time::Duration::from_mins(2),
+            timeout: Duration::from_secs(8),
+            window: Duration::ZERO,
+            unreachable_host_timeout: Duration::from_mins(2),
             replicated: false,
         },
         replication_factor: 100,
         gauges: Gauges::default(),
         lease,
+        default_host_lease: None,
     }
 }

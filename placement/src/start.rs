@@ -76,6 +76,7 @@ impl Placement {
             replication_factor: flags.replication_factor,
             gauges: gauges.clone(),
             lease: lease.clone(),
+            default_host_lease: flags.default_host_lease(),
         });
         let role = watch::Sender::new(Role::Candidate);
         Self {
@@ -120,6 +121,13 @@ impl Placement {
         let flags = &self.flags;
         let gauges = self.gauges.clone();
         process.metrics(|registry| gauges.register(registry));
+        if !flags.follow_pods {
+            let has_leases = flags.default_host_lease().is_some();
+            tracing::info!(
+                has_leases,
+                "determined from the daprd version whether sidecars get leases"
+            );
+        }
         let keepalive = flags.keepalive()?;
         let peers = flags.initial_cluster.iter().map(String::as_str);
         let peers = Peers::parse(&flags.id, peers)?;

@@ -36,6 +36,7 @@ enum Cause {
     Lost,
     Unresponsive,
     Gone,
+    LeaseExpired,
     Expired,
 }
 
@@ -60,7 +61,7 @@ impl TableLog {
             Event::Closed { stream } => self.disconnect(*stream, Cause::Closed),
             Event::Lost { stream } => self.disconnect(*stream, Cause::Lost),
             Event::Terminating { addresses } => self.terminate(addresses),
-            Event::Gone { .. } | Event::Replicated { .. } => {}
+            Event::Gone { .. } | Event::Identified { .. } | Event::Replicated { .. } => {}
         }
     }
 
@@ -138,6 +139,7 @@ impl TableLog {
     fn release(&mut self, name: &str, release: Release) {
         let cause = match release {
             Release::Gone => Cause::Gone,
+            Release::Stopped => Cause::LeaseExpired,
             Release::Expired => Cause::Expired,
             Release::Reconnected => return,
         };
@@ -236,6 +238,7 @@ impl Cause {
             Self::Lost => "the connection to the host was lost",
             Self::Unresponsive => "the host did not acknowledge a table in time",
             Self::Gone => "the unreachable host has stopped",
+            Self::LeaseExpired => "the lease of the unreachable host has expired",
             Self::Expired => "the host was unreachable for too long",
         }
     }

@@ -30,6 +30,7 @@ pub(crate) fn host(message: v1::Host) -> Result<Host, Status> {
         operation,
         version: message.version,
         is_verified: false,
+        lease: None,
     })
 }
 
@@ -54,7 +55,7 @@ impl Frames {
         let factor = match order.step {
             Step::Update => Some(replication_factor),
             Step::Reset => Some(different_factor(replication_factor)),
-            Step::Lock | Step::Unlock => None,
+            Step::Lock | Step::Unlock | Step::Renew => None,
         };
         if let Some(factor) = factor {
             put_bytes(&mut message, 1, &tables(order, table, factor));
@@ -101,7 +102,7 @@ fn prefixed(compressed: bool, message: &[u8]) -> Bytes {
 
 fn operation(step: Step) -> &'static str {
     match step {
-        Step::Lock => "lock",
+        Step::Lock | Step::Renew => "lock",
         Step::Reset | Step::Update => "update",
         Step::Unlock => "unlock",
     }

@@ -443,12 +443,11 @@ impl Scheduler for Api {
         request: Request<Streaming<WatchJobsRequest>>,
     ) -> RpcResult<Self::WatchJobsStream> {
         let caller = Caller::of(request.extensions(), self.has_tls);
-        let peer = request.extensions().get::<Peer>();
-        let address = peer.map(|peer| peer.address().ip());
+        let peer = request.extensions().get::<Peer>().cloned();
         let jobs = self
             .watcher
             .clone()
-            .watch(caller, address, request.into_inner());
+            .watch(caller, peer, request.into_inner());
         Ok(streaming(jobs))
     }
 

@@ -191,7 +191,7 @@ impl Dispatcher {
                 }
             }
         };
-        if let Event::Closed { stream } = &event {
+        if let Event::Closed { stream } | Event::Lost { stream } = &event {
             self.streams.remove(stream);
         }
         let commands = self.scheduler.handle(now(), event);

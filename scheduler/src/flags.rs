@@ -85,7 +85,7 @@ pub struct Flags {
     pub workers: u32,
     /// Placement's --unreachable-host-timeout; failing actor reminders are retried until an
     /// unreachable host has lost its actors
-    #[arg(long, default_value = "0s")]
+    #[arg(long, default_value = "30s")]
     unreachable_host_timeout: GoDuration,
     /// Reject all calls of sidecars, so that no job changes or fires while the jobs are moved to
     /// another store
@@ -158,8 +158,7 @@ impl Flags {
         namespace.unwrap_or_else(|| "default".to_owned())
     }
 
-    /// Returns how long a failing actor reminder is retried after the retries of its failure policy
-    /// are used up.
+    /// Returns how long the failing reminders of an actor type are retried after it has lost a host.
     pub(crate) fn reminder_retry_time(&self) -> SignedDuration {
         let timeout = self.unreachable_host_timeout.as_std();
         let timeout = timeout.filter(|timeout| !timeout.is_zero());

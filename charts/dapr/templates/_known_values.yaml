@@ -443,7 +443,7 @@ global:
     enabled: ["boolean",true]
     serviceAddress: ["other",""]
     serviceName: ["other","placement"]
-    unreachableHostTimeout: ["other","0s"]
+    unreachableHostTimeout: ["other",null]
   argoRolloutServiceReconciler:
     enabled: ["boolean",false]
   daprControlPlaneArch: ["other",""]

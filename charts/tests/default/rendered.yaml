@@ -883,7 +883,7 @@ spec:
   # Multiple replicas use this Service to find each other before they are ready. A single replica
   # must instead leave DNS before it stops, because sidecars injected by Dapr's injector use this
   # Service and wait 20 s when they connect to a deleted pod.
-  publishNotReadyAddresses: false
+  publishNotReadyAddresses: true
   selector:
     app: dapr-placement-server
   ports:
@@ -1634,7 +1634,7 @@ metadata:
     app.kubernetes.io/part-of: dapr
     app.kubernetes.io/version: '1.18.12-trilby.1'
 spec:
-  replicas: 1
+  replicas: 3
   serviceName: dapr-placement-server
   podManagementPolicy: Parallel
   selector:
@@ -1669,13 +1669,31 @@ spec:
               - key: kubernetes.io/os
                 operator: In
                 values: ["linux"]
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: topology.kubernetes.io/zone
+              labelSelector:
+                matchExpressions:
+                - key: app
+                  operator: In
+                  values: [dapr-placement-server]
+          - weight: 100
+            podAffinityTerm:
+              topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchExpressions:
+                - key: app
+                  operator: In
+                  values: [dapr-placement-server]
       containers:
         - name: dapr-placement-server
           image: "ghcr.io/trilby-dev/placement:1.18.12-trilby.1"
           command: ["/placement"]
           args:
             - --id=$(PLACEMENT_ID)
-            - --initial-cluster=dapr-placement-server-0=127.0.0.1:8201
+            - --initial-cluster=dapr-placement-server-0=dapr-placement-server-0.dapr-placement-server.dapr-system.svc.cluster.local:8201,dapr-placement-server-1=dapr-placement-server-1.dapr-placement-server.dapr-system.svc.cluster.local:8201,dapr-placement-server-2=dapr-placement-server-2.dapr-placement-server.dapr-system.svc.cluster.local:8201
             - --log-level
             - "info"
             - --replicationFactor=100
@@ -1685,7 +1703,6 @@ spec:
             - --keepalive-timeout=3s
             - --disseminate-timeout=8s
             - --disseminate-coalesce-window=0s
-            - --unreachable-host-timeout=0s
             - --shutdown-delay-duration=6s
             - --enable-metrics
             - --metrics-port
@@ -1887,7 +1904,6 @@ spec:
             - --job-list-port=50007
             - --admin-port=50009
             - --workers=2048
-            - --unreachable-host-timeout=0s
           env:
             - name: SCHEDULER_ID
               valueFrom:

@@ -124,12 +124,15 @@ async fn read_secret_keys(client: &Client, flags: &Flags, facts: &mut Facts) {
     let reads = stream::iter(facts.unchecked_secrets()).map(async |key| {
         let api = Api::<Secret>::namespaced(client.clone(), &key.namespace);
         let secret = with_timeout(flags, api.get_opt(&key.name)).await;
-        let names = |secret: Secret| secret.data.unwrap_or_default().into_keys().collect();
-        (key, secret.map(|secret| secret.map(names)))
+        let data = |secret: Secret| {
+            let entries = secret.data.unwrap_or_default().into_iter();
+            entries.map(|(name, value)| (name, value.0)).collect()
+        };
+        (key, secret.map(|secret| secret.map(data)))
     });
     let mut reads = pin!(reads.buffer_unordered(SECRET_CONCURRENCY));
-    while let Some((key, names)) = reads.next().await {
-        facts.record_secret(key, names.map_err(|error| cause(&error)));
+    while let Some((key, data)) = reads.next().await {
+        facts.record_secret(key, data.map_err(|error| cause(&error)));
     }
 }
 

@@ -55,6 +55,8 @@ pub(crate) struct Settings<'s> {
     pub(crate) peers: Option<&'s Peers>,
     /// The `--unreachable-host-timeout` of placement and the scheduler.
     pub(crate) unreachable_host_timeout: Option<GoDuration>,
+    /// The oldest daprd version among the sidecars, which decides whether they get leases.
+    pub(crate) daprd_version: Option<&'s str>,
     /// Overrides the scheduler's limits for each namespace.
     pub(crate) limits: Option<&'s LimitFlags>,
     /// `None` stores the jobs in the data directory.
@@ -123,6 +125,10 @@ impl Settings<'_> {
             ],
         });
         line.extend(self.hold_flag());
+        line.extend(
+            self.daprd_version
+                .map(|version| flag("--daprd-version", version)),
+        );
         line.extend([
             flag("--log-outputs", "stderr"),
             flag("--log-level", self.log_level),

@@ -2,6 +2,7 @@
 
 mod config;
 mod credentials;
+mod daprd_version;
 
 use std::process::ExitCode;
 
@@ -57,7 +58,8 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
     }
 }
 
-fn serve(config: Config) -> Result<ExitCode> {
+fn serve(mut config: Config) -> Result<ExitCode> {
+    config.daprd_version = config.daprd_version.or_else(daprd_version::installed);
     let peers = config.peers()?;
     config.job_store.check(&config.data_dir, peers.is_some())?;
     let control_plane = ControlPlane::new(&config.settings(peers.as_ref()))?;

@@ -2,7 +2,6 @@
 //!
 //! The input is a length-delimited `Counter` message, followed by a `Job` message.
 
-use jiff::SignedDuration;
 use prost::Message;
 use trilby_scheduler_core::{
     JobMetadata,
@@ -63,7 +62,7 @@ fn check_deliveries(ticks: &Ticks, mut counter: Counter) {
             assert_eq!(ticks.next(&stored), next);
             next
         } else {
-            ticks.fail(&mut counter, due, SignedDuration::from_mins(1))
+            ticks.fail(&mut counter, due, true)
         };
         assert!(next.is_none_or(|next| next >= due), "{next:?} after {due}");
         assert!(counter.count >= count);

@@ -25,7 +25,7 @@ use serde_json::Value;
 use self::problem::Problems;
 pub use self::{
     component::component_type_since,
-    encryption::{encrypts_state, is_encryption_key},
+    encryption::{ACTOR_STORE, encrypts_state, is_encryption_key, marks_actor_store},
     problem::{Effect, Problem},
     values::nearest,
 };

@@ -249,11 +249,16 @@ reasons! { findings {
         "if the namespaces do not trust each other, check their usage and set the Helm value \
          `dapr_scheduler.tenantLimits.enabled=true`";
     ActorsMayRunTwice Advice
-        "as with Dapr, an actor can run in two pods if its sidecar is cut off from placement, or if \
-         a call outlasts placement's timeout of 8 seconds while another pod of the app starts",
-        "set the Helm value `global.actors.unreachableHostTimeout=2m` if your actors must never run \
-         twice. The actors of a failed node are then unavailable for that long. For long calls, it \
-         is enough to keep the app's `drainOngoingCallTimeout` below 8 seconds";
+        "placement moves the actors of an unreachable sidecar at once. As with Dapr, an actor can \
+         then run in two pods if its sidecar is cut off from placement, or if a call outlasts \
+         placement's timeout of 8 seconds while another pod of the app starts",
+        "set the Helm value `global.actors.unreachableHostTimeout=null`, which is the default. The \
+         actors of a failed node are then unavailable for up to 40 seconds";
+    NoActorLease Warning
+        "a sidecar that can host actors gets no lease from placement. If it is cut off, or if the \
+         node of placement's leader fails, its actors can run twice",
+        "run daprd 1.18.5 to 1.19, with the version in the image's tag, and keep \
+         `dapr.io/actors-disseminate-timeout` at 10 seconds or more";
     SchedulerVolumeSmall Warning
         "a scheduler volume is smaller than the recommended 16Gi. When the volume is full, the \
          scheduler rejects new jobs. Before 1.17.7, Dapr's chart requested only 1Gi",
@@ -421,8 +426,9 @@ reasons! { findings {
         "raise `terminationGracePeriodSeconds` in the pod template, or lower \
          `dapr.io/block-shutdown-duration` or `dapr.io/graceful-shutdown-seconds`";
     NoShutdownDelay Advice
-        "a Deployment that receives calls has no shutdown delay. Other sidecars cache the addresses \
-         of its pods, so some calls can fail whenever a pod is replaced",
+        "a Deployment that receives calls has no shutdown delay, or only the default of 2 seconds. \
+         Other sidecars cache the addresses of its pods, so some calls can fail whenever a pod is \
+         replaced",
         "set `trilby.dev/shutdown-delay-seconds: \"25\"` in the pod template. The delay also \
          postpones restarts after a failed liveness probe, and uses up a shortened grace period, as \
          on spot nodes. To decline the delay, set the annotation to \"0\"";
@@ -442,9 +448,10 @@ reasons! { findings {
          they reload the resource",
         "fix the field that the message reports";
     ProtectionIneffective Critical
-        "a resource asks for encryption or restricts access, but daprd would run without that \
-         protection. Trilby's operator withholds the resource, and running sidecars keep the \
-         version that they have. Dapr's operator delivers it",
+        "a resource or an annotation asks for encryption or restricts access, but daprd would run \
+         without that protection. Trilby withholds or corrects the resource, or does not start \
+         daprd. Running sidecars keep the version that they have. Dapr's control plane lets daprd \
+         run unprotected",
         "fix the setting that the message reports";
     SidecarStartMayFail Warning
         "the resource may prevent daprd from starting, depending on the daprd version or the \

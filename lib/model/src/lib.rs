@@ -8,6 +8,7 @@ mod enabled;
 pub mod job_list;
 mod kind;
 pub mod knative;
+pub mod lease;
 pub mod managed_fields;
 pub mod mesh;
 mod name;

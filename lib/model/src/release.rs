@@ -29,6 +29,14 @@ impl Release {
         (major, minor)
     }
 
+    /// Returns true if this daprd can hold a lease from placement (docs/adr/0014).
+    ///
+    /// A LOCK blocks all actor calls in 1.17, and before 1.18.5 daprd keeps serving after its timer
+    /// has expired. Check the source of a newer release before you extend the range.
+    pub fn supports_leases(self) -> bool {
+        self.is_final && ([1, 18, 5]..[1, 20, 0]).contains(&self.numbers)
+    }
+
     /// Parses the release from the tag of `image`. Returns `None` if the tag is missing or is not a
     /// version, such as `latest`.
     pub fn of(image: &str) -> Option<Self> {
@@ -79,5 +87,16 @@ mod tests {
     fn compares_image_tag_with_minimum_release(#[case] image: &str, #[case] expected: bool) {
         let since = Release::new([1, 18, 3]);
         assert_eq!(Release::of(image) >= Some(since), expected);
+    }
+
+    #[rstest]
+    #[case("1.17.21", false)]
+    #[case("1.18.4", false)]
+    #[case("1.18.5", true)]
+    #[case("1.19.0-rc.1", false)]
+    #[case("1.19.3", true)]
+    #[case("1.20.0", false)]
+    fn only_known_releases_support_leases(#[case] version: &str, #[case] expected: bool) {
+        assert_eq!(Release::parse(version).unwrap().supports_leases(), expected);
     }
 }

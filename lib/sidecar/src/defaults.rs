@@ -149,10 +149,7 @@ impl Defaults {
 
     /// Returns the security settings that this namespace names in vain, and that a pod lacks. `is_on_pod`
     /// returns true for the pod's own annotations.
-    pub(crate) fn missing_security_settings(
-        &self,
-        is_on_pod: impl Fn(&str) -> bool,
-    ) -> Vec<&'static str> {
+    pub fn missing_security_settings(&self, is_on_pod: impl Fn(&str) -> bool) -> Vec<&'static str> {
         let mut missing = self.ignored.clone();
         missing.retain(|key| SECURITY.contains(key) && !is_on_pod(key));
         missing

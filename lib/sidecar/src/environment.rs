@@ -139,10 +139,12 @@ fn native(env: Lookup<'_>) -> Native {
 
 /// Reads the default shutdown delay, in seconds.
 fn shutdown_delay(env: Lookup<'_>) -> Result<u32, EnvironmentError> {
+    /// One second for the pod's actors and endpoints to move, and one for daprd to stop before the app.
+    const DEFAULT_DELAY_SECONDS: u32 = 2;
     const NAME: &str = "SHUTDOWN_DELAY_SECONDS";
     let value = text(env, NAME);
     match value.parse() {
-        _ if value.is_empty() => Ok(0),
+        _ if value.is_empty() => Ok(DEFAULT_DELAY_SECONDS),
         Ok(seconds @ 0..=MAX_DELAY_SECONDS) => Ok(seconds),
         _ => Err(invalid(NAME, value, "an integer from 0 to 3600")),
     }

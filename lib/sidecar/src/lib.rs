@@ -60,7 +60,7 @@ pub use defaults::{Defaults, SettingOrigin, is_setting};
 pub use environment::EnvironmentError;
 pub use injection::Injection;
 pub use listeners::Listener;
-pub use options::{NO_BUILT_IN_STORE, TCP_KEEPALIVE};
+pub use options::{NO_BUILT_IN_STORE, TCP_KEEPALIVE, TOKEN_SECRETS};
 pub use pod::{Metadata, Owner, PartialPod, Toleration, nullable};
 pub use restored::Destination;
 pub use sidecar_config::{

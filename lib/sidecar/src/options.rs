@@ -17,7 +17,6 @@ use trilby_model::Release;
 use self::{reader::Reader, runtime::default_delay};
 use crate::{Defaults, Native, SidecarConfig, Warning, defaults::SettingSources, pod::Metadata};
 
-pub use self::runtime::{NO_BUILT_IN_STORE, TCP_KEEPALIVE};
 pub(crate) use self::{
     app::{App, PROTOCOL},
     container::{Components, Container, Mount, NATIVE, Probe, START_BEFORE},
@@ -25,6 +24,10 @@ pub(crate) use self::{
     runtime::{
         CONFIGURATION, Limits, Listen, Log, SHORT_DELAY, SHUTDOWN_DELAY, Services, Shutdown,
     },
+};
+pub use self::{
+    container::TOKEN_SECRETS,
+    runtime::{NO_BUILT_IN_STORE, TCP_KEEPALIVE},
 };
 
 /// All options of one pod, with defaults applied.

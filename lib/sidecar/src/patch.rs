@@ -16,7 +16,7 @@ use crate::{
     Candidate, Component, Injection, InjectionInputs, SidecarConfig, Warning, app,
     components::{self, ComponentContainer, SOCKETS_FOLDER},
     operations::Operations,
-    options::{CONFIGURATION, NO_BUILT_IN_STORE, plain},
+    options::{CONFIGURATION, NO_BUILT_IN_STORE, TOKEN_SECRETS, plain},
     pod::Container,
     shutdown::Delay,
     sidecar::{Health, PodSecurity, Sidecar},
@@ -176,9 +176,16 @@ impl Candidate {
     fn add_annotations(&self, operations: &mut Operations) -> Result<(), serde_json::Error> {
         let image = &self.options.container.image;
         operations.add(&["metadata", "annotations", CHOSEN_IMAGE], image)?;
-        let name = &self.options.services.configuration;
-        if !name.is_empty() && !self.pod.metadata.annotations.contains_key(CONFIGURATION) {
-            operations.add(&["metadata", "annotations", CONFIGURATION], name)?;
+        let container = &self.options.container;
+        let [api_token, app_token] = TOKEN_SECRETS;
+        for (key, name) in [
+            (CONFIGURATION, &self.options.services.configuration),
+            (api_token, &container.api_token_secret),
+            (app_token, &container.app_token_secret),
+        ] {
+            if !name.is_empty() && !self.pod.metadata.annotations.contains_key(key) {
+                operations.add(&["metadata", "annotations", key], name)?;
+            }
         }
         let is_default = !self
             .pod

@@ -87,9 +87,9 @@
   - - dapr.io/scheduler-host-address
     - "Addresses of the scheduler. An empty value disables jobs. Default: the control plane."
   - - trilby.dev/tcp-keepalive
-    - "`true` makes daprd [notice the loss of placement's node](../guides/high-availability.md#loss-of-the-placement-leaders-node) within 30 seconds. Default: `true` if `global.actors.unreachableHostTimeout` is set."
+    - "`true` makes daprd [notice the loss of placement's node](../guides/high-availability.md#protect-sidecars-without-a-lease) within 30 seconds. Default: `true` if `global.actors.unreachableHostTimeout` is set."
   - - dapr.io/actors-disseminate-timeout
-    - "Time that daprd waits for placement to finish an update of the actor table, such as `30s`."
+    - "Duration of the sidecar's [lease](../concepts/actors.md#leases) from placement. Default: `15s`."
   - - dapr.io/actors-placement-startup-timeout
     - "Time that daprd waits for placement at startup. Requires daprd 1.19."
 
@@ -141,7 +141,7 @@
 - title: Shutdown
   annotations:
   - - trilby.dev/shutdown-delay-seconds
-    - "Time for which a deleted pod [keeps serving](../concepts/injection.md#shutdown). Default: `0`, or `5` on a shared instance."
+    - "Time for which a deleted pod [keeps serving](../concepts/injection.md#shutdown). Default: `2`, or `5` on a shared instance."
   - - dapr.io/graceful-shutdown-seconds
     - "Time in which daprd finishes its work after SIGTERM. Default: `5`."
   - - dapr.io/block-shutdown-duration

@@ -6,6 +6,10 @@ use serde_json::Value;
 use trilby_diagnostics::lint::{Effect, encrypts_state, nearest, problems};
 use trilby_model::Kind;
 
+use crate::resource::Resource;
+use crate::secrets::foreign_store;
+use crate::status::is_secret_store;
+
 /// The fields of a Configuration that list middleware.
 const PIPELINES: [&str; 2] = ["httpPipeline", "appHttpPipeline"];
 
@@ -18,6 +22,10 @@ const NOT_GUARDS: [&str; 4] = [
     "middleware.http.uppercase",
 ];
 
+/// Maximum length of a chain of secret stores that get their credentials from each other. A longer
+/// chain counts as a cycle.
+const MAX_SECRET_STORES: usize = 8;
+
 /// The part that a resource has in protecting an app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Protection {
@@ -27,6 +35,8 @@ pub enum Protection {
     Encryption,
     /// The Component is a guard.
     Guard,
+    /// The Component is a secret store with `ignoreErrors`, which a guard may need.
+    OptionalSecretStore,
     /// The Configuration has middleware.
     Pipeline,
     /// No sidecar may get the resource, for this cause.
@@ -45,6 +55,9 @@ impl Protection {
             None if handlers(spec).next().is_some() => Self::Pipeline,
             None if encrypts_state(spec) => Self::Encryption,
             None if is_guard(spec) => Self::Guard,
+            None if is_secret_store(spec) && spec["ignoreErrors"] == true => {
+                Self::OptionalSecretStore
+            }
             None => Self::None,
         }
     }
@@ -68,4 +81,24 @@ pub(crate) fn handlers(spec: &Value) -> impl Iterator<Item = (&str, usize, &Valu
         let handlers = handlers.enumerate();
         handlers.map(move |(index, handler)| (pipeline, index, handler))
     })
+}
+
+/// Returns the secret stores among `components` that daprd must load before `component`, or `None` if
+/// one is missing. daprd starts without a Component that waits for a store (Dapr:
+/// `pkg/runtime/processor`).
+pub(crate) fn secret_stores<'a>(
+    component: &Resource,
+    components: &[&'a Resource],
+) -> Option<Vec<&'a Resource>> {
+    let mut stores = Vec::new();
+    let mut object = component.to_value();
+    while let Some(name) = foreign_store(Kind::Component, &object) {
+        let store = *components.iter().find(|store| store.name() == name)?;
+        object = store.to_value();
+        if !is_secret_store(&object["spec"]) || stores.len() == MAX_SECRET_STORES {
+            return None;
+        }
+        stores.push(store);
+    }
+    Some(stores)
 }

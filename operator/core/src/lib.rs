@@ -20,8 +20,10 @@ pub mod access_policy;
 pub mod canary;
 pub mod change;
 pub mod change_queue;
+pub mod denials;
 mod guards;
 pub mod index;
+pub mod loaded_guards;
 pub mod modes;
 pub mod pods;
 pub mod protection;
@@ -35,6 +37,7 @@ pub mod sidecar_status;
 pub mod status;
 pub mod template;
 pub mod termination;
+pub mod tokens;
 pub mod validation;
 pub mod watchdog;
 

@@ -4,10 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use trilby_model::{APP_ID, ENABLED, NamespacedName, shared::BOUND_TO};
+use trilby_model::{
+    APP_ID, ENABLED, NamespacedName,
+    shared::{BOUND_TO, INSTANCE},
+};
 use trilby_sidecar::NO_BUILT_IN_STORE;
 
 use crate::status::AppPod;
+use crate::tokens::TokenSecret;
 use crate::watchdog::may_lack_sidecar;
 
 /// Pod annotation that holds the name of the sidecar's Configuration.
@@ -33,6 +37,8 @@ struct DaprAnnotations {
     app: NamespacedName,
     configuration: Option<Box<str>>,
     lacks_built_in_store: bool,
+    /// Empty unless the pod has a sidecar. The daprd of a shared instance has generated tokens.
+    tokens: Box<[TokenSecret]>,
 }
 
 /// The pods that use Dapr, indexed by name and by app. Other pods are not stored.
@@ -44,8 +50,8 @@ pub struct PodIndex {
     /// During a rollout to a different Configuration, old and new sidecars coexist. A request does
     /// not identify its pod, so the app may read both Configurations.
     apps: HashMap<NamespacedName, BTreeMap<Option<Box<str>>, usize>>,
-    /// The names of the pods whose daprd lacks the secret store `kubernetes`, by app.
-    without_built_in_store: HashMap<NamespacedName, BTreeSet<NamespacedName>>,
+    /// The names of the pods that have a token Secret or lack the secret store `kubernetes`, by app.
+    with_security_settings: HashMap<NamespacedName, BTreeSet<NamespacedName>>,
 }
 
 // === impl PodSummary ===
@@ -58,21 +64,31 @@ impl PodSummary {
             let value = metadata.annotations.as_ref()?.get(key)?;
             (!value.is_empty()).then_some(value.as_str())
         };
+        let has_label = |key| {
+            metadata
+                .labels
+                .as_ref()
+                .is_some_and(|all| all.contains_key(key))
+        };
+        let is_bound = has_label(BOUND_TO);
+        let has_sidecar = !is_bound && !has_label(INSTANCE);
         let is_enabled = annotation(ENABLED).is_some_and(trilby_config::truthy);
         let annotations = is_enabled.then(|| DaprAnnotations {
             app: NamespacedName::new(&name.namespace, annotation(APP_ID).unwrap_or(&name.name)),
             configuration: annotation(CONFIG).and_then(first_field).map(Box::from),
             lacks_built_in_store: annotation(NO_BUILT_IN_STORE).is_some_and(trilby_config::truthy),
+            tokens: if has_sidecar {
+                TokenSecret::named_by(annotation).into()
+            } else {
+                Box::default()
+            },
         });
         let label = metadata.labels.as_ref().and_then(|all| all.get(APP_ID));
         let uid = || metadata.uid.as_deref().unwrap_or_default().into();
         Some(Self {
             name,
             app_label: label.map(|label| label.as_str().into()),
-            is_bound: metadata
-                .labels
-                .as_ref()
-                .is_some_and(|all| all.contains_key(BOUND_TO)),
+            is_bound,
             annotations,
             unverified: may_lack_sidecar(metadata).then(uid),
         })
@@ -106,8 +122,8 @@ impl PodIndex {
     pub fn apply(&mut self, pod: PodSummary) {
         self.delete(&pod);
         if let Some(annotations) = pod.annotations.clone() {
-            if annotations.lacks_built_in_store {
-                let pods = self.without_built_in_store.entry(annotations.app.clone());
+            if annotations.lacks_built_in_store || !annotations.tokens.is_empty() {
+                let pods = self.with_security_settings.entry(annotations.app.clone());
                 pods.or_default().insert(pod.name.clone());
             }
             let counts = self.apps.entry(annotations.app).or_default();
@@ -131,11 +147,11 @@ impl PodIndex {
             if counts.is_empty() {
                 self.apps.remove(&stored.app);
             }
-            if let Some(pods) = self.without_built_in_store.get_mut(&stored.app)
+            if let Some(pods) = self.with_security_settings.get_mut(&stored.app)
                 && pods.remove(&pod.name)
                 && pods.is_empty()
             {
-                self.without_built_in_store.remove(&stored.app);
+                self.with_security_settings.remove(&stored.app);
             }
         }
     }
@@ -161,7 +177,19 @@ impl PodIndex {
 
     /// Returns true if a pod of the app disables daprd's secret store `kubernetes`.
     pub fn lacks_built_in_store(&self, app: &NamespacedName) -> bool {
-        self.without_built_in_store.contains_key(app)
+        self.security_settings(app)
+            .any(|settings| settings.lacks_built_in_store)
+    }
+
+    /// Returns the token Secrets of each pod of the app that has a sidecar.
+    pub fn token_secrets(&self, app: &NamespacedName) -> impl Iterator<Item = &TokenSecret> {
+        self.security_settings(app)
+            .flat_map(|settings| &settings.tokens)
+    }
+
+    fn security_settings(&self, app: &NamespacedName) -> impl Iterator<Item = &DaprAnnotations> {
+        let names = self.with_security_settings.get(app).into_iter().flatten();
+        names.filter_map(|name| self.pods.get(name)?.annotations.as_ref())
     }
 
     /// Returns the number of pods of an app.
@@ -239,6 +267,23 @@ mod tests {
             assert_eq!(index.refers_to(&app(), name), expected.contains(&name));
         }
         assert_eq!(index.count(&app()), count);
+    }
+
+    #[rstest]
+    #[case::sidecar(APP_ID, 1)]
+    #[case::bound(BOUND_TO, 0)]
+    #[case::replica(INSTANCE, 0)]
+    fn only_sidecars_have_token_secrets(#[case] label: &str, #[case] count: usize) {
+        let annotations = json!({ENABLED: "true", "dapr.io/api-token-secret": "token"});
+        let metadata = json!({
+            "name": "app", "namespace": "shop", "labels": {label: "app"}, "annotations": annotations,
+        });
+        let pod = PodSummary::read(&serde_json::from_value(metadata).unwrap()).unwrap();
+        let mut index = PodIndex::from_iter([pod.clone()]);
+        assert_eq!(index.token_secrets(&app()).count(), count);
+        assert!(!index.lacks_built_in_store(&app()));
+        index.delete(&pod);
+        assert!(index.with_security_settings.is_empty());
     }
 
     #[test]

@@ -2,12 +2,15 @@
 //!
 //! daprd skips a missing encryption key and missing middleware without an error.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 use trilby_diagnostics::lint::is_encryption_key;
 use trilby_model::Kind;
 use trilby_sidecar::NO_BUILT_IN_STORE;
 
 pub use crate::guards::Protection;
+use crate::guards::{handlers, secret_stores};
 use crate::resource::Resource;
 use crate::secrets::foreign_store;
 use crate::status::{has_secret_store, skipped_handlers};
@@ -37,6 +40,23 @@ pub fn skips_guard(configuration: &Resource, components: &[&Resource], name: &st
     skipped
         .iter()
         .any(|handler| handler.is_guard && handler.name == name)
+}
+
+/// Returns true if `component` is middleware in a pipeline of `configuration`, or a secret store that
+/// a guard in such a pipeline needs.
+pub fn pipeline_needs(
+    configuration: &Resource,
+    components: &[&Resource],
+    component: &Resource,
+) -> bool {
+    let spec = &configuration.to_value()["spec"];
+    let names = handlers(spec).filter_map(|(.., handler)| handler["name"].as_str());
+    let names: BTreeSet<_> = names.collect();
+    let guards = components
+        .iter()
+        .filter(|guard| *guard.protection() == Protection::Guard && names.contains(guard.name()));
+    let mut stores = guards.flat_map(|guard| secret_stores(guard, components).unwrap_or_default());
+    names.contains(component.name()) || stores.any(|store| store.name() == component.name())
 }
 
 /// Returns the cause if daprd would ignore the encryption keys of the Component `store`.
@@ -122,6 +142,45 @@ mod tests {
         let configuration = Resource::new(Kind::Configuration, object).unwrap();
         let cause = exposure(&configuration, &[&component_with("login", &component)]);
         assert_eq!(cause.is_some(), is_exposed, "{cause:?}");
+    }
+
+    fn reading_from(store: &str, type_: &str) -> Value {
+        let metadata = json!([{"name": "token", "secretKeyRef": {"name": "s"}}]);
+        json!({"auth": {"secretStore": store}, "spec": {"type": type_, "metadata": metadata}})
+    }
+
+    /// The guard reads from the store `vault`, which reads from the store `source`.
+    #[rstest]
+    #[case::complete("file", "", false)]
+    #[case::missing("absent", "", true)]
+    #[case::cycle("vault", "", true)]
+    #[case::denied("file", "secretstores.local.file", true)]
+    fn guard_needs_all_secret_stores_in_its_chain(
+        #[case] source: &str,
+        #[case] denied: &str,
+        #[case] is_exposed: bool,
+    ) {
+        let spec = json!({
+            "httpPipeline": {"handlers": [{"name": "login", "type": BEARER}]},
+            "components": {"deny": [denied]},
+        });
+        let object = json!({"metadata": {"name": "c", "namespace": "default"}, "spec": spec});
+        let configuration = Resource::new(Kind::Configuration, object).unwrap();
+        let all = [
+            component_with("login", &reading_from("vault", BEARER)),
+            component_with(
+                "vault",
+                &reading_from(source, "secretstores.hashicorp.vault"),
+            ),
+            component_with("file", &typed("secretstores.local.file")),
+            component_with("unused", &typed("secretstores.local.env")),
+        ];
+        let all = all.each_ref();
+        assert_eq!(exposure(&configuration, &all).is_some(), is_exposed);
+        if !is_exposed {
+            let needed = all.map(|component| pipeline_needs(&configuration, &all, component));
+            assert_eq!(needed, [true, true, true, false]);
+        }
     }
 
     #[rstest]

@@ -305,7 +305,7 @@ fn body(object: &Value) -> Vec<(&String, &Value)> {
     fields
 }
 
-fn fingerprint(object: &Value) -> u64 {
+pub(crate) fn fingerprint(object: &Value) -> u64 {
     let mut hasher = DefaultHasher::new();
     body(object).hash(&mut hasher);
     hasher.finish()

@@ -23,8 +23,6 @@ pub struct SecretRead<'a> {
     pub before: Option<&'a SecretState>,
     /// The current data.
     pub after: &'a Secret,
-    /// Time of the last write of the Secret, according to the API server.
-    pub written: Option<Timestamp>,
 }
 
 impl SecretRead<'_> {
@@ -41,7 +39,7 @@ impl SecretRead<'_> {
             Some(SecretState::Missing | SecretState::Forbidden) => Some(now),
             // The previous operator may have exited before it had notified all sidecars.
             None => {
-                let written = self.written?.min(now);
+                let written = self.after.written()?.min(now);
                 let is_recent = written >= now - MAX_ROLLING_RESTART;
                 (is_recent && written > resource.written()?).then_some(written)
             }
@@ -87,8 +85,7 @@ mod tests {
         let read = SecretRead {
             name: "s",
             before: None,
-            after: &Secret::default(),
-            written: Some(at(secret_written)),
+            after: &Secret::default().written_at(Some(at(secret_written))),
         };
         assert_eq!(read.rotation(&endpoint, at(1000)), expected.map(at));
     }

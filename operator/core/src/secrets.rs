@@ -10,10 +10,12 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use jiff::Timestamp;
 use serde_json::Value;
-use trilby_model::Kind;
+use trilby_model::{Kind, shared::TOKEN};
 
 use crate::guards::is_guard;
+use crate::tokens::is_empty_token;
 
 /// Maximum total size of the secret values in one object, in MiB. gRPC clients reject larger
 /// messages by default.
@@ -26,11 +28,13 @@ const SECURITY_SETTINGS: &str = "accesskey accountkey apikey auth capath cert cl
     seedkey ssl tls token";
 
 /// The data of a Kubernetes Secret. Clones share the data.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, Eq)]
 pub struct Secret {
     data: Arc<BTreeMap<String, Vec<u8>>>,
     /// The UID of the Secret, which sidecars do not know.
     uid: Arc<str>,
+    written: Option<Timestamp>,
+    has_empty_token: bool,
 }
 
 /// Error for a secret reference that cannot be resolved. The message never contains secret values.
@@ -44,8 +48,10 @@ impl Secret {
     /// Creates a secret from its data.
     pub fn new(data: BTreeMap<String, Vec<u8>>) -> Self {
         Self {
+            has_empty_token: data.get(TOKEN).is_some_and(|token| is_empty_token(token)),
             data: data.into(),
             uid: Arc::default(),
+            written: None,
         }
     }
 
@@ -56,6 +62,23 @@ impl Secret {
             uid: uid.into(),
             ..self
         }
+    }
+
+    /// Sets the time of the last write, according to the API server.
+    #[must_use]
+    pub fn written_at(self, written: Option<Timestamp>) -> Self {
+        Self { written, ..self }
+    }
+
+    /// Returns the time of the last write, if it is known.
+    pub fn written(&self) -> Option<Timestamp> {
+        self.written
+    }
+
+    /// Returns true if the key `token` exists and is empty. The result also holds for a secret
+    /// whose values are not cached.
+    pub fn has_empty_token(&self) -> bool {
+        self.has_empty_token
     }
 
     /// Returns the keys of the secret.
@@ -70,12 +93,21 @@ impl Secret {
 
     /// Returns a secret with the same keys and empty values.
     pub(crate) fn without_values(&self) -> Self {
-        Self::new(
-            self.data
-                .keys()
-                .map(|key| (key.clone(), Vec::new()))
-                .collect(),
-        )
+        let keys = self.data.keys().map(|key| (key.clone(), Vec::new()));
+        Self {
+            data: Arc::new(keys.collect()),
+            has_empty_token: self.has_empty_token,
+            ..Self::default()
+        }
+    }
+}
+
+/// Ignores the time of the last write, because a change of labels is no change of the secret.
+impl PartialEq for Secret {
+    fn eq(&self, other: &Self) -> bool {
+        self.data == other.data
+            && self.uid == other.uid
+            && self.has_empty_token == other.has_empty_token
     }
 }
 

@@ -23,7 +23,7 @@ pub use conditions::{
     REFERENCES, StatusInputs, StatusPlan, conditions, matched_apps, next_check, plan,
 };
 pub use ready::{READY, Readiness};
+pub use references::missing_components;
 pub(crate) use references::skipped_handlers;
-pub use references::{missing_components, uses_middleware};
 pub(crate) use secrets::has_secret_store;
 pub use secrets::{Presence, had_secrets, has_secrets, is_secret_store, reports_secrets};

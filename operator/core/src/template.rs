@@ -19,6 +19,7 @@ use trilby_sidecar::{
 
 use crate::pods::{CONFIG, first_field};
 use crate::status::Presence;
+use crate::tokens::TokenSecret;
 use secret_key::{SecretKey, find_secrets};
 
 /// Maximum number of problems reported for one template.
@@ -32,6 +33,7 @@ pub struct Template {
     /// Name of the Configuration that the sidecars request.
     configuration: Option<Box<str>>,
     secrets: Vec<SecretKey>,
+    tokens: Vec<TokenSecret>,
 }
 
 /// A problem in a pod template.
@@ -94,7 +96,10 @@ impl Template {
                 Self::warned(vec![Warning::new(message).fatal()])
             }
             // Missing dependencies of a shared instance are reported on the SharedInstance.
-            InjectionPlan::Bind(binding) => Self::warned(binding.bind(&config).ok()?.warnings),
+            InjectionPlan::Bind(binding) => Self {
+                tokens: TokenSecret::named_by(|key| annotations[key].as_str()),
+                ..Self::warned(binding.bind(&config).ok()?.warnings)
+            },
             InjectionPlan::Inject(candidate) => {
                 let inputs = InjectionInputs {
                     trust_anchors: String::new(),
@@ -114,6 +119,7 @@ impl Template {
         Self {
             configuration: configuration.map(Box::from),
             secrets,
+            tokens: TokenSecret::named_by(|key| annotations[key].as_str()),
             ..Self::warned(injection.warnings)
         }
     }
@@ -133,6 +139,11 @@ impl Template {
     /// Returns the names of the Secrets that the sidecars need.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         self.secrets.iter().map(|key| &*key.secret)
+    }
+
+    /// Returns the Secrets of the API token and the app token.
+    pub fn token_secrets(&self) -> &[TokenSecret] {
+        &self.tokens
     }
 
     /// Returns the problems of the template. These include a Configuration or Secret that is

@@ -13,6 +13,7 @@ use trilby_operator_core::{canary::ROLLOUT_TIME, resource::Resource, status::is_
 use trilby_runtime::chain;
 
 use super::caller::{Caller, Stage};
+use super::guard_versions::NEEDS_RESTART;
 use super::render::{RenderError, is_verbatim, scaled};
 use super::{Api, unread};
 use crate::resource_log::{log_resource, out_of_scope};
@@ -116,7 +117,7 @@ impl Api {
         }
         let reading = self.render_response(resource, &caller.app);
         let error = match self.disconnect_if_slow(caller, reading).await {
-            Ok(json) => return Ok(Entry::Complete(json)),
+            Ok(json) => return Ok(self.rendered_entry(caller, resource, json).await),
             Err(error) => error,
         };
         let app_id = &caller.app.app_id;
@@ -141,6 +142,23 @@ impl Api {
         Err(status)
     }
 
+    async fn rendered_entry(&self, caller: &Caller, resource: &Resource, json: Vec<u8>) -> Entry {
+        let Caller {
+            app,
+            address,
+            stage,
+            ..
+        } = caller;
+        if self
+            .may_get_version(app, *address, *stage, resource, &json)
+            .await
+        {
+            Entry::Complete(json)
+        } else {
+            Entry::Withheld(NEEDS_RESTART.to_owned())
+        }
+    }
+
     /// Returns true if it is unsafe for the app's sidecars to start without the resource.
     ///
     /// daprd silently skips missing middleware, and so admits requests that it should reject. Before
@@ -148,7 +166,7 @@ impl Api {
     /// Later versions stop their actors if a list lacks that store.
     async fn is_essential(&self, app: &Workload, resource: &Resource) -> bool {
         resource.kind() == Kind::Component
-            && (is_actor_store(resource) || self.uses_middleware(app, resource).await)
+            && (is_actor_store(resource) || self.pipeline_needs(app, resource).await)
     }
 
     /// Returns true if the resource is a Component that another sidecar of the app must load first.

@@ -11,10 +11,9 @@ use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_operator_core::{
     change::EventType,
-    protection::{Protection, exposure, ignored_keys, require_keys, skips_guard},
+    protection::{Protection, exposure, ignored_keys, pipeline_needs, require_keys, skips_guard},
     resource::Resource,
     rolling_restart::MAX_ROLLING_RESTART,
-    status::uses_middleware,
 };
 use trilby_runtime::{chain, now};
 
@@ -49,6 +48,9 @@ impl Api {
     /// running sidecar must discard the list, because it would unload middleware that it needs.
     pub(super) async fn protect_list(&self, caller: &Caller) -> Result<Option<Vec<u8>>, Status> {
         let app = &caller.app;
+        if caller.stage == Stage::Starting {
+            self.require_tokens(app).await?;
+        }
         for configuration in self.protective_configurations(app).await {
             if caller.stage == Stage::Starting {
                 // A request does not identify its pod. While the app moves to another Configuration,
@@ -65,6 +67,21 @@ impl Api {
             }
         }
         Ok(None)
+    }
+
+    /// Refuses the sidecars of an app if one of its pods names a Secret with an empty token.
+    ///
+    /// daprd does not retry this error, but exits. It gets the token from an environment variable, so
+    /// only a new container has the corrected value.
+    async fn require_tokens(&self, app: &Workload) -> Result<(), Status> {
+        let tokens = self.pods.token_secrets(app).await;
+        let tokens = tokens.map_err(|error| Status::unavailable(chain(&*error)))?;
+        let empty = self.secrets.empty_tokens(&app.namespace, &tokens).await;
+        let empty = empty.map_err(|error| Status::unavailable(chain(&error)))?;
+        match empty.first() {
+            Some(cause) => Err(Status::failed_precondition(cause)),
+            None => Ok(()),
+        }
     }
 
     /// Returns true if an event would take a guard away from a running sidecar.
@@ -94,13 +111,25 @@ impl Api {
         let configurations = self.protective_configurations(app).await;
         let mut configurations = configurations.iter();
         configurations.any(|configuration| self.exposure(app, configuration).is_some())
+            || self.require_tokens(app).await.is_err()
     }
 
-    /// Returns true if a Configuration of the app has `component` in a pipeline.
-    pub(super) async fn uses_middleware(&self, app: &Workload, component: &Resource) -> bool {
-        let configurations = self.protective_configurations(app).await;
-        let mut configurations = configurations.iter();
-        configurations.any(|configuration| uses_middleware(configuration, component))
+    /// Returns true if a pipeline of the app [needs](pipeline_needs) `component`.
+    pub(super) async fn pipeline_needs(&self, app: &Workload, component: &Resource) -> bool {
+        !self.configurations_needing(app, component).await.is_empty()
+    }
+
+    /// Returns the app's Configurations whose pipelines need `component`.
+    pub(super) async fn configurations_needing(
+        &self,
+        app: &Workload,
+        component: &Resource,
+    ) -> Vec<Arc<Resource>> {
+        let mut configurations = self.protective_configurations(app).await;
+        configurations.retain(|configuration| {
+            self.with_components(app, |all| pipeline_needs(configuration, all, component))
+        });
+        configurations
     }
 
     /// Changes `object`, the content of `component`, so that daprd either protects the app or fails
@@ -126,8 +155,10 @@ impl Api {
                 }
                 require_keys(object);
             }
-            Protection::Guard if object["spec"]["ignoreErrors"] == true => {
-                let is_used = self.uses_middleware(app, component).await;
+            Protection::Guard | Protection::OptionalSecretStore
+                if object["spec"]["ignoreErrors"] == true =>
+            {
+                let is_used = self.pipeline_needs(app, component).await;
                 object["spec"]["ignoreErrors"] = (!is_used).into();
             }
             _ => {}

@@ -8,6 +8,7 @@ use tonic::Code;
 use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_operator_core::{
+    denials::deny_all_verbs,
     protection::Protection,
     resource::{Resource, typed},
     secrets::{Unresolved, resolve},
@@ -63,7 +64,11 @@ impl RenderError {
 /// Returns true if every app gets the resource as it is stored.
 pub(super) fn is_verbatim(resource: &Resource) -> bool {
     resource.secrets().is_empty()
-        && (resource.kind() != Kind::Component || *resource.protection() == Protection::None)
+        && match resource.kind() {
+            Kind::Component => *resource.protection() == Protection::None,
+            Kind::Configuration => false,
+            _ => true,
+        }
 }
 
 /// Multiplies the limits in a rendered Component for a replica of a shared instance.
@@ -115,6 +120,9 @@ impl Api {
         let mut object = resource.to_value();
         if resource.kind() == Kind::Component {
             Box::pin(self.enforce(app, resource, &mut object)).await?;
+        } else if let (Kind::Configuration, Some(spec)) = (resource.kind(), object.get_mut("spec"))
+        {
+            deny_all_verbs(spec);
         }
         if resource.secrets().is_empty() {
             return Ok(Some(object));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_stream::try_stream;
 use futures::Stream;
+use jiff::Timestamp;
 use tokio::time::sleep;
 use tonic::Status;
 use tracing::Level;
@@ -15,6 +16,7 @@ use trilby_model::Kind;
 use trilby_operator_core::{
     canary::{LOAD_TIME, ROLLOUT_TIME},
     change::{Change, EventType},
+    loaded_guards::force_restart,
     resource::Resource,
     status::{had_secrets, has_secrets},
 };
@@ -22,7 +24,8 @@ use trilby_proto::operator::v1::ResourceEventType;
 use trilby_runtime::{chain, now};
 use trilby_sidecar::shared::ReplicaSize;
 
-use super::caller::Caller;
+use super::caller::{Caller, Stage};
+use super::guard_versions::NEEDS_RESTART;
 use super::render::{RenderError, scaled};
 use super::rolling_restarts::Replica;
 use super::{Api, client_tls, stopping};
@@ -108,7 +111,10 @@ fn stream(
                 subscription.put_back(change);
                 continue;
             }
-            if let Some(json) = subscriber.json(&resource, event_type).await? {
+            if let Some(mut json) = subscriber.json(&resource, event_type).await? {
+                if subscriber.guard_change(&change).is_some() {
+                    json = force_restart(&json);
+                }
                 let _share = subscriber.api.count(resource.namespace(), json.len())?;
                 let app_id = &subscriber.app.app_id;
                 log_resource!(debug, resource, app_id, event = ?event_type, "sent resource");
@@ -186,6 +192,7 @@ impl Subscriber {
         }
         let app_id = &self.app.app_id;
         let error = match self.api.render_event(resource, &self.app).await {
+            Ok(json) if Box::pin(self.keeps_version(resource, &json)).await => return Ok(None),
             Ok(json) => return Ok(Some(scaled(self.kind, json, self.size))),
             // A sidecar lists these kinds only when it restarts, and the stream may close before
             // the next event. The restart needs no secret values.
@@ -267,6 +274,28 @@ impl Subscriber {
         keeps
     }
 
+    /// Returns true if the event must be dropped, because daprd would skip a guard while it reloads it.
+    async fn keeps_version(&self, resource: &Resource, json: &[u8]) -> bool {
+        let Self {
+            api, app, address, ..
+        } = self;
+        let keeps = !api
+            .may_get_version(app, *address, Stage::Running, resource, json)
+            .await;
+        if keeps {
+            self.log_skip(resource, NEEDS_RESTART);
+        }
+        keeps
+    }
+
+    /// Returns the time at which a guard changed, if `change` is the one that restarts the sidecar for it.
+    fn guard_change(&self, change: &Change) -> Option<Timestamp> {
+        if self.kind != Kind::Configuration || !change.restarts_sidecars() {
+            return None;
+        }
+        self.api.guards.lock().outdated_since(self.address)
+    }
+
     /// Returns true if the change can be sent now.
     ///
     /// If a change can crash or restart the sidecar, the change may have to wait for the app's
@@ -280,6 +309,7 @@ impl Subscriber {
             );
         }
         if change.is_rotation()
+            && self.guard_change(change).is_none()
             && let Some((obstacle, reason)) = Box::pin(self.obstacle_to_rotation(change)).await
         {
             self.log_delay(change, reason);
@@ -325,8 +355,11 @@ impl Subscriber {
         if !loads_component && !change.restarts_sidecars() {
             return true;
         }
-        let withheld =
-            canaries.first_withheld(&self.app, self.address.ip(), std::slice::from_ref(resource));
+        // A sidecar that has exited since a guard changed holds back the restart for that guard.
+        let changed = self.guard_change(change);
+        let changed = changed.map(|time| Box::new(resource.rotated_at(time)));
+        let resources = [changed.as_deref().unwrap_or(resource)];
+        let withheld = canaries.first_withheld(&self.app, self.address.ip(), &resources);
         withheld.await.is_none()
     }
 
@@ -348,7 +381,7 @@ impl Subscriber {
             .components()
             .filter(|component| !component.secrets().is_empty())
         {
-            if !had_secrets(&component) && !self.api.uses_middleware(&self.app, &component).await {
+            if !had_secrets(&component) && !self.api.pipeline_needs(&self.app, &component).await {
                 continue;
             }
             if let Err(error) = self.api.render_event(&component, &self.app).await {

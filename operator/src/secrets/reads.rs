@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret as KubernetesSecret;
 use kube::Api;
 use tokio::time::{sleep_until, timeout};
@@ -55,7 +54,7 @@ impl Secrets {
     /// Reads a Secret, and notifies the sidecars that need its new values. If the Secret was missing,
     /// this includes the resources that were withheld for lack of it.
     async fn run_read(&self, key: SecretKey, stores: &Stores) {
-        let (outcome, written) = self.fetch(&key.0).await;
+        let outcome = self.fetch(&key.0).await;
         let before = self.0.state.lock().cache.state(&key).cloned();
         self.finish_read(&key, outcome.clone());
         let (ReadOutcome::Found(after, _), (secret, Detail::Values)) = (&outcome, &key) else {
@@ -68,7 +67,6 @@ impl Secrets {
             name: &secret.name,
             before: before.as_ref(),
             after,
-            written,
         };
         stores.rotate_users_of(secret, read);
     }
@@ -91,33 +89,32 @@ impl Secrets {
         }
     }
 
-    /// Fetches a Secret and the time of its last write from the API server. An invalid name is
-    /// treated as not found. Without this check, users could choose a Secret name that reaches other
-    /// API paths.
-    async fn fetch(&self, secret: &NamespacedName) -> (ReadOutcome, Option<Timestamp>) {
+    /// Fetches a Secret from the API server. An invalid name is treated as not found. Without this
+    /// check, users could choose a Secret name that reaches other API paths.
+    async fn fetch(&self, secret: &NamespacedName) -> ReadOutcome {
         if !is_subdomain(&secret.name) {
-            return (ReadOutcome::Missing, None);
+            return ReadOutcome::Missing;
         }
         let api = Api::<KubernetesSecret>::namespaced(self.0.client.clone(), &secret.namespace);
         let (outcome, error) = match timeout(READ_TIMEOUT, api.get_opt(&secret.name)).await {
-            Ok(Ok(object)) => return object.map_or((ReadOutcome::Missing, None), found),
+            Ok(Ok(object)) => return object.map_or(ReadOutcome::Missing, found),
             Ok(Err(error)) if is_forbidden(&error) => (ReadOutcome::Refused, chain(&error)),
             Ok(Err(error)) => (ReadOutcome::Failed, chain(&error)),
             Err(error) => (ReadOutcome::Failed, chain(&error)),
         };
         tracing::warn!(error, %secret, "failed to read Secret; retrying");
-        (outcome, None)
+        outcome
     }
 }
 
-fn found(object: KubernetesSecret) -> (ReadOutcome, Option<Timestamp>) {
+fn found(object: KubernetesSecret) -> ReadOutcome {
     let writes = object.metadata.managed_fields.into_iter().flatten();
     let times = writes.filter_map(|write| write.time);
     let written = times.chain(object.metadata.creation_timestamp).max();
     let data = object.data.unwrap_or_default().into_iter();
     let secret = Secret::new(data.map(|(key, value)| (key, value.0)).collect());
     let secret = secret.with_uid(&object.metadata.uid.unwrap_or_default());
+    let secret = secret.written_at(written.map(|time| time.0));
     let version = object.metadata.resource_version.unwrap_or_default();
-    let outcome = ReadOutcome::Found(secret, version.into());
-    (outcome, written.map(|time| time.0))
+    ReadOutcome::Found(secret, version.into())
 }

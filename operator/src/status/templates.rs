@@ -11,6 +11,7 @@ use kube::{Resource, ResourceExt};
 use tokio::sync::mpsc::unbounded_channel;
 use tracing::Instrument;
 use trilby_crds::ResourceType;
+use trilby_diagnostics::Reason;
 use trilby_k8s::{Event, Events, Object, WorkQueue};
 use trilby_model::{Kind, ObjectKey};
 use trilby_operator_core::template::{Template, TemplateProblem};
@@ -180,7 +181,15 @@ impl Controller {
         let has_configuration =
             configuration.is_none_or(|name| self.configurations.get(namespace, name).is_some());
         let secrets = self.secrets.presence(namespace, template.secrets()).await?;
-        let problems = template.problems(namespace, has_configuration, &secrets);
+        let mut problems = template.problems(namespace, has_configuration, &secrets);
+        let tokens = self
+            .secrets
+            .empty_tokens(namespace, template.token_secrets());
+        problems.extend(tokens.await?.into_iter().map(|text| TemplateProblem {
+            reason: Reason::ProtectionIneffective,
+            text,
+            is_fatal: true,
+        }));
         for TemplateProblem { reason, text, .. } in &problems {
             self.events
                 .warn_once(regarding, "Check", *reason, text)

@@ -306,6 +306,33 @@ async fn listed_workload_is_previewed_as_its_kind(#[case] plural: &str, #[case] 
     assert_eq!(events(&server), expected);
 }
 
+#[rstest]
+#[case("", &["ProtectionIneffective"])]
+#[case("c3VwZXI=", &[])]
+#[tokio::test(start_paused = true)]
+async fn workload_with_an_empty_token_gets_an_event(
+    #[case] token: &str,
+    #[case] expected: &[&str],
+    #[values("sidecar", "shared-deployment")] mode: &str,
+) {
+    let server = ApiServer::new();
+    let annotations =
+        json!({"dapr.io/api-token-secret": "api", "dapr.io/config": "", "trilby.dev/mode": mode});
+    let mut workload = workload(json!({}));
+    for (key, value) in annotations.as_object().unwrap() {
+        workload["spec"]["template"]["metadata"]["annotations"][key] = value.clone();
+    }
+    server.put("/apis/apps/v1/namespaces/shop/deployments", workload);
+    let secret = json!({"metadata": {"name": "api"}, "data": {"token": token}});
+    server.put("/api/v1/namespaces/shop/secrets", secret);
+    let caches = with_configurations(&server, Vec::new());
+    let following = caches.clone().follow_secrets_and_pods();
+    let checking = async { tokio::join!(following, check_all_templates(&server, caches)) };
+    let result = tokio::time::timeout(Duration::from_mins(1), Box::pin(checking)).await;
+    assert!(result.is_err());
+    assert_eq!(events(&server), expected);
+}
+
 #[tokio::test(start_paused = true)]
 async fn workload_gets_events_when_configuration_is_deleted_and_restored() {
     let server = ApiServer::new();

@@ -61,8 +61,8 @@ mod protection;
 mod rotation;
 
 impl Fixture {
-    /// Creates an API with empty stores in a cluster with the given pods. The Secrets `redis` and
-    /// `large` exist, reading the Secret `broken` fails, and the Secret `private` is forbidden.
+    /// Creates an API with empty stores in a cluster with the given pods. The Secrets `redis`, `empty`
+    /// and `large` exist, reading the Secret `broken` fails, and the Secret `private` is forbidden.
     /// The watches stay empty, as if they lagged behind the cluster.
     #[expect(
         clippy::disallowed_methods,
@@ -83,6 +83,9 @@ impl Fixture {
             }
             "/api/v1/namespaces/shop/secrets/redis" => {
                 (200, json!({"metadata": {}, "data": {"key": "c3VwZXI="}}))
+            }
+            "/api/v1/namespaces/shop/secrets/empty" => {
+                (200, json!({"metadata": {}, "data": {"token": ""}}))
             }
             "/api/v1/namespaces/shop/secrets/large" => {
                 let data = json!({"key": "A".repeat(1 << 20)});

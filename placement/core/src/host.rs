@@ -1,5 +1,7 @@
 //! The message that a sidecar sends to placement.
 
+use std::time::Duration;
+
 use serde::{Serialize, Serializer};
 
 /// A message from a sidecar. It identifies the sidecar, and either reports the sidecar's actor
@@ -43,6 +45,10 @@ pub struct Host {
     /// True if the stream comes from the IP address in `name`. Set by the server, not the client.
     #[serde(skip)]
     pub is_verified: bool,
+    /// The duration of the lease that this sidecar can hold. Set by the server on a stream's first
+    /// message.
+    #[serde(skip)]
+    pub lease: Option<Duration>,
 }
 
 /// The purpose of a sidecar's message (`HostOperation` in the protobuf API).

@@ -25,12 +25,13 @@
 //! - Each change increments the version, even if several changes share a round. The version
 //!   therefore equals the number of changes, regardless of timing.
 //! - A host is *held* if it may be unaware that its stream has closed. No host joins the rings of its
-//!   actor types. The hold ends when the host is known to have stopped its actors, or
-//!   after a timeout.
+//!   actor types. The hold ends when the host is known to have stopped its actors. A host without a
+//!   *lease* can only be given up after a timeout.
 //! - With several replicas, a table is replicated before its UNLOCK is sent. The next leader
 //!   therefore knows the table, and can hold the hosts that do not reconnect.
 
 mod holds;
+mod leases;
 mod members;
 mod round;
 mod warm_up;
@@ -44,7 +45,7 @@ use std::{
 
 use trilby_config::GoDuration;
 
-use self::{holds::Holds, members::Members, round::Round, warm_up::WarmUp};
+use self::{holds::Holds, leases::Leases, members::Members, round::Round, warm_up::WarmUp};
 use crate::{
     host::{Host, Operation},
     hosts::Hosts,
@@ -65,8 +66,8 @@ pub struct Settings {
     /// How long joins and leaves are batched after a dissemination round
     /// (`--disseminate-coalesce-window`). If zero, this time depends on the duration of the round.
     pub window: Duration,
-    /// The maximum time that an unreachable host keeps its actors (`--unreachable-host-timeout`).
-    /// If zero, the actors move immediately.
+    /// The time that an unreachable host keeps its actors (`--unreachable-host-timeout`), unless its
+    /// lease lasts longer. If zero, the actors of every host move immediately.
     pub unreachable_host_timeout: Duration,
     /// True if placement has several replicas, so that tables must be replicated.
     pub replicated: bool,
@@ -103,6 +104,13 @@ pub enum Event {
     Gone {
         /// The name of the host.
         name: String,
+    },
+    /// The pod that has an IP address has become known.
+    Identified {
+        /// The IP address of the pod.
+        address: IpAddr,
+        /// The duration of the lease that the pod's sidecar can hold, if any.
+        lease: Option<Duration>,
     },
     /// A [`Command::Replicate`] has completed.
     Replicated {
@@ -165,8 +173,10 @@ pub enum Release {
     Reconnected,
     /// The process of the host no longer exists.
     Gone,
-    /// The host was unreachable for longer than the timeout. If the host is still running, its
-    /// actors can be active on two hosts at once.
+    /// The lease of the host has expired, and daprd has had the time to stop its actors.
+    Stopped,
+    /// The host has no lease, and was unreachable for longer than the timeout. If the host is still
+    /// running, its actors can be active on two hosts at once.
     Expired,
 }
 
@@ -210,6 +220,7 @@ pub struct Namespace {
     /// on a newer table.
     settled: Arc<Rings>,
     holds: Holds,
+    leases: Leases,
     commands: Vec<Command>,
 }
 
@@ -231,6 +242,7 @@ impl Namespace {
             warm_up: None,
             settled: Arc::default(),
             holds: Holds::default(),
+            leases: Leases::default(),
             commands: Vec::new(),
         }
     }
@@ -239,14 +251,23 @@ impl Namespace {
     ///
     /// From `now` on, all hosts in the table are held (they keep their actors) until they
     /// reconnect. The first dissemination round waits for these hosts until `ends`. While hosts
-    /// keep reconnecting, the wait is extended by up to 8 s.
-    pub fn with_table(settings: Settings, table: Rings, now: Now, ends: Now) -> Self {
+    /// keep reconnecting, the wait is extended by up to 8 s. `lease_of` returns the duration of a
+    /// host's lease, given its name.
+    pub fn with_table(
+        settings: Settings,
+        table: Rings,
+        lease_of: impl Fn(&str) -> Option<Duration>,
+        now: Now,
+        ends: Now,
+    ) -> Self {
+        let is_updating = table.is_updating();
         let hosts = table.hosts().keys();
         let names: BTreeSet<_> = hosts.map(|address| address.name.clone()).collect();
         let mut namespace = Self::new(settings);
         namespace.settled = Arc::new(table);
         for name in &names {
-            namespace.hold(name, now);
+            let time_to_stop = lease_of(name).map(|lease| leases::time_to_stop(lease, is_updating));
+            namespace.hold(name, time_to_stop, now);
         }
         namespace.warm_up = (!names.is_empty()).then(|| WarmUp::new(Some(names), ends));
         namespace
@@ -270,7 +291,11 @@ impl Namespace {
         match event {
             Event::Opened { stream, host } => self.open(stream, host, now),
             Event::Received { stream, host } => self.receive(stream, host),
+            Event::Closed { stream } if self.leases.may_have_expired(stream, now) => {
+                self.lose(stream, now);
+            }
             Event::Closed { stream } => self.close(stream),
+            Event::Identified { address, lease } => self.identify(address, lease, now),
             Event::Lost { stream } => self.lose(stream, now),
             Event::Gone { name } => self.release(&name, Release::Gone),
             Event::Replicated { version } => self.end_replication(version),
@@ -303,6 +328,7 @@ impl Namespace {
         self.release_expired(now);
         self.close_timed_out(now);
         self.advance(now);
+        self.renew_leases(now);
         std::mem::take(&mut self.commands)
     }
 
@@ -311,7 +337,13 @@ impl Namespace {
     pub fn deadline(&self) -> Option<Now> {
         let round = self.round.as_ref().map(Round::deadline);
         let warm_up = self.warm_up.as_ref().map(|warm_up| warm_up.ends);
-        let deadlines = [round, self.window_ends, warm_up, self.holds.deadline()];
+        let deadlines = [
+            round,
+            self.window_ends,
+            warm_up,
+            self.holds.deadline(),
+            self.leases.deadline(),
+        ];
         deadlines.into_iter().flatten().min()
     }
 
@@ -353,6 +385,9 @@ impl Namespace {
     }
 
     fn receive(&mut self, stream: StreamId, host: Host) {
+        if host.operation == Operation::Lock {
+            self.leases.confirm(stream);
+        }
         let outdated = host.version.is_some_and(|version| version < self.version);
         if outdated || !self.members.contains(stream) {
             return;
@@ -397,6 +432,7 @@ impl Namespace {
             self.release(&host.name, Release::Reconnected);
         }
         self.members.remove(stream);
+        self.leases.remove(stream);
         if self.hosts.contains(stream) {
             self.closed_streams.push(stream);
         }

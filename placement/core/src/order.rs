@@ -3,7 +3,7 @@
 use crate::host::Operation;
 
 /// The kind of a placement order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
     /// Announces a new table.
     Lock,
@@ -15,6 +15,8 @@ pub enum Step {
     Update,
     /// Confirms that all sidecars have the new table.
     Unlock,
+    /// A LOCK that only renews a lease.
+    Renew,
 }
 
 /// A placement order to a sidecar, such as LOCK. An UPDATE does not contain the table. Instead, it
@@ -31,6 +33,19 @@ pub struct Order {
 // === impl Step ===
 
 impl Step {
+    /// Returns the messages that replace this order on a stream with a lease: one with a table, and
+    /// those that follow it in the same write. Returns `None` if the order is sent as it is.
+    ///
+    /// An UPDATE stops daprd's timer, so a LOCK must start it again. daprd then accepts an UNLOCK
+    /// only after another UPDATE.
+    pub const fn with_lease(self) -> Option<(Self, &'static [Self])> {
+        match self {
+            Self::Reset | Self::Update => Some((self, &[Self::Lock])),
+            Self::Unlock => Some((Self::Update, &[Self::Unlock, Self::Lock])),
+            Self::Lock | Self::Renew => None,
+        }
+    }
+
     pub(crate) fn is_acknowledged_by(self, operation: Operation) -> bool {
         matches!(
             (self, operation),
@@ -44,7 +59,7 @@ impl Step {
         match self {
             Self::Lock | Self::Reset => Some(Self::Update),
             Self::Update => Some(Self::Unlock),
-            Self::Unlock => None,
+            Self::Unlock | Self::Renew => None,
         }
     }
 }

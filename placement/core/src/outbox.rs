@@ -9,12 +9,12 @@ use crate::order::{Order, Step};
 ///
 /// A newer LOCK replaces all unsent orders. An UPDATE or UNLOCK is kept only if it belongs to the
 /// latest LOCK. The outbox therefore holds at most the initial LOCK and reset, plus one LOCK, one
-/// UPDATE and one UNLOCK. If a client does not read its stream, memory use stays bounded and no
-/// other stream is delayed.
+/// UPDATE and one UNLOCK, each followed by one renewal. If a client does not read its stream, memory
+/// use stays bounded and no other stream is delayed.
 #[derive(Debug)]
 pub struct Outbox<F> {
     locked: Option<u64>,
-    unsent: VecDeque<F>,
+    unsent: VecDeque<(Step, F)>,
     /// The number of frames at the front of the queue that must be kept when a newer LOCK is
     /// queued. These are the frame of the reset (`Step::Reset`) and all frames before it.
     kept: usize,
@@ -41,7 +41,10 @@ impl<F> Outbox<F> {
         } else if order.step == Step::Lock || self.locked != Some(order.version) {
             return;
         }
-        self.unsent.push_back(frame);
+        let last = self.unsent.back().map(|(step, _)| *step);
+        if order.step != Step::Renew || last != Some(Step::Renew) {
+            self.unsent.push_back((order.step, frame));
+        }
         if order.step == Step::Reset {
             self.kept = self.unsent.len();
         }
@@ -50,7 +53,7 @@ impl<F> Outbox<F> {
     /// Removes and returns the next frame to write.
     pub fn pop(&mut self) -> Option<F> {
         self.kept = self.kept.saturating_sub(1);
-        self.unsent.pop_front()
+        self.unsent.pop_front().map(|(_, frame)| frame)
     }
 
     /// Discards all unsent frames.
@@ -73,6 +76,7 @@ mod tests {
     #[case::older_lock(&["L2", "L1"], "L2")]
     #[case::older_update(&["L2", "U1", "U2"], "L2 U2")]
     #[case::reset_is_never_dropped(&["L1", "P1", "L2", "U2", "L3"], "L1 P1 L3")]
+    #[case::renewal_replaces_nothing(&["L1", "U1", "R1", "R1"], "L1 U1 R1")]
     #[case::nothing_without_lock(&["U1", "N1"], "")]
     fn keeps_only_orders_of_latest_lock(#[case] orders: &[&str], #[case] kept: &str) {
         let mut outbox = Outbox::default();
@@ -88,6 +92,7 @@ mod tests {
             "L" => Step::Lock,
             "P" => Step::Reset,
             "U" => Step::Update,
+            "R" => Step::Renew,
             _ => Step::Unlock,
         };
         Order {

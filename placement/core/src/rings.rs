@@ -8,11 +8,12 @@ use std::{
 use crate::address::{Address, MESSAGE_LIMIT};
 
 /// The hash rings that sidecars build from one table: the hosts of each actor type.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Rings {
     by_type: BTreeMap<Arc<str>, Vec<Arc<Address>>>,
     /// A lower bound of the encoded size of the table, in bytes.
     bytes: usize,
+    is_updating: bool,
     /// The actor types of each host. This index is built on first use, because most tables are
     /// replaced before any host is looked up.
     by_host: OnceLock<BTreeMap<Arc<Address>, Vec<Arc<str>>>>,
@@ -32,8 +33,22 @@ impl Rings {
         Self {
             by_type,
             bytes,
+            is_updating: false,
             by_host: OnceLock::new(),
         }
+    }
+
+    /// Returns a copy for which [`Self::is_updating`] is true.
+    pub(crate) fn updating(&self) -> Self {
+        Self {
+            is_updating: true,
+            ..self.clone()
+        }
+    }
+
+    /// Returns true if sidecars with a lease may have received the UPDATE of a later table.
+    pub(crate) fn is_updating(&self) -> bool {
+        self.is_updating
     }
 
     /// Returns false if the table is known to exceed the message size limit. In that case, no

@@ -20,6 +20,8 @@ const CHANGE_OVERHEAD: usize = 40;
 /// The marker record that replaces a namespace's table if the table is too large. The marker cannot
 /// be decoded as a host. It tells a new leader that the namespace's hosts are unknown.
 const OVERSIZED: &str = "oversized";
+/// The marker record of a table that a dissemination round is replacing.
+const UPDATING: &str = "updating";
 
 /// The host records of each namespace. Namespaces without hosts are omitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,15 +60,20 @@ impl Roster {
     /// replicate.
     pub fn tables(&self) -> impl Iterator<Item = (&str, Option<Rings>)> {
         self.0.iter().map(|(namespace, records)| {
-            let hosts = records.iter().map(|record| decode(record));
-            (namespace.as_str(), hosts.collect())
+            let hosts = records.iter().filter(|record| *record != UPDATING);
+            let mut table: Option<Rings> = hosts.map(|record| decode(record)).collect();
+            if records.contains(UPDATING) {
+                table = table.as_ref().map(Rings::updating);
+            }
+            (namespace.as_str(), table)
         })
     }
 
     /// Returns the number of hosts in all namespaces.
     pub fn count(&self) -> usize {
         let records = self.0.values().flatten();
-        records.filter(|record| *record != OVERSIZED).count()
+        let is_host = |record: &&String| ![OVERSIZED, UPDATING].contains(&record.as_str());
+        records.filter(is_host).count()
     }
 
     /// Returns the log entries that replace the tables of these namespaces. If the roster is full,
@@ -200,7 +207,8 @@ fn encode(namespace: &str, rings: &Rings) -> Option<BTreeSet<String>> {
             .ok()
             .filter(|record| entry_bytes(namespace, record) <= MAX_ENTRY_BYTES)
     });
-    let records = records.collect::<Option<_>>()?;
+    let marker = rings.is_updating().then(|| Some(UPDATING.to_owned()));
+    let records = records.chain(marker).collect::<Option<_>>()?;
     (size(namespace, &records) <= MAX_NAMESPACE_BYTES).then_some(records)
 }
 
@@ -316,6 +324,17 @@ mod tests {
         let needed = update.entries_needed();
         assert!(update.entries.len() > 1);
         assert_eq!((needed["small"], needed["big"]), (1, update.entries.len()));
+    }
+
+    #[test]
+    fn a_follower_knows_whether_a_table_is_being_replaced() {
+        let mut roster = Roster::default();
+        for (table, is_updating) in [(large(2).updating(), true), (large(2), false)] {
+            write(&mut roster, "shop", &table);
+            let (_, read) = roster.tables().next().unwrap();
+            assert_eq!(read.unwrap().is_updating(), is_updating);
+            assert_eq!(roster.count(), 2);
+        }
     }
 
     fn any_table() -> impl Strategy<Value = Rings> {

@@ -94,10 +94,15 @@ impl LeaderLoop {
         let mut metrics = self.raft.server_metrics();
         loop {
             let elected = metrics.borrow_and_update().state == ServerState::Leader;
-            if elected && self.become_leader().await {
+            let is_first = elected && self.state_machine.read(Roster::count) == 0;
+            if is_first && self.migration.has_lone_leader().await {
+                // The StatefulSet replaces that leader only after this replica is ready.
+                self.set_role(Role::Follower);
+            } else if elected && self.become_leader().await {
                 return Ok(());
+            } else {
+                self.set_role(self.role_without_leadership());
             }
-            self.set_role(self.role_without_leadership());
             tokio::select! {
                 changed = metrics.changed() => changed.map_err(|_| stopped())?,
                 () = sleep(POLL_INTERVAL) => {}

@@ -28,7 +28,7 @@ use trilby_identity::Socket;
 use trilby_placement_core::Peers;
 
 use self::{
-    dapr_peer::{DaprPeer, PeerAddress},
+    dapr_peer::{DaprPeer, PeerAddress, leads_alone},
     directory::Directory,
     follower::Follower,
     hashicorp::Body,
@@ -106,6 +106,15 @@ impl Migration {
         let others = peers.ids().filter(|id| *id != peers.own());
         let probes = join_all(others.map(|id| DaprPeer::probe(self.address(id)))).await;
         probes.into_iter().flatten().collect()
+    }
+
+    /// Returns true if a peer still serves as the only replica. A StatefulSet that grows to three
+    /// replicas adds the new pods before it replaces the first one.
+    pub(super) async fn has_lone_leader(&self) -> bool {
+        let peers = self.directory.peers();
+        let others = peers.ids().filter(|id| *id != peers.own());
+        let probes = join_all(others.map(|id| leads_alone(self.address(id)))).await;
+        probes.contains(&true)
     }
 
     fn address(&self, id: &str) -> PeerAddress {

@@ -56,7 +56,7 @@ impl Cluster {
             };
             let operation = match order.step {
                 _ if self.silent == Some(stream) => continue,
-                Step::Lock => Operation::Lock,
+                Step::Lock | Step::Renew => Operation::Lock,
                 Step::Reset | Step::Update => Operation::Update,
                 Step::Unlock => Operation::Unlock,
             };

@@ -89,6 +89,7 @@ impl Server {
             replication_factor: REPLICATION_FACTOR,
             gauges: gauges.clone(),
             lease: LeaderLease::unlimited(),
+            default_host_lease: None,
         };
         let (namespaces, supervisor) = Namespaces::new(config);
         let role = watch::Sender::new(Role::Leader);

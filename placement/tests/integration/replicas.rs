@@ -10,6 +10,7 @@ mod blocker;
 mod daprds;
 mod elections;
 mod fault;
+mod leases;
 mod members;
 mod orders;
 mod sidecars;
@@ -265,6 +266,19 @@ async fn a_new_leader_serves_the_ring_of_a_frozen_leader() {
         .first_table_size_of_new_host(&replicas, leader)
         .await;
     assert_eq!(hosts, SIDECARS);
+}
+
+/// Checks that there are never two leaders while a `StatefulSet` grows from one replica to three.
+#[tokio::test]
+async fn new_replicas_serve_only_after_the_lone_leader_has_stopped() {
+    let replicas = Replicas::launch(&[], 1);
+    for replica in 0..3 {
+        replicas.wait_until_ready(replica).await;
+    }
+    let is_elected = |log: &String| log.contains("elected placement leader");
+    assert!(!replicas.logs().iter().any(is_elected));
+    replicas.stop(0).await;
+    assert!(replicas.logs().iter().any(is_elected));
 }
 
 /// Checks that arbitrary bytes on the peer port neither crash a replica nor change the leader.

@@ -37,7 +37,7 @@ use std::{
     sync::Arc,
 };
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use trilby_model::NamespacedName;
 
 use self::entry::Entry;
@@ -48,7 +48,6 @@ pub use self::write::{Change, Version, Write};
 use crate::{
     backlog::{Backlogs, Share},
     job::Outcome,
-    name,
     partition::{Partition, Quorum},
     restore,
 };
@@ -89,7 +88,8 @@ pub struct Engine {
     /// Counts the staged jobs and the unresolved triggers. The trigger of a deleted job counts too,
     /// because the app may still be running that job.
     backlogs: Backlogs,
-    reminder_retry_time: SignedDuration,
+    /// For each actor type that has lost a host, the time until which that host may keep its actors.
+    excuses: HashMap<String, Timestamp>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -103,13 +103,10 @@ enum Phase {
 // === impl Engine ===
 
 impl Engine {
-    /// Creates an engine without jobs. A failing actor reminder is retried for
-    /// `reminder_retry_time` after the retries of its failure policy are used up.
-    pub fn new(reminder_retry_time: SignedDuration) -> Self {
-        Self {
-            reminder_retry_time,
-            ..Self::default()
-        }
+    /// Keeps retrying the failing reminders of `consumer` (an actor type) until the given time, even
+    /// if the retries of their failure policies are used up.
+    pub(crate) fn excuse_failures(&mut self, consumer: String, until: Timestamp) {
+        self.excuses.insert(consumer, until);
     }
 
     /// Stops firing jobs. Call this as soon as another replica might own this replica's jobs.
@@ -308,12 +305,8 @@ impl Engine {
         self.backlogs.complete(&trigger.app, now);
         let entry = self.jobs.get_mut(&trigger.version.name);
         let entry = entry.filter(|entry| entry.has_delivered(trigger))?;
-        let extra_retry_time = if name::is_app(trigger.consumer()) {
-            SignedDuration::ZERO
-        } else {
-            self.reminder_retry_time
-        };
-        let change = entry.resolve(now, outcome, extra_retry_time);
+        let excuse = self.excuses.get(trigger.consumer());
+        let change = entry.resolve(now, outcome, excuse.is_some_and(|until| now < *until));
         if entry.state == State::Staged {
             self.staged.insert(trigger.version.name.clone());
             self.backlogs.add(&entry.app);
@@ -382,6 +375,7 @@ impl Engine {
     /// Frees the memory of apps that no longer have jobs.
     pub fn sweep(&mut self, now: Timestamp) {
         self.backlogs.sweep(now);
+        self.excuses.retain(|_, until| now < *until);
     }
 
     /// Returns a summary of the jobs of each app and actor type, keyed by

@@ -141,16 +141,16 @@ impl Ticks {
     /// Returns the time of the retry. If no retries are left, returns the job's next scheduled
     /// time, or `None` if the job is finished.
     ///
-    /// If the failure policy allows retries, they continue for at least `extra_retry_time` after
-    /// the policy's last retry.
+    /// If `is_excused`, the failure may be that of an unreachable actor host. A failure policy that
+    /// allows retries then does not give up.
     pub fn fail(
         &self,
         counter: &mut Counter,
         failed_at: Timestamp,
-        extra_retry_time: SignedDuration,
+        is_excused: bool,
     ) -> Option<Timestamp> {
         counter.attempts = counter.attempts.saturating_add(1);
-        let delay = |retries| retry_delay(retries, counter.attempts, extra_retry_time);
+        let delay = |retries| retry_delay(retries, counter.attempts, is_excused);
         match self.retries.and_then(delay) {
             Some(delay) => Some(failed_at.checked_add(delay).unwrap_or(Timestamp::MAX)),
             None => self.succeed(counter),
@@ -159,20 +159,14 @@ impl Ticks {
 }
 
 /// Returns the delay before the next retry, or `None` if no retry is left after `attempts` failures.
-fn retry_delay(
-    retries: Constant,
-    attempts: u32,
-    extra_retry_time: SignedDuration,
-) -> Option<SignedDuration> {
+fn retry_delay(retries: Constant, attempts: u32, is_excused: bool) -> Option<SignedDuration> {
     let interval = retries.interval.unwrap_or_default();
     let interval = SignedDuration::from_secs(interval.seconds.max(0))
         .saturating_add(SignedDuration::from_nanos(interval.nanos.max(0).into()));
-    let Some(max_retries) = retries.max_retries.filter(|max| attempts > *max) else {
+    if retries.max_retries.is_none_or(|max| attempts <= max) {
         return Some(interval);
-    };
-    let interval = interval.max(EXTRA_RETRY_INTERVAL);
-    let extra_retries = i32::try_from(attempts - max_retries - 1).ok()?;
-    (interval.saturating_mul(extra_retries) < extra_retry_time).then_some(interval)
+    }
+    is_excused.then(|| interval.max(EXTRA_RETRY_INTERVAL))
 }
 
 #[cfg(test)]
@@ -285,10 +279,10 @@ mod tests {
 
     /// Returns up to seven delivery times of a job, in seconds. Assumes that every delivery fails.
     fn attempts(spec: Spec, policy: Policy) -> Vec<i64> {
-        attempts_with_extra_time(spec, policy, SignedDuration::ZERO)
+        attempts_excused_until(spec, policy, i64::MIN)
     }
 
-    fn attempts_with_extra_time(spec: Spec, policy: Policy, extra: SignedDuration) -> Vec<i64> {
+    fn attempts_excused_until(spec: Spec, policy: Policy, until: i64) -> Vec<i64> {
         let failure_policy = Some(FailurePolicy {
             policy: Some(policy),
         });
@@ -303,7 +297,7 @@ mod tests {
             && let Some(at) = due
         {
             found.push(at.as_second());
-            due = ticks.fail(&mut counter, at, extra);
+            due = ticks.fail(&mut counter, at, at.as_second() < until);
         }
         found
     }
@@ -328,12 +322,14 @@ mod tests {
 
     #[rstest]
     #[case::short_interval(retries(Some(1), Some(2)), &[10, 11, 12, 17, 22, 27])]
-    #[case::long_interval(retries(Some(60), Some(1)), &[10, 70, 130])]
+    #[case::long_interval(retries(Some(60), Some(0)), &[10, 70])]
     #[case::drop(Policy::Drop(crate::record::Drop {}), &[10])]
-    fn retries_continue_for_the_extra_time(#[case] policy: Policy, #[case] expected: &[i64]) {
-        let extra = SignedDuration::from_secs(12);
+    fn retries_continue_while_failures_are_excused(
+        #[case] policy: Policy,
+        #[case] expected: &[i64],
+    ) {
         let once = spec("", "10s", "", 0);
-        assert_eq!(attempts_with_extra_time(once, policy, extra), expected);
+        assert_eq!(attempts_excused_until(once, policy, 24), expected);
     }
 
     #[rstest]
@@ -353,10 +349,7 @@ mod tests {
     fn resumes_from_the_stored_counter() {
         let ticks = ticks(spec("@every 10s", "", "", 0));
         let mut counter = Counter::default();
-        assert_eq!(
-            ticks.fail(&mut counter, at(10), SignedDuration::ZERO),
-            Some(at(11))
-        );
+        assert_eq!(ticks.fail(&mut counter, at(10), false), Some(at(11)));
         assert_eq!((counter.attempts, ticks.next(&counter)), (1, Some(at(10))));
         assert_eq!(ticks.succeed(&mut counter), Some(at(20)));
         assert_eq!((counter.attempts, counter.count), (0, 1));

@@ -191,6 +191,27 @@ pub(crate) fn workflow_instance(name: &str) -> Option<&str> {
     (is_workflow(name) && actor_type.ends_with(".workflow")).then_some(instance)
 }
 
+/// Returns the [`workflow_instance`] whose step has started this job, if the job is an activity or
+/// the start of a child workflow. The result is valid only if both belong to the same app.
+///
+/// The actor ID of an activity is `<instance>::<task>::<generation>`. The Go, Python and JavaScript
+/// SDKs name a child `<instance>:<hexadecimal number>` by default. No other ID shows the parent.
+pub(crate) fn starting_workflow(name: &str) -> Option<String> {
+    let app = workflow_app(name)?;
+    let (namespace, actor_type) = namespace_and_target(name);
+    let (actor_id, reminder) = name.splitn(4, "||").last()?.rsplit_once("||")?;
+    let instance = if actor_type.ends_with(".activity") {
+        actor_id.rsplitn(3, "::").nth(2)?
+    } else {
+        let (parent, number) = actor_id.rsplit_once(':')?;
+        let is_child = reminder.starts_with("start") && u32::from_str_radix(number, 16).is_ok();
+        is_child.then_some(parent)?
+    };
+    Some(format!(
+        "actorreminder||{namespace}||{app}.workflow||{instance}"
+    ))
+}
+
 /// Returns true if a reminder of a workflow instance is one of its timers. daprd recognizes them by
 /// the same prefix (`pkg/actors/targets/workflow/orchestrator/run.go`).
 pub(crate) fn is_workflow_timer(name: &str) -> bool {

@@ -6,6 +6,7 @@ mod jobs;
 mod leader;
 mod messages;
 mod reconnection_pause;
+mod unsaved_steps;
 mod workflow_pause;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,12 +19,16 @@ pub use self::{
     messages::{Command, Event, LeaderEvent, Ownership, PartitionEvent},
 };
 use self::{jobs::Jobs, leader::Leader};
-use self::{reconnection_pause::ReconnectionPause, workflow_pause::WorkflowPause};
+use self::{
+    reconnection_pause::ReconnectionPause, unsaved_steps::UnsavedSteps,
+    workflow_pause::WorkflowPause,
+};
 use crate::{
     backlog::Share,
-    engine::{Change, Engine, Summary, Trigger, Write, WriteResult},
+    engine::{Change, Engine, Summary, Trigger, Version, Write, WriteResult},
     horizon::{Horizon, Stage},
     job::Outcome,
+    name,
     streams::{Output, StreamId, Streams, Subscription, TargetType},
 };
 
@@ -41,6 +46,9 @@ pub struct Scheduler {
     streams: Streams,
     reconnection_pause: ReconnectionPause,
     workflow_pause: WorkflowPause,
+    unsaved_steps: UnsavedSteps,
+    /// The time for which placement may hold an unreachable host.
+    reminder_retry_time: SignedDuration,
     leased_until: Timestamp,
     /// True if this replica has ever been one of several.
     has_had_peers: bool,
@@ -56,8 +64,8 @@ enum Mode {
 // === impl Scheduler ===
 
 impl Scheduler {
-    /// Creates the state machine of a replica. A failing actor reminder is retried for
-    /// `reminder_retry_time` after the retries of its failure policy are used up.
+    /// Creates the state machine of a replica. After a stream is lost, the failing reminders of its
+    /// actor types are retried for at least `reminder_retry_time`.
     pub fn new(ownership: Ownership, reminder_retry_time: SignedDuration) -> Self {
         let mut streams = Streams::default();
         let mode = match ownership {
@@ -69,10 +77,12 @@ impl Scheduler {
         };
         Self {
             mode,
-            jobs: Jobs::new(Engine::new(reminder_retry_time)),
+            jobs: Jobs::new(Engine::default()),
             streams,
             reconnection_pause: ReconnectionPause::default(),
             workflow_pause: WorkflowPause::default(),
+            unsaved_steps: UnsavedSteps::default(),
+            reminder_retry_time,
             leased_until: Timestamp::default(),
             has_had_peers: false,
         }
@@ -92,6 +102,7 @@ impl Scheduler {
             Event::Leader(event) => self.handle_leader(now, event),
             Event::Deleted { name } => {
                 self.jobs.delete(&name);
+                self.unsaved_steps.remove(&name);
                 self.with_horizon(|leader| leader.forget(now, &name));
             }
             Event::Written { write, result } => self.written(now, write, result),
@@ -108,6 +119,7 @@ impl Scheduler {
                 let consumers = self.streams.close(now, stream);
                 self.count_streams(now, &consumers);
             }
+            Event::Lost { stream } => self.lose(now, stream),
         }
         self.settle(now);
         std::mem::take(&mut self.jobs.commands)
@@ -130,7 +142,9 @@ impl Scheduler {
     pub fn wait(&self, now: Timestamp) -> std::time::Duration {
         let due = if let Some(end) = self.reconnection_pause.end(now) {
             Some(end)
-        } else if self.is_leased(now) && self.may_finish_collecting() {
+        } else if self.is_leased(now)
+            && (self.unsaved_steps.has_released() || self.may_finish_collecting())
+        {
             Some(now)
         } else if self.is_leased(now) {
             let due = self.jobs.engine.deadline().into_iter();
@@ -151,6 +165,8 @@ impl Scheduler {
     /// every few seconds, because a sidecar may never acknowledge such a delivery.
     pub fn sweep(&mut self, now: Timestamp) -> Vec<Command> {
         self.streams.sweep(now);
+        let is_stored = |name: &str| self.jobs.engine.state(name).is_some();
+        self.unsaved_steps.sweep(now, is_stored);
         self.with_horizon(|leader| leader.evict_interrupted(now));
         self.settle(now);
         self.jobs.engine.sweep(now);
@@ -223,6 +239,7 @@ impl Scheduler {
                 self.has_had_peers |= quorum.hosts.len() > 1;
                 self.jobs.engine.load(quorum.clone());
                 self.streams.set_quorum(quorum);
+                self.unsaved_steps.begin_load(revision);
                 if self.has_had_peers {
                     // During the pause of the previous change, no replica has sent another step.
                     if self.reconnection_pause.end(now).is_none() {
@@ -239,11 +256,15 @@ impl Scheduler {
                 self.jobs.put(job);
                 if let Some((_, due)) = self.jobs.engine.state(&name) {
                     self.workflow_pause.loaded(&name, revision, due);
+                    if due <= now {
+                        self.unsaved_steps.loaded(&name, revision);
+                    }
                 }
             }
             PartitionEvent::Loaded => {
                 self.jobs.engine.finish_load();
                 self.workflow_pause.finish_load(now);
+                self.unsaved_steps.finish_load();
             }
             PartitionEvent::Restore(restore) => self.jobs.engine.set_restore(restore),
         }
@@ -275,14 +296,19 @@ impl Scheduler {
 
     fn fire_queued(&mut self, now: Timestamp) {
         for _ in 0..MAX_FIRED_PER_BATCH {
-            let Some(trigger) = self.workflow_pause.release(now) else {
+            let released = self.workflow_pause.release(now);
+            let Some(trigger) = released.or_else(|| self.unsaved_steps.release()) else {
                 break;
             };
-            self.deliver(now, trigger);
+            if trigger.is_obsolete() {
+                self.execute(now, Output::Abandoned(trigger));
+            } else {
+                self.deliver(now, trigger);
+            }
         }
         for _ in 0..MAX_FIRED_PER_BATCH {
             let Some(trigger) = self.jobs.engine.next_due(now) else {
-                if self.may_finish_collecting() {
+                if self.may_finish_collecting() && !self.unsaved_steps.has_released() {
                     self.streams.finish_collecting(now);
                 }
                 return;
@@ -295,10 +321,15 @@ impl Scheduler {
     }
 
     fn deliver(&mut self, now: Timestamp, trigger: Trigger) {
-        let name = trigger.version.name.clone();
-        match self.workflow_pause.admit(now, trigger) {
+        let Version { name, revision } = trigger.version.clone();
+        let Some(trigger) = self.workflow_pause.admit(now, trigger) else {
+            // A step is paused because it may be running.
+            self.unsaved_steps.add(&name, revision);
+            return self.jobs.explain(&name, Decision::Paused);
+        };
+        match self.unsaved_steps.admit(now, trigger) {
             Some(trigger) => self.streams.deliver(now, trigger),
-            None => self.jobs.explain(&name, Decision::Paused),
+            None => self.jobs.explain(&name, Decision::AwaitsStep),
         }
     }
 
@@ -339,6 +370,18 @@ impl Scheduler {
                 self.count_streams(now, &consumers);
             }
             Err(error) => self.jobs.commands.push(Command::Reject { stream, error }),
+        }
+    }
+
+    fn lose(&mut self, now: Timestamp, stream: StreamId) {
+        let consumers = self.streams.close(now, stream);
+        self.count_streams(now, &consumers);
+        let until = now.checked_add(self.reminder_retry_time);
+        let until = until.unwrap_or(Timestamp::MAX);
+        for consumer in consumers {
+            if !name::is_app(&consumer) {
+                self.jobs.engine.excuse_failures(consumer, until);
+            }
         }
     }
 
@@ -385,6 +428,7 @@ impl Scheduler {
                 self.with_horizon(|leader| {
                     leader.set_stage(now, &trigger.version.name, Stage::Sent);
                 });
+                self.unsaved_steps.send(now, &trigger);
                 self.jobs.commands.push(Command::Send {
                     stream,
                     id,
@@ -424,6 +468,7 @@ impl Scheduler {
         if stream.is_some_and(|stream| !self.streams.is_open(stream)) {
             self.workflow_pause.pause_instance(now, trigger);
         }
+        self.unsaved_steps.resolve(now, name, outcome);
         let was_current = self.jobs.is_explained && self.jobs.engine.is_in_flight(trigger);
         if let Some(write) = self.jobs.engine.resolve(now, trigger, outcome) {
             self.write(now, write);

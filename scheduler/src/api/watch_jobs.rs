@@ -1,6 +1,6 @@
 //! The `WatchJobs` stream, on which a sidecar receives due jobs and reports their results.
 
-use std::{net::IpAddr, time::Duration};
+use std::time::Duration;
 
 use async_stream::try_stream;
 use futures::{FutureExt, Stream};
@@ -8,7 +8,7 @@ use prost::Message;
 use tokio::{task::unconstrained, time::sleep};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
-use trilby_net::Quota;
+use trilby_net::{Peer, Quota};
 use trilby_proto::scheduler::v1::{
     WatchJobsRequest, WatchJobsRequestResult, WatchJobsRequestResultStatus, WatchJobsResponse,
     watch_jobs_request::WatchJobRequestType,
@@ -24,6 +24,7 @@ use crate::{
     dispatcher::{DispatcherHandle, JobStream},
     limits::MemoryBounds,
     metrics::{Metrics, SidecarError},
+    server::PING_TIMEOUT,
     store::Hosts,
 };
 
@@ -55,6 +56,7 @@ struct Session {
     /// The number of jobs that were sent and have no result yet.
     unacknowledged: usize,
     tenant: String,
+    peer: Option<Peer>,
     _subscription: Permit,
 }
 
@@ -83,12 +85,12 @@ impl Watcher {
     pub(super) fn watch(
         self,
         caller: Caller,
-        address: Option<IpAddr>,
+        peer: Option<Peer>,
         requests: Streaming<WatchJobsRequest>,
     ) -> impl Stream<Item = Result<(WatchJobsResponse, Permit), Status>> + Send {
         try_stream! {
             let stopping = self.stopping.clone();
-            let opening = self.open(&caller, address, requests);
+            let opening = self.open(&caller, peer, requests);
             let opened = stopping.run_until_cancelled(opening).await;
             let mut session = opened.ok_or_else(closing)??;
             loop {
@@ -133,7 +135,7 @@ impl Watcher {
     async fn open(
         &self,
         caller: &Caller,
-        address: Option<IpAddr>,
+        peer: Option<Peer>,
         mut requests: Streaming<WatchJobsRequest>,
     ) -> Result<Session, Status> {
         let first = requests
@@ -145,6 +147,7 @@ impl Watcher {
         };
         let entries = initial.actor_types.len() + initial.concurrency_limits.len();
         let size = initial.encoded_len() + entries * (ENTRY_BYTES + initial.namespace.len());
+        let address = peer.as_ref().map(|peer| peer.address().ip());
         let subscription = subscription(initial, address);
         let authorized = caller.authorize_stream(&subscription);
         authorized.inspect_err(|_| self.metrics.error(SidecarError::Authorization))?;
@@ -167,6 +170,7 @@ impl Watcher {
             requests,
             unacknowledged: 0,
             tenant,
+            peer,
             _subscription: permit,
         })
     }
@@ -181,6 +185,10 @@ impl Drop for Session {
     /// The other jobs are delivered again. A failure does not count against the job's retries here,
     /// because daprd also reports one for a job that its shutdown has canceled.
     fn drop(&mut self) {
+        // hyper reports a failed keepalive like a cancellation, but only the latter has sent data.
+        if self.peer.as_ref().map(Peer::silence) >= Some(PING_TIMEOUT) {
+            self.jobs.mark_lost();
+        }
         for _ in 0..self.unacknowledged {
             let request = unconstrained(self.requests.message()).now_or_never();
             match request.map(|request| job_result(request?)) {

@@ -63,6 +63,7 @@ pub(crate) struct JobStream {
     id: StreamId,
     dispatcher: DispatcherHandle,
     deliveries: Arc<Mailbox>,
+    is_lost: bool,
 }
 
 // === impl DispatcherHandle ===
@@ -157,6 +158,7 @@ impl DispatcherHandle {
             id,
             dispatcher: self.source(),
             deliveries,
+            is_lost: false,
         }
     }
 }
@@ -164,6 +166,11 @@ impl DispatcherHandle {
 // === impl JobStream ===
 
 impl JobStream {
+    /// Records that the sidecar is unreachable, so placement may hold its actors.
+    pub(crate) fn mark_lost(&mut self) {
+        self.is_lost = true;
+    }
+
     /// Returns the next due job and its delivery ID. This method is cancel safe.
     ///
     /// # Errors
@@ -216,6 +223,11 @@ impl JobStream {
 impl Drop for JobStream {
     fn drop(&mut self) {
         tracing::debug!(stream = self.id.0, "closed job stream");
-        self.dispatcher.send_now(Event::Closed { stream: self.id });
+        let stream = self.id;
+        self.dispatcher.send_now(if self.is_lost {
+            Event::Lost { stream }
+        } else {
+            Event::Closed { stream }
+        });
     }
 }

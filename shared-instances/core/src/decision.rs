@@ -3,6 +3,7 @@
 pub(crate) mod action;
 mod conflict;
 mod restore;
+mod security;
 pub(crate) mod strategy;
 mod unfit;
 
@@ -31,7 +32,8 @@ use crate::registry::Registry;
 use crate::registry::binding::Binding;
 use crate::status::Outcome;
 
-const FROZEN: &str = "the app ID is in conflict, or a workload cannot use its mode";
+const FROZEN: &str =
+    "the app ID is in conflict, a workload cannot use its mode, or a security setting is missing";
 
 /// Decides how to reconcile the shared instance and the API keys of an app.
 pub fn decide(registry: &Registry, app: &NamespacedName, now: Timestamp) -> Decision {
@@ -65,9 +67,8 @@ fn decide_instance(app: &App<'_>, names: &Names, decision: &mut Decision) -> &'s
     let refusal = unfit::refusal(app, decision);
     let freeze = app_id_conflict(app, decision).or(refusal);
     let settings_conflict = settings_conflict(app, decision);
-    let is_frozen = freeze.is_some();
     match app.instances.as_slice() {
-        [] if is_frozen => FROZEN,
+        [] if freeze.is_some() => FROZEN,
         [] => match restore::remaining_wait(app, names) {
             Some(remaining) => {
                 decision.requeue(remaining);
@@ -80,6 +81,8 @@ fn decide_instance(app: &App<'_>, names: &Names, decision: &mut Decision) -> &'s
             "a kind of workload could not be listed"
         }
         [instance, others @ ..] => {
+            let freeze = freeze.or_else(|| security::conflict(app, instance, names, decision));
+            let is_frozen = freeze.is_some();
             let plan = Plan::new(app, instance, names, freeze.or(settings_conflict));
             let reason = reconcile(app, instance, plan, is_frozen, decision);
             reject_duplicates(app, instance, others, decision);

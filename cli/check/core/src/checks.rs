@@ -109,6 +109,7 @@ rules! {
 
     isolation::tenant_limits finds [TenantLimitsDisabled] checks [StatefulSets] needs [];
     isolation::actor_holds finds [ActorsMayRunTwice] checks [StatefulSets, Resources(Component)] needs [];
+    isolation::leases finds [NoActorLease] checks [Pods] needs [StatefulSets, Resources(Component)];
 
     trust::ca_expiry finds [CaExpiring] checks [TrustBundles] needs [];
     trust::anchors finds [TrustAnchorsExpiring] checks [Pods] needs [];
@@ -198,7 +199,8 @@ rules! {
     shared::conditions
         finds [
             InstancesNotReady, PodsRejected, SomePodsRejected, ObjectRejected, InvalidSpec, NameTaken,
-            AppIdTaken, SettingsConflict, SidecarWithSameAppId, CallsFailing, UpdateStalled
+            AppIdTaken, SettingsConflict, SidecarWithSameAppId, CallsFailing, UpdateStalled,
+            ProtectionIneffective
         ]
         checks [SharedInstances] needs [];
     // This rule must run after the rule for instances, whose failure also makes pods unready.
@@ -213,6 +215,11 @@ rules! {
 
     security::settings finds [ApiExposed, DebugEnabled, NoApiToken, NoAppToken]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+    security::empty_tokens finds [ProtectionIneffective]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods] needs [];
+    security::skipped_denials finds [ProtectionIneffective]
+        checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
+        needs [Resources(Configuration)];
     security::callers finds [CallsUnrestricted]
         checks [Deployments, StatefulSets, DaemonSets, Jobs, CronJobs, Pods]
         needs [Resources(Configuration)];

@@ -88,6 +88,8 @@ pub struct Facts {
     probes: BTreeMap<ObjectKey, probes::Probe>,
     /// The Secrets that were read because no operator reports on them, without their values.
     secrets: BTreeMap<ObjectKey, Result<Presence, String>>,
+    /// Those of the `secrets` whose key `token` is empty.
+    empty_tokens: BTreeSet<ObjectKey>,
     pub(crate) exceptions: BTreeMap<ObjectKey, Exceptions>,
     pub(crate) places: BTreeMap<ObjectKey, FileLocation>,
 }

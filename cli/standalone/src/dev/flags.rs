@@ -114,6 +114,7 @@ impl Flags {
             }),
             peers: None,
             unreachable_host_timeout: None,
+            daprd_version: None,
             limits: None,
             job_store: None,
             has_admin_socket: false,

@@ -48,9 +48,13 @@ pub(super) struct Config {
     /// Name of this host in `peers` [default: the hostname]
     #[arg(long)]
     name: Option<String>,
-    /// Maximum time for which actors stay assigned to an unreachable sidecar [default: 0s]
+    /// Time for which actors stay assigned to an unreachable sidecar, unless its lease lasts longer
+    /// [default: 30s]
     #[arg(long)]
     unreachable_host_timeout: Option<GoDuration>,
+    /// Oldest daprd version among the sidecars [default: that of the daprd on this host]
+    #[arg(long)]
+    pub(super) daprd_version: Option<String>,
     /// Trust domain of the control plane
     #[arg(long, default_value = "localhost")]
     pub(super) trust_domain: String,
@@ -151,6 +155,7 @@ impl Config {
             }),
             peers,
             unreachable_host_timeout: self.unreachable_host_timeout,
+            daprd_version: self.daprd_version.as_deref(),
             limits: Some(&self.limits),
             job_store: Some(&self.job_store),
             has_admin_socket: true,

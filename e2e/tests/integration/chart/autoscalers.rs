@@ -36,7 +36,7 @@ fn a_missing_count_leaves_the_replicas_to_an_autoscaler(
 #[test]
 #[ignore = "needs Helm"]
 fn only_the_first_pod_of_a_single_placement_can_lead() {
-    let objects = objects(&[]);
+    let objects = objects(&["dapr_placement.replicaCount=1"]);
     let placement = named(&objects, "StatefulSet", "dapr-placement-server");
     let args = &placement["spec"]["template"]["spec"]["containers"][0]["args"];
     assert_eq!(args[0], "--id=$(PLACEMENT_ID)");

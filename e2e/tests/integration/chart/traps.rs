@@ -147,15 +147,14 @@ fn sidecars_get_a_stable_placement_address() {
     assert_eq!(spec["ports"][0]["targetPort"], 50006);
 }
 
-/// Checks that DNS includes unready placement pods only in HA mode. In that mode, replicas become
-/// ready only after they have elected a leader. For the election, they must find each other through
-/// DNS.
+/// Checks that DNS includes unready placement pods only if there are several. These become ready only
+/// after they have elected a leader. For the election, they must find each other through DNS.
 #[rstest]
 #[ignore = "needs Helm"]
-fn unready_placement_pods_are_in_dns_only_with_ha(#[values(false, true)] ha: bool) {
-    let objects = objects(&[&format!("global.ha.enabled={ha}")]);
+fn unready_placement_pods_are_in_dns_only_with_peers(#[values(1, 3)] replicas: u8) {
+    let objects = objects(&[&format!("dapr_placement.replicaCount={replicas}")]);
     let service = named(&objects, "Service", "dapr-placement-server");
-    assert_eq!(service["spec"]["publishNotReadyAddresses"], ha);
+    assert_eq!(service["spec"]["publishNotReadyAddresses"], replicas > 1);
 }
 
 #[rstest]
@@ -271,10 +270,10 @@ fn port_values_are_passed_to_the_process() {
     }
 }
 
-/// Checks the number of pods that the chart creates. Without the controller for shared instances,
-/// it is the number that an install test of the `dapr` CLI expects.
+/// Checks the number of pods that the chart creates, with and without the controller for shared
+/// instances.
 #[rstest]
-#[case("false", 8, 7)]
+#[case("false", 10, 9)]
 #[case("true", 18, 15)]
 #[ignore = "needs Helm"]
 fn namespace_contains_only_the_service_pods(

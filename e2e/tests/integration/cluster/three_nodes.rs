@@ -21,8 +21,6 @@ use shop::STABLE_NODE;
 const WORKERS: [&str; 3] = ["node-2", "node-3", "node-4"];
 /// Longer than the leases of the control plane, and than Kubernetes needs to notice the loss.
 const OUTAGE: Duration = Duration::from_secs(40);
-/// The setting that the guide to high availability recommends for workflows.
-const HOLDS: [&str; 1] = ["global.actors.unreachableHostTimeout=1m"];
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(4);
 
 #[derive(Clone, Copy, Debug)]
@@ -55,11 +53,9 @@ fn no_order_is_lost_with_any_node(#[case] implementation: Implementation, #[case
         ];
         install.kube.run(&taint).unwrap();
         let releases = Releases::with_default_values(install).with_high_availability();
+        releases.reinstall(implementation, apps);
         if let Implementation::Trilby = implementation {
-            releases.with_values(&HOLDS).reinstall(implementation, apps);
             assert_replicas_are_spread(install);
-        } else {
-            releases.reinstall(implementation, apps);
         }
         apps.namespace().unwrap();
         shop::deploy(install, apps, mode).unwrap();

@@ -1,6 +1,15 @@
 //! Tests that an unmodified daprd never runs without the protection that its resources ask for.
 
-use std::{fs, time::Duration};
+mod access;
+mod guards;
+
+use std::{
+    fs,
+    io::{BufRead, BufReader, Write},
+    net::TcpListener,
+    thread,
+    time::Duration,
+};
 
 use serde_json::{Value, json};
 use trilby_test_http::{Http, local_url};
@@ -26,10 +35,7 @@ fn daprd_never_stores_plain_text_in_an_encrypted_store() {
         "vault",
         component("secretstores.local.file", &metadata),
     );
-    let secret = json!({
-        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "keys"}, "stringData": {"primary": KEY},
-    });
-    cluster.api.apply("secret", &secret.to_string()).unwrap();
+    apply_secret(&cluster, "keys", "primary", KEY);
 
     // `None` stands for a daprd that exits.
     let cases = [
@@ -203,6 +209,37 @@ fn apply(cluster: &ControlPlane, kind: &str, name: &str, mut fields: Value) {
     fields["kind"] = kind.into();
     fields["metadata"] = json!({"name": name});
     cluster.api.apply(name, &fields.to_string()).unwrap();
+}
+
+fn apply_secret(cluster: &ControlPlane, name: &str, key: &str, value: &str) {
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {key: value},
+    });
+    cluster.api.apply("secret", &secret.to_string()).unwrap();
+}
+
+/// Starts an app that responds to each request with its path. Returns daprd's flag for its port.
+fn serve_app() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let flag = format!("--app-port={}", listener.local_addr().unwrap().port());
+    thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let mut lines = BufReader::new(&client).lines().map_while(Result::ok);
+            let request = lines.next().unwrap_or_default();
+            // daprd also connects without a request, to see whether the port is open.
+            if lines.any(|line| line.is_empty()) {
+                let path = request.split(' ').nth(1).unwrap();
+                let _ = write!(client, "HTTP/1.0 200 OK\r\n\r\n{path}");
+            }
+        }
+    });
+    flag
+}
+
+/// Returns a `nameResolution` with which sidecars find each other without DNS.
+fn resolver(cluster: &ControlPlane) -> Value {
+    let file = json!({"connectionString": cluster.folder.path().join("hosts.db")});
+    json!({"component": "sqlite", "version": "v1", "configuration": file})
 }
 
 fn add_pod(cluster: &ControlPlane, app: &str, annotation: &str, value: &str) {

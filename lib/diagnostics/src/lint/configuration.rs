@@ -1,6 +1,6 @@
 //! Lints for Configurations. A sidecar exits if it cannot load its Configuration.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use trilby_config::GoDuration;
@@ -113,20 +113,18 @@ fn check_selectors(spec: &Value, found: &mut Problems) {
 
 /// Checks that each access policy can match a caller and its requests.
 fn check_callers(access: &Value, found: &mut Problems) {
-    let allows = |action: &Value| text(action).map(|action| action.eq_ignore_ascii_case("allow"));
     let is_open = allows(&access["defaultAction"]) == Some(true);
-    let mut callers = BTreeSet::new();
+    let mut callers = BTreeMap::new();
     for (index, policy) in list(&access["policies"]) {
         let allows_caller = allows(&policy["defaultAction"]).unwrap_or(is_open);
-        let denies = |operation: &Value| allows(&operation["action"]) != Some(true);
         let restricts =
             !allows_caller || list(&policy["operations"]).any(|(_, operation)| denies(operation));
         let field = format!("spec.accessControl.policies[{index}]");
         if let Some(caller) = text(&policy["appId"]).zip(text(&policy["namespace"]))
-            && !callers.insert(caller)
+            && let Some(earlier) = callers.insert(caller, policy)
         {
             let text = "replaces an earlier policy with the same appId and namespace; merge them";
-            found.ignored(&field, text);
+            found.ineffective(&field, text, lifts_denial(earlier, policy, is_open));
         }
         if let Some(domain) = text(&policy["trustDomain"])
             && !is_trust_domain(domain)
@@ -143,6 +141,33 @@ fn check_callers(access: &Value, found: &mut Problems) {
             }
         }
     }
+}
+
+/// Returns true if the default action admits calls that `earlier` denies, because daprd replaces that
+/// policy with `later`. `is_open` is true if the global default action allows calls.
+fn lifts_denial(earlier: &Value, later: &Value, is_open: bool) -> bool {
+    let allows_caller = |policy: &Value| allows(&policy["defaultAction"]).unwrap_or(is_open);
+    let is_same_caller = earlier["trustDomain"] == later["trustDomain"];
+    let is_admitted = if is_same_caller {
+        allows_caller(later)
+    } else {
+        is_open
+    };
+    let kept = list(&later["operations"]).map(|(_, operation)| operation.to_string());
+    let kept: BTreeSet<_> = kept.collect();
+    let is_lost = |(_, operation): (usize, &Value)| {
+        denies(operation) && !(is_same_caller && kept.contains(&operation.to_string()))
+    };
+    is_admitted && (!allows_caller(earlier) || list(&earlier["operations"]).any(is_lost))
+}
+
+/// Returns whether an action allows calls, or `None` if it is not set.
+fn allows(action: &Value) -> Option<bool> {
+    text(action).map(|action| action.eq_ignore_ascii_case("allow"))
+}
+
+fn denies(operation: &Value) -> bool {
+    allows(&operation["action"]) != Some(true)
 }
 
 /// Checks the app's own trust domain. Sentry also accepts a SPIFFE ID in this field.

@@ -2,10 +2,13 @@
 //! plain text and reports no error (Dapr: `pkg/encryption`).
 
 use serde_json::Value;
+use trilby_config::truthy;
 
 use super::problem::Problems;
 use super::values::{list, nearest, text};
 
+/// The setting that marks a state store as the store of actors and workflows.
+pub const ACTOR_STORE: &str = "actorStateStore";
 const PRIMARY: &str = "primaryEncryptionKey";
 const SECONDARY: &str = "secondaryEncryptionKey";
 const EFFECT: &str = "so daprd would store state in plain text";
@@ -21,6 +24,16 @@ pub fn encrypts_state(spec: &Value) -> bool {
     is_state_store(spec) && list(&spec["metadata"]).any(|(_, entry)| is_encryption_key(entry))
 }
 
+/// Returns true if the `spec` of a Component describes the actor state store.
+pub fn marks_actor_store(spec: &Value) -> bool {
+    let is_mark = |name: &str| name.eq_ignore_ascii_case(ACTOR_STORE);
+    is_state_store(spec)
+        && list(&spec["metadata"]).any(|(_, entry)| {
+            entry["name"].as_str().is_some_and(is_mark)
+                && (entry["value"] == true || entry["value"].as_str().is_some_and(truthy))
+        })
+}
+
 pub(super) fn check(spec: &Value, found: &mut Problems) {
     if !is_state_store(spec) {
         return;
@@ -31,6 +44,13 @@ pub(super) fn check(spec: &Value, found: &mut Problems) {
         if is_empty(entry) {
             let text = format!("{PRIMARY} is empty, {EFFECT}; set a key, or remove the entry");
             found.ineffective(format!("spec.metadata[{index}]"), text, true);
+        } else if marks_actor_store(spec) {
+            // The key still protects the state API, and Dapr supports this combination.
+            let text = format!(
+                "daprd applies {PRIMARY} only to the state API, and stores the state of actors and \
+                 workflows in plain text; encrypt that state in the app or in the database"
+            );
+            found.ignored(format!("spec.metadata[{index}]"), text);
         }
         return;
     }
@@ -81,6 +101,18 @@ mod tests {
         let found = problems("Component", &object).into_iter();
         let effects: Vec<_> = found.map(|problem| problem.effect).collect();
         let expected = Vec::from_iter(is_unprotected.then_some(Effect::Unprotected));
+        assert_eq!(effects, expected);
+    }
+
+    #[rstest]
+    #[case("true", &[Effect::Ignored])]
+    #[case("false", &[])]
+    fn warns_that_actor_state_is_not_encrypted(#[case] mark: &str, #[case] expected: &[Effect]) {
+        let metadata =
+            json!([{"name": PRIMARY, "value": "00"}, {"name": ACTOR_STORE, "value": mark}]);
+        let object = json!({"spec": {"type": "state.redis", "metadata": metadata}});
+        let found = problems("Component", &object).into_iter();
+        let effects: Vec<_> = found.map(|problem| problem.effect).collect();
         assert_eq!(effects, expected);
     }
 }

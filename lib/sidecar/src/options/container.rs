@@ -11,6 +11,11 @@ use trilby_model::{pod::SIDECAR_IMAGE, shared::API_TLS_SECRET};
 
 use super::{env::Env, reader::Reader};
 
+const API_TOKEN_SECRET: &str = "dapr.io/api-token-secret";
+const APP_TOKEN_SECRET: &str = "dapr.io/app-token-secret";
+/// The annotations that name the Secrets of the API token and the app token. The operator also reads
+/// them from the pod, because daprd accepts an empty token.
+pub const TOKEN_SECRETS: [&str; 2] = [API_TOKEN_SECRET, APP_TOKEN_SECRET];
 /// Annotation that chooses between a native sidecar and a regular container.
 pub(crate) const NATIVE: &str = "dapr.io/enable-native-sidecar";
 /// Annotation that names the init container before which a native sidecar starts.
@@ -76,8 +81,8 @@ impl Container {
         Self {
             image: reader.text(SIDECAR_IMAGE, image),
             env: Env::read(reader),
-            api_token_secret: reader.text("dapr.io/api-token-secret", ""),
-            app_token_secret: reader.text("dapr.io/app-token-secret", ""),
+            api_token_secret: reader.text(API_TOKEN_SECRET, ""),
+            app_token_secret: reader.text(APP_TOKEN_SECRET, ""),
             api_tls_secret: reader.text(API_TLS_SECRET, ""),
             relay: reader.safeguard("trilby.dev/relay"),
             relay_resources: resources(reader, "trilby.dev/relay"),

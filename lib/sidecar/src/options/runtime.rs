@@ -20,6 +20,9 @@ pub(crate) const SHUTDOWN_DELAY: &str = "trilby.dev/shutdown-delay-seconds";
 pub(crate) const SHORT_DELAY: u32 = 5;
 /// Annotation that shortens the TCP keepalive of a pod with a sidecar, or of a shared instance.
 pub const TCP_KEEPALIVE: &str = "trilby.dev/tcp-keepalive";
+/// Default duration of a sidecar's lease from placement. The actors of a dead node wait for about
+/// twice as long (docs/adr/0014).
+const LEASE: &str = "15s";
 const LEVELS: [&str; 5] = ["debug", "info", "warn", "error", "fatal"];
 
 /// Listen addresses and ports of daprd.
@@ -111,10 +114,13 @@ impl Log {
 
 impl Services {
     pub(super) fn read(reader: &mut Reader<'_>, daprd: Option<Release>) -> Self {
+        let supports_leases = daprd.is_some_and(Release::supports_leases);
         Self {
             configuration: reader.text(CONFIGURATION, ""),
             placement: reader.optional_address("dapr.io/placement-host-address"),
-            disseminate_timeout: reader.optional_duration("dapr.io/actors-disseminate-timeout"),
+            disseminate_timeout: reader
+                .optional_duration("dapr.io/actors-disseminate-timeout")
+                .or_else(|| supports_leases.then(|| LEASE.to_owned())),
             placement_startup_timeout: reader.duration_since(
                 "dapr.io/actors-placement-startup-timeout",
                 Release::new([1, 19, 0]),

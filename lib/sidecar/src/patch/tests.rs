@@ -426,19 +426,18 @@ fn a_default_configuration_is_written_to_the_pod(
     );
 }
 
-#[test]
-fn a_default_that_disables_the_secret_store_is_written_to_the_pod() {
-    let (defaults, _) =
-        Defaults::of_cluster([(crate::NO_BUILT_IN_STORE.to_owned(), "true".to_owned())]);
+#[rstest]
+#[case(crate::NO_BUILT_IN_STORE, "true")]
+#[case("dapr.io/api-token-secret", "api")]
+#[case("dapr.io/app-token-secret", "app")]
+fn a_default_that_the_operator_needs_is_written_to_the_pod(#[case] key: &str, #[case] value: &str) {
+    let (defaults, _) = Defaults::of_cluster([(key.to_owned(), value.to_owned())]);
     let config = SidecarConfig {
         defaults,
         ..config()
     };
     let injected = injected(&pod(&[]), &config, &inputs(), &[]);
-    assert_eq!(
-        injected.pod["metadata"]["annotations"][crate::NO_BUILT_IN_STORE],
-        "true"
-    );
+    assert_eq!(injected.pod["metadata"]["annotations"][key], value);
 }
 
 #[rstest]

@@ -4,13 +4,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use trilby_config::truthy;
-use trilby_diagnostics::lint::{Effect, Problem};
+use trilby_diagnostics::lint::{ACTOR_STORE, Effect, Problem, marks_actor_store};
 use trilby_model::Kind;
 
 use crate::resource::Resource;
-
-const MARK: &str = "actorStateStore";
 
 /// Returns true if a resource is a Component that is marked as the actor state store.
 pub fn is_actor_store(resource: &Resource) -> bool {
@@ -18,16 +15,7 @@ pub fn is_actor_store(resource: &Resource) -> bool {
 }
 
 fn is_marked(object: &Value) -> bool {
-    let spec = &object["spec"];
-    let mut entries = spec["metadata"].as_array().into_iter().flatten();
-    spec["type"]
-        .as_str()
-        .is_some_and(|kind| kind.starts_with("state."))
-        && entries.any(|entry| {
-            let is_mark = |name: &str| name.eq_ignore_ascii_case(MARK);
-            entry["name"].as_str().is_some_and(is_mark)
-                && (entry["value"] == true || entry["value"].as_str().is_some_and(truthy))
-        })
+    marks_actor_store(&object["spec"])
 }
 
 /// Returns the names of the other actor state stores among `components` that share at least one app
@@ -56,7 +44,7 @@ pub(crate) fn second_store(store: &Resource, components: &[&Resource]) -> Option
     has_rival.then(|| Problem {
         field: "spec.metadata".to_owned(),
         text: format!(
-            "{MARK} is true on both this Component and another one, and some apps see both; \
+            "{ACTOR_STORE} is true on both this Component and another one, and some apps see both; \
              keep it only on the one that has the actors' state, or give them different scopes"
         ),
         effect: Effect::Fails.unless(store.to_value()["spec"]["ignoreErrors"] == true),
@@ -78,7 +66,7 @@ pub(crate) fn removed_store(before: &Value, object: &Value) -> Option<Problem> {
     Some(Problem {
         field: field.to_owned(),
         text: format!(
-            "apps that lose this {MARK} stop their actors and workflows; revert the change unless \
+            "apps that lose this {ACTOR_STORE} stop their actors and workflows; revert the change unless \
              those apps have none"
         ),
         effect: Effect::Ignored,
@@ -102,7 +90,7 @@ pub(crate) fn changed_store(before: &Value, object: &Value) -> Option<Problem> {
     (is_changed && is_marked(object)).then(|| Problem {
         field: "spec".to_owned(),
         text: format!(
-            "running sidecars switch to this version of the {MARK}, and no state is copied, so \
+            "running sidecars switch to this version of the {ACTOR_STORE}, and no state is copied, so \
              keep it on the same data; restart the apps whose daprd is older than 1.18.3, because \
              it keeps the previous version"
         ),

@@ -7,10 +7,8 @@ use serde_json::Value;
 use trilby_diagnostics::Reason;
 use trilby_model::Kind;
 
-use super::secrets::has_secret_store;
-use crate::guards::{Protection, handlers, is_guard_type};
+use crate::guards::{Protection, handlers, is_guard_type, secret_stores};
 use crate::resource::Resource;
-use crate::secrets::foreign_store;
 
 /// A pipeline handler for which daprd has no middleware.
 pub(crate) struct SkippedHandler {
@@ -19,12 +17,6 @@ pub(crate) struct SkippedHandler {
     pub(crate) is_guard: bool,
     /// The field, the cause and the effect.
     pub(crate) text: String,
-}
-
-/// Returns true if a pipeline of `configuration` has a handler with the name of `component`.
-pub fn uses_middleware(configuration: &Resource, component: &Resource) -> bool {
-    let spec = &configuration.to_value()["spec"];
-    handlers(spec).any(|(.., handler)| handler["name"] == component.name())
 }
 
 /// Returns a reason and a message for each Component reference in `resource` that has no match in
@@ -86,7 +78,7 @@ pub(crate) fn skipped_handlers(spec: &Value, components: &[&Resource]) -> Vec<Sk
     let known: BTreeMap<_, _> = components
         .iter()
         .map(|component| {
-            let middleware = LazyCell::new(|| Middleware::read(component, components));
+            let middleware = LazyCell::new(|| Middleware::read(component, components, &denied));
             (component.name(), middleware)
         })
         .collect();
@@ -98,7 +90,7 @@ pub(crate) fn skipped_handlers(spec: &Value, components: &[&Resource]) -> Vec<Sk
             None => format!("there is no Component {name:?} of type {type_:?} and version v1"),
             Some(_) if denied.contains(type_) => format!("spec.components.deny lists {type_:?}"),
             Some(named) if named.lacks_secret_store => {
-                format!("the secret store of Component {name:?} is missing")
+                format!("the secret store of Component {name:?} is missing or denied")
             }
             Some(_) => return None,
         };
@@ -127,15 +119,19 @@ struct Middleware {
 }
 
 impl Middleware {
-    fn read(component: &Resource, components: &[&Resource]) -> Self {
+    fn read(component: &Resource, components: &[&Resource], denied: &BTreeSet<&str>) -> Self {
         let object = component.to_value();
         let [type_, version] =
             ["type", "version"].map(|field| object["spec"][field].as_str().unwrap_or_default());
-        let store = foreign_store(Kind::Component, &object);
+        let is_denied = |store: &Resource| {
+            let object = store.to_value();
+            denied.contains(object["spec"]["type"].as_str().unwrap_or_default())
+        };
+        let stores = secret_stores(component, components);
         Self {
             type_: ["", "v1"].contains(&version).then(|| type_.to_owned()),
             is_guard: *component.protection() == Protection::Guard,
-            lacks_secret_store: store.is_some_and(|store| !has_secret_store(components, store)),
+            lacks_secret_store: stores.is_none_or(|stores| stores.into_iter().any(is_denied)),
         }
     }
 }

@@ -70,3 +70,111 @@ async fn sidecar_does_not_start_with_a_denial_that_has_no_effect() {
         "{refusal}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn changed_guard_restarts_one_sidecar_at_a_time() {
+    let fixture = secured();
+    fixture.components().await.unwrap();
+    let mut components = fixture.watch(Kind::Component, 1).await.unwrap();
+    let mut configurations = fixture.watch(Kind::Configuration, 1).await.unwrap();
+    let mut login = json!({"spec": {"type": BEARER}, "metadata": {"labels": {"a": "b"}}});
+    login["spec"]["ignoreErrors"] = true.into();
+    fixture.add(Kind::Component, "login", login.clone());
+    next(&mut components).await;
+    assert!(fixture.withheld(Kind::Component).await.is_empty());
+    assert!(is_quiet_for(&mut configurations, QUIET).await);
+
+    // The other replica restarts for an edit of a Resiliency, and does not return.
+    let mut other = fixture.watch(Kind::Resiliency, 2).await.unwrap();
+    fixture.add(Kind::Resiliency, "r", json!({}));
+    next(&mut other).await;
+    drop(other);
+    login["spec"]["metadata"] = json!([{"name": "audience", "value": "other"}]);
+    fixture.add(Kind::Component, "login", login);
+    assert!(is_quiet_for(&mut components, Duration::from_secs(1)).await);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["login"]);
+    assert!(is_quiet_for(&mut configurations, Duration::from_secs(30)).await);
+    let (_, event) = next(&mut configurations).await;
+    let current = fixture.configuration("secure").await.unwrap();
+    assert_ne!(event["spec"], current["spec"]);
+
+    fixture.components().await.unwrap();
+    assert!(fixture.withheld(Kind::Component).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn guard_that_the_app_does_not_use_changes_without_a_restart() {
+    let fixture = secured();
+    fixture.add(Kind::Component, "spare", json!({"spec": {"type": BEARER}}));
+    fixture.components().await.unwrap();
+    let mut components = fixture.watch(Kind::Component, 1).await.unwrap();
+    let changed = json!({"spec": {"type": BEARER, "version": "v1"}});
+    fixture.add(Kind::Component, "spare", changed);
+    assert_eq!(next(&mut components).await.1["spec"]["version"], "v1");
+}
+
+#[tokio::test]
+async fn sidecar_does_not_start_while_the_secret_store_of_a_guard_lacks_its_secret() {
+    let fixture = secured();
+    let spec = |type_, secret| json!({"type": type_, "metadata": secret_reference(secret)});
+    let login = json!({"auth": {"secretStore": "vault"}, "spec": spec(BEARER, "login")});
+    fixture.add(Kind::Component, "login", login);
+    let vault = json!({"spec": spec("secretstores.hashicorp.vault", "absent")});
+    fixture.add(Kind::Component, "vault", vault);
+    let refusal = fixture.components().await.unwrap_err();
+    assert!(refusal.message().contains("shop/vault"), "{refusal}");
+}
+
+#[rstest]
+#[case("empty", Code::FailedPrecondition)]
+#[case("absent", Code::Ok)]
+#[tokio::test(start_paused = true)]
+async fn empty_token_stops_new_sidecars_and_restarts(#[case] secret: &str, #[case] code: Code) {
+    let mut pod = pod("shop", "p", "plain");
+    pod["metadata"]["annotations"]["dapr.io/api-token-secret"] = secret.into();
+    let fixture = Fixture::new(json!([pod]));
+    fixture.add(Kind::Configuration, "plain", json!({}));
+    fixture.configuration("plain").await.unwrap();
+    let listed = fixture.components().await;
+    assert_eq!(listed.err().map_or(Code::Ok, |error| error.code()), code);
+    assert!(fixture.withheld(Kind::Component).await.is_empty());
+    let mut events = fixture.watch(Kind::Resiliency, 1).await.unwrap();
+    fixture.add(Kind::Resiliency, "r", json!({}));
+    let is_held = is_quiet_for(&mut events, Duration::from_secs(30)).await;
+    assert_eq!(is_held, code != Code::Ok);
+}
+
+#[tokio::test(start_paused = true)]
+async fn sidecar_that_exits_with_a_changed_guard_holds_back_other_restarts() {
+    let ago = |minutes| (trilby_runtime::now() - Duration::from_mins(minutes)).to_string();
+    let mut pods = ready_replicas();
+    for replica in pods.as_array_mut().unwrap() {
+        replica["metadata"]["namespace"] = "shop".into();
+        replica["metadata"]["annotations"] =
+            pod("shop", "p", "secure")["metadata"]["annotations"].take();
+        replica["status"]["containerStatuses"][0]["state"] =
+            json!({"running": {"startedAt": ago(30)}});
+    }
+    let fixture = Fixture::new(pods.clone()).with_canaries();
+    let mut configuration = pipeline();
+    configuration["metadata"] = json!({"creationTimestamp": ago(60)});
+    fixture.add(Kind::Configuration, "secure", configuration);
+    fixture.add(Kind::Component, "login", json!({"spec": {"type": BEARER}}));
+    fixture.components().await.unwrap();
+    let mut components = fixture.watch(Kind::Component, 1).await.unwrap();
+    let mut configurations = fixture.watch(Kind::Configuration, 1).await.unwrap();
+    let mut changed = written_now();
+    changed["spec"] = json!({"type": BEARER, "version": "v1"});
+    fixture.add(Kind::Component, "login", changed);
+    assert!(is_quiet_for(&mut components, Duration::from_secs(20)).await);
+
+    let mut failed = pods.clone();
+    failed[0]["metadata"]["creationTimestamp"] = ago(0).into();
+    let sidecar = &mut failed[0]["status"]["containerStatuses"][0];
+    sidecar["ready"] = false.into();
+    sidecar["state"] = json!({"terminated": {"exitCode": 1, "finishedAt": ago(0)}});
+    *fixture.pods.lock().unwrap() = failed;
+    assert!(is_quiet_for(&mut configurations, QUIET).await);
+    *fixture.pods.lock().unwrap() = pods;
+    next(&mut configurations).await;
+}

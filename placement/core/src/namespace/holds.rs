@@ -1,11 +1,11 @@
 //! A *hold* prevents the actors of an unreachable host from being activated elsewhere
 //! (docs/adr/0014).
 //!
-//! A sidecar uses its last table until it notices that its stream has closed. Noticing this can
-//! take hours. While such a host is held, it stays in the hash rings of its actor types, and no
-//! host joins these rings. No other sidecar can therefore own one of its actors.
+//! A sidecar uses its last table until it notices that its stream has closed, or until its lease
+//! expires. While such a host is held, it stays in the hash rings of its actor types, and no host
+//! joins these rings. No other sidecar can therefore own one of its actors.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{Command, Namespace, Now, Release};
 use crate::stream::StreamId;
@@ -13,15 +13,15 @@ use crate::stream::StreamId;
 /// The maximum length of `host:port` in bytes: a DNS name, a colon and five digits.
 const MAX_ADDRESS_BYTES: usize = 253 + 6;
 
-/// An actor type stays frozen for at most this many timeouts, however many holds overlap. The
-/// scheduler retries reminders for as long.
+/// Hosts without a lease keep an actor type frozen for at most this many timeouts, however many
+/// holds overlap.
 const MAX_TIMEOUTS: u32 = 2;
 
 /// The held hosts of a namespace: hosts that are unreachable but keep their actors.
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     by_name: BTreeMap<String, Hold>,
-    /// The time at which all holds of each frozen actor type end at the latest.
+    /// The latest end of the timeouts of each frozen actor type.
     thaw_times: BTreeMap<Arc<str>, Now>,
 }
 
@@ -29,6 +29,7 @@ pub(super) struct Holds {
 struct Hold {
     types: Vec<Arc<str>>,
     expires: Now,
+    has_lease: bool,
 }
 
 // === impl Holds ===
@@ -58,7 +59,7 @@ impl Namespace {
             return false;
         };
         let name = name.to_owned();
-        let is_held = self.hold(&name, now);
+        let is_held = self.hold(&name, self.leases.time_to_stop(stream), now);
         if is_held {
             self.watch(name);
         }
@@ -78,7 +79,9 @@ impl Namespace {
     ///
     /// Newer tables can be ignored, because no sidecar uses their changes yet. Sidecars block each
     /// changed actor type until they receive the UNLOCK.
-    pub(super) fn hold(&mut self, name: &str, now: Now) -> bool {
+    ///
+    /// `time_to_stop` is the time after which a host with a lease has stopped its actors.
+    pub(super) fn hold(&mut self, name: &str, time_to_stop: Option<Duration>, now: Now) -> bool {
         let timeout = self.settings.unreachable_host_timeout;
         let may_serve = is_address(name) && self.settled.fits_in_a_message();
         if timeout.is_zero() || !may_serve || self.holds.contains(name) {
@@ -96,7 +99,11 @@ impl Namespace {
             let thaw_time = self.holds.thaw_times.entry(Arc::clone(actor_type));
             expires = expires.min(*thaw_time.or_insert(latest));
         }
-        let hold = Hold { types, expires };
+        let hold = Hold {
+            types,
+            expires: expires.max(now.saturating_add(time_to_stop.unwrap_or_default())),
+            has_lease: time_to_stop.is_some(),
+        };
         self.holds.by_name.insert(name.into(), hold);
         true
     }
@@ -122,8 +129,14 @@ impl Namespace {
     pub(super) fn release_expired(&mut self, now: Now) {
         let holds = self.holds.by_name.iter();
         let expired = holds.filter(|(_, hold)| hold.expires <= now);
-        for name in expired.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-            self.release(&name, Release::Expired);
+        let expired = expired.map(|(name, hold)| (name.clone(), hold.has_lease));
+        for (name, has_lease) in expired.collect::<Vec<_>>() {
+            let cause = if has_lease {
+                Release::Stopped
+            } else {
+                Release::Expired
+            };
+            self.release(&name, cause);
         }
     }
 }

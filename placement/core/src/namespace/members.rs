@@ -49,6 +49,12 @@ impl Members {
         self.by_stream.keys().copied()
     }
 
+    /// Returns the streams whose host names match.
+    pub(super) fn named(&self, matches: impl Fn(&str) -> bool) -> impl Iterator<Item = StreamId> {
+        let members = self.by_stream.iter();
+        members.filter_map(move |(stream, member)| matches(&member.name).then_some(*stream))
+    }
+
     /// Returns the host name of a registered stream, or `None` if a newer stream has the same host
     /// name.
     pub(super) fn name_unless_reconnected(&self, stream: StreamId) -> Option<&str> {

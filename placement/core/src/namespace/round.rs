@@ -22,14 +22,14 @@ pub(super) struct Round {
     /// The table sent in the UPDATE. Cleared once all registered streams have acknowledged the
     /// UPDATE.
     unsettled: Option<Rings>,
-    /// The deadline for replicating the table. The UNLOCK waits no longer than this.
+    /// The deadline for replicating the table. The next step waits no longer than this.
     replicates_until: Option<Now>,
 }
 
 /// The longest time for which sidecar joins and leaves are batched. Applies only if no coalescing
 /// window is configured.
 const MAX_COALESCE_WINDOW: Duration = Duration::from_millis(250);
-/// The maximum time that the UNLOCK waits for its table to be replicated. A leader that loses its
+/// The maximum time that a step waits for its table to be replicated. A leader that loses its
 /// majority does not reach this timeout, because its lease expires first. The timeout is reached
 /// only if followers respond to heartbeats but store no entries.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,15 +55,18 @@ impl Round {
 impl Namespace {
     pub(super) fn acknowledge(&mut self, stream: StreamId) {
         self.members.acknowledge(stream);
+        self.leases.end_update(stream);
     }
 
     /// Advances to the next step (LOCK, UPDATE or UNLOCK) or to the next dissemination round.
     /// Repeats until an acknowledgment is missing.
     pub(super) fn advance(&mut self, now: Now) {
+        if let Some(round) = &mut self.round {
+            round.replicates_until.take_if(|until| *until <= now);
+        }
         while self.members.missing() == 0 && !self.restarts_round(now) {
             self.settle_round(now);
             let Some(round) = &mut self.round else { break };
-            round.replicates_until.take_if(|until| *until <= now);
             if round.replicates_until.is_some() {
                 break;
             }
@@ -72,6 +75,9 @@ impl Namespace {
                     round.step = step;
                     round.unsettled = (step == Step::Update).then(|| self.hosts.table().rings());
                     round.expires = now.saturating_add(self.settings.timeout);
+                    if step == Step::Update {
+                        self.leases.begin_update();
+                    }
                     self.members.await_all(now);
                     self.send_all(step);
                 }
@@ -161,7 +167,7 @@ impl Namespace {
         let disseminated =
             (self.changes == 0 && self.version > 0).then(|| self.hosts.table().content());
         self.remove_closed_streams();
-        let new_streams = self.admit_waiting();
+        let new_streams = self.admit_waiting(now);
         if disseminated == Some(self.hosts.table().content()) {
             // Hosts reconnected under the same names, so the sidecars already have the current
             // table.
@@ -186,7 +192,7 @@ impl Namespace {
         }
     }
 
-    fn admit_waiting(&mut self) -> Vec<StreamId> {
+    fn admit_waiting(&mut self, now: Now) -> Vec<StreamId> {
         let waiting = std::mem::take(&mut self.waiting);
         let new_streams = waiting.keys().copied().collect();
         for (stream, host) in waiting {
@@ -194,6 +200,9 @@ impl Namespace {
                 self.reset_sidecar(stream);
             }
             self.members.insert(stream, &host);
+            if let Some(duration) = host.lease {
+                self.leases.grant(stream, duration, now);
+            }
             // The report comes first, so that the host stays in the rings that are still frozen.
             let name = host.name.clone();
             self.changes += u64::from(self.hosts.report(stream, host));
@@ -221,12 +230,17 @@ impl Namespace {
         self.members.await_all(now);
         let pending_since = self.members.oldest_pending().unwrap_or(now);
         let expires = pending_since.saturating_add(self.settings.timeout);
+        // An UPDATE extends the leases, which the next leader must know.
+        let is_announced = self.settings.replicated && !self.leases.is_empty();
+        if is_announced {
+            self.settle(self.settled.updating());
+        }
         self.round = Some(Round {
             step: Step::Lock,
             began,
             expires,
             unsettled: None,
-            replicates_until: None,
+            replicates_until: is_announced.then(|| now.saturating_add(REPLICATION_TIMEOUT)),
         });
         self.send_all(Step::Lock);
     }
@@ -298,6 +312,7 @@ impl Namespace {
         };
         self.commands.push(Command::Close { stream, timeout });
         self.members.remove(stream);
+        self.leases.remove(stream);
         self.changes += u64::from(self.hosts.remove(stream));
     }
 }

@@ -3,6 +3,7 @@
 
 mod coalescing;
 mod holds;
+mod leases;
 mod reconnect;
 mod reset;
 mod script;

@@ -105,6 +105,13 @@ impl DaprPeer {
     }
 }
 
+/// Returns true if the peer is the leader although it takes part in no election. It was then started
+/// as the only replica.
+pub(super) async fn leads_alone(address: PeerAddress) -> bool {
+    timeout(REQUEST_TIMEOUT, leads(&address)).await == Ok(Some(true))
+        && DaprPeer::probe(address).await.is_none()
+}
+
 async fn connect(address: &PeerAddress) -> io::Result<(DaprConnection, u64)> {
     let socket = trilby_identity::dial(&address.peer, address.tls.as_ref()).await?;
     let mut connection = DaprConnection::new(socket);

@@ -34,6 +34,8 @@ pub(crate) struct Daprds {
 
 /// The app IDs. Each ID is paired with a flag that is true if the app hosts actors.
 pub(crate) const APPS: [(&str, bool); 3] = [("front", false), ("one", true), ("two", true)];
+/// The duration of a lease, as the injector sets it.
+pub(crate) const LEASE: Duration = Duration::from_secs(15);
 const STORE: &str = "\
 apiVersion: dapr.io/v1alpha1
 kind: Component
@@ -131,6 +133,10 @@ fn flags(app: &str, port: u16, http: u16, resources: &Path, replicas: &Replicas)
         .flag("dapr-internal-grpc-listen-address", "127.0.0.1")
         .flag("dapr-public-listen-address", "127.0.0.1")
         .flag("metrics-listen-address", "127.0.0.1")
+        .flag(
+            "actors-disseminate-timeout",
+            format!("{}s", LEASE.as_secs()),
+        )
         .flag("mode", "standalone")
         .flag("enable-mtls", false)
         // daprd logs placement orders only at debug level.

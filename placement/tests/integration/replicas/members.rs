@@ -74,11 +74,17 @@ impl Replicas {
 
     /// Starts the replicas with additional flags.
     pub(crate) fn start_with(flags: &'static [&'static str]) -> Self {
+        Self::launch(flags, 3)
+    }
+
+    /// Starts the replicas. The first process of replica 0 knows only the first `known` replicas.
+    pub(crate) fn launch(flags: &'static [&'static str], known: usize) -> Self {
         let [api] = free_ports().unwrap();
         let ports: Vec<_> = (1..=3).map(|index| Ports::free(index, api)).collect();
         let replicas = (0..3).map(|index| {
             let log = NamedTempFile::new().unwrap();
-            let running = Running::start(Implementation::Trilby, index, &ports, flags, &log);
+            let peers = if index == 0 { &ports[..known] } else { &ports };
+            let running = Running::start(Implementation::Trilby, index, peers, flags, &log);
             Replica {
                 ports: ports[index],
                 running: Mutex::new(running),

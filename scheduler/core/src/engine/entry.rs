@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use prost::{DecodeError, Message};
 use prost_types::Any;
 
@@ -277,14 +277,14 @@ impl Entry {
         &mut self,
         now: Timestamp,
         outcome: Outcome,
-        extra_retry_time: SignedDuration,
+        is_excused: bool,
     ) -> Option<Change> {
         let next = match (outcome, self.ticks()) {
             (Outcome::Success, Some(ticks)) => ticks.succeed(&mut self.counter),
             // If the interval started at the due time, a late job would use all of its retries back
             // to back.
             (Outcome::Failed, Some(ticks)) => {
-                ticks.fail(&mut self.counter, self.due.max(now), extra_retry_time)
+                ticks.fail(&mut self.counter, self.due.max(now), is_excused)
             }
             (Outcome::Undeliverable, _) | (_, None) => {
                 self.state = State::Staged;

@@ -33,6 +33,8 @@ pub enum Decision {
     Throttled,
     /// The job belongs to a workflow, and waits because daprd may have canceled a running step.
     Paused,
+    /// The job is an activity or a child workflow, and the step that started it has not succeeded.
+    AwaitsStep,
     /// The stream reported success.
     Succeeded(StreamId),
     /// The stream reported a failure, and the job is retried.
@@ -86,6 +88,7 @@ impl fmt::Display for Decision {
             Self::NoStream => "job waits, because no connected sidecar accepts it",
             Self::Throttled => "job waits for a concurrency limit",
             Self::Paused => "workflow waits for the app to finish canceled steps",
+            Self::AwaitsStep => "job waits until its workflow has saved the step that started it",
             Self::Succeeded(_) => "job succeeded",
             Self::Retried(_) => "job failed; retrying",
             Self::GaveUp(_) => "job failed and has no retries left",

@@ -66,9 +66,14 @@ pub enum Event {
         /// The stream's response, or [`Outcome::Undeliverable`] if the caller did not send the job.
         outcome: Outcome,
     },
-    /// A stream was closed, for any reason.
+    /// A stream was closed while its sidecar was reachable.
     Closed {
         /// The closed stream.
+        stream: StreamId,
+    },
+    /// A stream was closed because its sidecar is unreachable.
+    Lost {
+        /// The lost stream.
         stream: StreamId,
     },
 }

@@ -7,11 +7,12 @@
 //! One replica owns all steps of a workflow. It pauses the workflow only if a step may be running:
 //! the step's stream has closed, or the step was already stored and due when the replicas changed.
 //!
-//! Timers need a different rule. A canceled timer step may have started an activity without saving
-//! that fact. If the timer fires again while the activity's result is in the workflow's inbox, daprd
-//! stores the result ahead of the activity's start, where the app ignores it forever. A timer is
-//! therefore sent at once, so that it precedes the result. It waits only for a step that may stand
-//! for such a result, because daprd 1.18 discards an early result in any other step.
+//! Timers need a different rule. A canceled timer step may have started an activity that
+//! [`super::unsaved_steps`] cannot hold back, such as one of another app. If the timer fires again
+//! while the activity's result is in the workflow's inbox, daprd stores the result ahead of the
+//! activity's start, where the app ignores it forever. A timer is therefore sent at once, so that it
+//! precedes the result. It waits only for a step that may stand for such a result, because daprd 1.18
+//! discards an early result in any other step.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -171,7 +172,12 @@ impl WorkflowPause {
 
     fn end_for(&self, now: Timestamp, trigger: &Trigger) -> Option<Timestamp> {
         let name = &trigger.version.name;
-        let pause = self.instances.get(name::workflow_instance(name)?);
+        let Some(instance) = name::workflow_instance(name) else {
+            // An activity must not overtake a step that is not known yet.
+            let all = self.all.filter(|end| is_active(*end, now));
+            return all.filter(|_| name::starting_workflow(name).is_some());
+        };
+        let pause = self.instances.get(instance);
         let (own, delay) = if name::is_workflow_timer(name) {
             (pause.filter(|pause| pause.delays_timers), TIMER_DELAY)
         } else {

@@ -9,6 +9,7 @@ mod gates;
 mod isolation;
 mod loading;
 mod progress;
+mod unsaved_steps;
 pub(crate) mod workflow_pause;
 
 use jiff::SignedDuration;

@@ -1,8 +1,7 @@
-{{- /* Returns the number of placement replicas: replicaCount if set, otherwise 3 in HA mode and 1
-without it. Even counts are rejected, because they tolerate no more failures than one replica
-fewer. */}}
+{{- /* Returns the number of placement replicas: replicaCount if set, otherwise 3. Even counts are
+rejected, because they tolerate no more failures than one replica fewer. */}}
 {{- define "placement.replicas" -}}
-{{- $replicas := ternary 3 1 (or .Values.global.ha.enabled .Values.ha) }}
+{{- $replicas := 3 }}
 {{- if not (kindIs "invalid" .Values.replicaCount) }}{{ $replicas = int .Values.replicaCount }}{{ end }}
 {{- if .Values.scaleZero }}{{ $replicas = 0 }}{{ end }}
 {{- if and (gt (int $replicas) 1) (eq (mod $replicas 2) 0) }}

@@ -38,7 +38,8 @@ SHARED_PROXY_IMAGE: {{ include "trilby.image" (list . $shared.proxyImage.name) |
 {{- if and $shared.enabled (ne $shared.defaultMode "sidecar") }}
 {{- $defaults = merge (dict "trilby.dev/mode" $shared.defaultMode) $defaults }}
 {{- end }}
-{{- /* A timeout would only postpone a second activation if daprd never noticed its dead stream. */}}
+{{- /* A timeout would only postpone a second activation if a daprd without a lease never noticed
+its dead stream. */}}
 {{- if and .Values.global.actors.enabled (regexMatch "[1-9]" (toString .Values.global.actors.unreachableHostTimeout)) }}
 {{- $defaults = merge (dict) $defaults (dict "trilby.dev/tcp-keepalive" "true") }}
 {{- end }}

@@ -1,9 +1,10 @@
-//! Recommends the opt-in protections of the scheduler and placement where they help.
+//! Reports missing protections of the scheduler and placement where they would help.
 
 use std::collections::BTreeSet;
 
 use trilby_config::GoDuration;
-use trilby_diagnostics::Reason::{ActorsMayRunTwice, TenantLimitsDisabled};
+use trilby_diagnostics::Reason::{ActorsMayRunTwice, NoActorLease, TenantLimitsDisabled};
+use trilby_operator_core::status::is_actor_store;
 
 use super::installation::actor_store;
 use crate::Facts;
@@ -34,13 +35,36 @@ pub(super) fn actor_holds(facts: &Facts, findings: &mut Findings) {
     let Some(store) = actor_store(facts) else {
         return;
     };
-    let services = facts.services().filter(|service| service.is_trilby());
-    for placement in services.filter(|service| service.name == PLACEMENT) {
-        let timeout = placement.flag("unreachable-host-timeout");
-        let timeout = timeout.and_then(|text| text.parse::<GoDuration>().ok()?.as_std());
-        if timeout.is_none_or(|timeout| timeout.is_zero()) {
-            let message = format!("{store} is an actor state store, and no timeout is set");
-            findings.add(ActorsMayRunTwice, placement.key, message);
+    let mut services = facts.services().filter(|service| service.is_trilby());
+    let Some(placement) = services.find(|service| service.name == PLACEMENT) else {
+        return;
+    };
+    let timeout = placement.flag("unreachable-host-timeout");
+    let timeout = timeout.and_then(|text| text.parse::<GoDuration>().ok()?.as_std());
+    if timeout.is_some_and(|timeout| timeout.is_zero()) {
+        let message = format!("{store} is an actor state store, and the timeout is 0");
+        findings.add(ActorsMayRunTwice, placement.key, message);
+    }
+}
+
+/// Reports the workloads that can host actors, and whose daprd gets no lease from placement.
+pub(super) fn leases(facts: &Facts, findings: &mut Findings) {
+    let mut services = facts.services();
+    if !services.any(|service| service.is_trilby() && service.name == PLACEMENT) {
+        return;
+    }
+    let mut reported = BTreeSet::new();
+    for (key, pod) in facts.pods() {
+        let (Some(daprd), Some(app_id)) = (pod.sidecar(), pod.app_id.as_deref()) else {
+            continue;
+        };
+        let can_host = || {
+            let mut components = facts.components_in(&key.namespace);
+            components.any(|store| is_actor_store(store) && store.is_visible_to(app_id))
+        };
+        if !daprd.has_lease && can_host() && reported.insert(&pod.owner) {
+            let message = format!("the sidecar runs {}", daprd.image);
+            findings.add(NoActorLease, &pod.owner, message);
         }
     }
 }

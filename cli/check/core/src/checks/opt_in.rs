@@ -13,8 +13,8 @@ use crate::finding::Findings;
 /// The recommended shutdown delay, in seconds. A pod needs a longer grace period to get it.
 const DELAY_SECONDS: u64 = 25;
 
-/// Reports the Deployments that receive calls and have no shutdown delay, although they could have
-/// one. A user who has set a delay of 0 gets no recommendation.
+/// Reports the Deployments that receive calls and have no configured shutdown delay, although they
+/// could have one. A user who has set a delay of 0 gets no recommendation.
 pub(super) fn shutdown_delay(facts: &Facts, findings: &mut Findings) {
     let injectors = facts.services().filter(|service| service.name == INJECTOR);
     let injectors: Vec<_> = injectors.collect();

@@ -9,10 +9,11 @@ use trilby_config::truthy;
 use trilby_diagnostics::Reason::{
     AccessConditionIgnored, ApiExposed, CallsUnrestricted, DebugEnabled,
     DefaultAccountReadsSecrets, MetadataWritable, NoApiToken, NoAppToken, PlacementStateExposed,
-    SecretsUnrestricted,
+    ProtectionIneffective, SecretsUnrestricted,
 };
 use trilby_model::{Kind, Release, pod::SIDECAR_IMAGE, shared::MODE};
 use trilby_operator_core::access_policy::{REQUIRES_SINCE, first_requirement};
+use trilby_operator_core::denials::first_skipped_denial;
 use trilby_operator_core::status::is_secret_store;
 
 use super::sidecars::{injected_releases, releases};
@@ -47,6 +48,40 @@ pub(super) fn settings(facts: &Facts, findings: &mut Findings) {
         let has_token = is_shared || setting("dapr.io/app-token-secret").is_some();
         if setting("dapr.io/app-port").is_some() && !has_token {
             findings.add(NoAppToken, key, "dapr.io/app-token-secret is not set");
+        }
+    }
+}
+
+/// Reports the token Secrets that are empty. Trilby's operator does not start such sidecars.
+pub(super) fn empty_tokens(facts: &Facts, findings: &mut Findings) {
+    for (key, workload) in &facts.workloads {
+        for token in workload.template.token_secrets() {
+            if facts.has_empty_token(&key.namespace, &token.name) {
+                let message = token.empty_token_message(&key.namespace);
+                findings.add(ProtectionIneffective, key, message);
+            }
+        }
+    }
+}
+
+/// Reports HTTP apps with a denial that only Trilby's operator makes effective.
+pub(super) fn skipped_denials(facts: &Facts, findings: &mut Findings) {
+    if !facts.has_dapr_operator() {
+        return;
+    }
+    for (key, workload, field) in facts.with_configuration(first_skipped_denial) {
+        let protocol = workload.annotation("dapr.io/app-protocol");
+        let is_grpc = protocol.is_some_and(|name| name.to_lowercase().starts_with("grpc"));
+        let is_called = workload.annotation("dapr.io/app-port").is_some();
+        if let Some(field) = field.flatten()
+            && is_called
+            && !is_grpc
+        {
+            let message = format!(
+                "{field} of the app's Configuration has no httpVerb, so it denies no HTTP call; \
+                 Trilby denies all verbs; set httpVerb, or remove the operation"
+            );
+            findings.add(ProtectionIneffective, key, message);
         }
     }
 }

@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use smol_str::SmolStr;
 use trilby_config::name::is_subdomain;
 use trilby_model::{
-    APP_ID, DAPRD,
+    APP_ID, DAPRD, lease,
     pod::{SIDECAR_IMAGE, TEMPLATE_HASH, deployment_name},
     shared::{BOUND_TO, INSTANCE, PROXY, RELAY, RELAY_PORT_NAME},
 };
@@ -104,6 +104,8 @@ pub struct Container {
     pub has_memory_limit: bool,
     /// True if `GOMEMLIMIT` is set for Go's garbage collector.
     pub(crate) has_go_memory_limit: bool,
+    /// True if the container runs a daprd that gets a lease from Trilby's placement.
+    pub(crate) has_lease: bool,
     /// True if the container is ready.
     pub is_ready: bool,
     /// The restart count.
@@ -296,9 +298,12 @@ impl Container {
             .and_then(|resources| resources.limits.as_ref());
         let state = status.and_then(|status| status.state.as_ref());
         let running = state.and_then(|state| state.running.as_ref());
+        let image = container.image.as_deref().unwrap_or_default();
+        let arguments = container.command.iter().chain(&container.args).flatten();
         Self {
             name: container.name.as_str().into(),
-            image: container.image.as_deref().unwrap_or_default().into(),
+            image: image.into(),
+            has_lease: lease::duration(image, arguments.map(String::as_str)).is_some(),
             has_memory_limit: limits.is_some_and(|limits| limits.contains_key("memory")),
             has_go_memory_limit: container
                 .env

@@ -530,8 +530,26 @@ fn recommends_holds_for_actors() {
     let labels = json!({"app.kubernetes.io/version": "1.18.12-trilby.2"});
     cluster.patch(PLACEMENT, &json!({"metadata": {"labels": labels}}));
     assert!(cluster.names().contains("ActorsMayRunTwice"));
-    cluster.patch(PLACEMENT, &placement(&["--unreachable-host-timeout=2m"]));
+    cluster.patch(PLACEMENT, &placement(&[]));
     assert!(!cluster.names().contains("ActorsMayRunTwice"));
+}
+
+#[rstest]
+#[case("daprd:1.18.12", "true", false)]
+#[case("daprd:1.17.21", "true", true)]
+#[case("daprd:1.17.21", "false", false)]
+fn reports_actor_hosts_without_a_lease(
+    #[case] sidecar: &str,
+    #[case] is_actor_store: &str,
+    #[case] expected: bool,
+) {
+    let mut cluster = Cluster::healthy();
+    cluster.patch(BROKER, &json!({"spec": {"type": "state.redis"}}));
+    cluster.patch(BROKER, &metadata("actorStateStore", is_actor_store));
+    let labels = json!({"app.kubernetes.io/version": "1.18.12-trilby.2"});
+    cluster.patch(PLACEMENT, &json!({"metadata": {"labels": labels}}));
+    cluster.patch(POD, &image(sidecar));
+    assert_eq!(cluster.names().contains("NoActorLease"), expected);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, thread, time::Duration};
 
+use rstest::rstest;
 use serde_json::{Value, json};
 use trilby_e2e::{
     Apps,
@@ -26,21 +27,26 @@ const BATCH_SECONDS: u64 = 10;
 const EVENT_DELAY_MS: u64 = 300;
 const TIMEOUT: Duration = Duration::from_mins(2);
 
-/// Checks that no event is lost during rolling restarts of the app and its shared instance.
-/// Duplicates are allowed, because the broker redelivers unacknowledged events.
-#[test]
+/// Checks that no event is lost during rolling restarts of the app and its shared instance, if it has
+/// one. Duplicates are allowed, because the broker redelivers unacknowledged events.
+#[rstest]
+#[case::instance(SHARED, &["deployment/orders-in", "deployment/orders-in-shared"])]
+#[case::sidecars(Some("sidecar"), &["deployment/orders-in"; 2])]
 #[ignore = "needs the local cluster"]
-fn no_event_is_lost_during_rolling_restarts_of_app_and_instance() {
+fn no_event_is_lost_during_rolling_restarts(
+    #[case] mode: Option<&str>,
+    #[case] workloads: &[&str],
+) {
     with_apps(|_, apps| {
         broker(apps);
         let app = TestApp {
             replicas: 2,
             event_delay_ms: EVENT_DELAY_MS,
-            ..TestApp::new("orders-in", SHARED)
+            ..TestApp::new("orders-in", mode)
         };
         app.up(apps).unwrap();
         let batches = thread::scope(|scope| {
-            let rollouts = scope.spawn(|| restart_app_and_instance(apps));
+            let rollouts = scope.spawn(|| restart(apps, workloads));
             let mut batches = 0;
             while !rollouts.is_finished() {
                 let outcome = publish(apps, batches);
@@ -61,10 +67,9 @@ fn no_event_is_lost_during_rolling_restarts_of_app_and_instance() {
     });
 }
 
-/// Replaces the app's pods, and then the pods of its shared instance. Waits until the old pods are
-/// gone.
-fn restart_app_and_instance(apps: &Apps<'_>) {
-    for workload in ["deployment/orders-in", "deployment/orders-in-shared"] {
+/// Replaces the pods of each workload in turn. Waits until the old pods are gone.
+fn restart(apps: &Apps<'_>, workloads: &[&str]) {
+    for workload in workloads {
         thread::sleep(Duration::from_secs(5));
         apps.kube.run(&["rollout", "restart", workload]).unwrap();
         rolled_out(apps, workload).unwrap();

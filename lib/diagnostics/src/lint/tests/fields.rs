@@ -201,7 +201,17 @@ fn access(default: &str, policy: &Value) -> Value {
     json!({"accessControl": {"defaultAction": default, "policies": [policy]}})
 }
 
+/// Returns a spec in which a policy that denies `verb` replaces one that denies `PUT`.
+fn replaced(default: &str, domain: &str, verb: &str) -> Value {
+    let policies = [policy("n", "d", "PUT"), policy("n", domain, verb)];
+    json!({"accessControl": {"defaultAction": default, "policies": policies}})
+}
+
 #[rstest]
+#[case(replaced("allow", "d", "GET"), Unprotected)]
+#[case(replaced("allow", "e", "PUT"), Unprotected)]
+#[case(replaced("allow", "d", "PUT"), Ignored)]
+#[case(replaced("deny", "d", "GET"), Ignored)]
 #[case(access("allow", &policy("n", "Shop", "*")), Unprotected)]
 #[case(access("allow", &policy("n", "d", "post")), Unprotected)]
 #[case(access("deny", &policy("n", "d", "post")), Ignored)]

@@ -58,6 +58,7 @@ impl Script {
         Self::of(Namespace::with_table(
             SETTINGS,
             table.collect(),
+            |_| None,
             START,
             START + warm_up,
         ))
@@ -197,6 +198,7 @@ pub(crate) fn sent(commands: &[Command]) -> String {
                 Step::Reset => "reset",
                 Step::Update => "update",
                 Step::Unlock => "unlock",
+                Step::Renew => "renew",
             };
             format!("{}:{step} {}", stream.0, order.version)
         }

@@ -140,7 +140,7 @@ impl Sidecar {
         let version = frame.order.version;
         assert!(version >= self.locked, "received an outdated order");
         let operation = match frame.order.step {
-            Step::Lock => {
+            Step::Lock | Step::Renew => {
                 self.locked = version;
                 Operation::Lock
             }

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use rstest::rstest;
 use trilby_scheduler_core::{
-    Event, JobMetadata, Outcome, Spec, engine::JobState, streams::GateMetric,
+    Event, JobMetadata, Outcome, Spec, StreamId, engine::JobState, streams::GateMetric,
 };
 
 use crate::delivery::fixture::{Fixture, job, limited, reminder, subscription};
@@ -93,14 +93,19 @@ fn a_long_activity_is_not_overdue(
 }
 
 #[rstest]
-#[case::reminder(reminder("type", None), 4 + 24)]
-#[case::job(job("app"), 4)]
+#[case::reminder(reminder("type", None), |stream| Event::Lost { stream }, 1 + 24)]
+#[case::host_exited(reminder("type", None), |stream| Event::Closed { stream }, 4)]
+#[case::other_type(reminder("other", None), |stream| Event::Lost { stream }, 4)]
+#[case::job(job("app"), |stream| Event::Lost { stream }, 4)]
 fn only_reminders_are_retried_while_their_host_may_be_held(
     #[case] failing: (JobMetadata, Spec),
+    #[case] end: fn(StreamId) -> Event,
     #[case] expected_attempts: usize,
 ) {
     let mut replica = Fixture::with_reminder_retry_time(SignedDuration::from_mins(2));
-    replica.open(subscription("app", &["type"]));
+    replica.open(subscription("app", &["type", "other"]));
+    let ended = replica.open(subscription("app", &["type"]));
+    replica.handle(end(ended));
     replica.put("failing", failing);
     while let Some((stream, id, _)) = replica.sent.pop() {
         replica.acknowledge(stream, id, Outcome::Failed);

@@ -8,7 +8,7 @@ use trilby_scheduler_core::{
 use crate::delivery::fixture::{Fixture, job, reminder, reminder_of, subscription};
 
 pub(crate) const WORKFLOW: &str = "dapr.internal.ns.app.workflow";
-const ACTIVITY: &str = "dapr.internal.ns.app.activity";
+pub(crate) const ACTIVITY: &str = "dapr.internal.ns.app.activity";
 
 fn reach_quorum(replica: &mut Fixture, replicas: usize) {
     reach_quorum_at(replica, replicas, i64::MAX);

@@ -111,7 +111,7 @@ impl Simulation {
         let table = self.replicas.roster.tables().find_map(|(_, table)| table);
         self.awaited = (table.as_ref().map(|_| self.roster_names()), ends);
         self.namespace = match table {
-            Some(table) => Namespace::with_table(settings, table, self.now, ends),
+            Some(table) => Namespace::with_table(settings, table, |_| None, self.now, ends),
             None => Namespace::with_unknown_hosts(settings, ends),
         };
         self.is_open = true;
