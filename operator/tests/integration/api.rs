@@ -826,7 +826,8 @@ async fn only_a_large_replica_gets_multiplied_limits() {
         namespace: namespace(),
     });
     let listed = resources(fixture.api.list_components(list).await.unwrap().get_ref());
-    let expected = json!([{"name": "concurrency", "value": "40"}]);
+    let expected =
+        json!([{"name": "concurrency", "value": "40"}, {"name": "poolSize", "value": "400"}]);
     assert_eq!(listed[0]["spec"]["metadata"], expected);
     assert_eq!(next(&mut events).await.1["spec"]["metadata"], expected);
     assert_eq!(fixture.components().await.unwrap()[0]["spec"], spec);
