@@ -110,6 +110,13 @@ impl AppPods {
             .any(&app, |pods| pods.refers_to_other(&app, name))
     }
 
+    /// Returns true if a known pod of the app references a Configuration that `matches`.
+    pub(crate) fn refer_to_any(&self, app: &Workload, matches: impl Fn(&str) -> bool) -> bool {
+        let app = key(app);
+        self.watch
+            .any(&app, |pods| pods.configurations(&app).any(&matches))
+    }
+
     /// Returns true if a pod of the app disables daprd's secret store `kubernetes`. Pods are listed
     /// only if the watch has none of the app.
     ///

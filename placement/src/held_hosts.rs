@@ -63,10 +63,15 @@ impl HeldHosts {
         }
     }
 
-    /// Starts watching an unreachable host. If `name` is a DNS name, it is neither resolved nor
-    /// watched, because a client can choose any name.
+    /// Starts watching an unreachable host, and includes it in the next report.
     pub(crate) fn hold(&mut self, name: String, is_verified: bool) {
         self.newly_held.push(name.clone());
+        self.watch(name, is_verified);
+    }
+
+    /// Starts watching a host. If `name` is a DNS name, it is neither resolved nor watched, because
+    /// a client can choose any name.
+    pub(crate) fn watch(&mut self, name: String, is_verified: bool) {
         let Ok(address) = name.parse() else { return };
         let probe = Arc::clone(&self.probe);
         let result = name.clone();

@@ -194,7 +194,14 @@ impl Task {
                         queue.end(Status::deadline_exceeded(timeout.to_string()));
                     }
                 }
-                Command::Hold { name, is_verified } => self.held.hold(name, is_verified),
+                Command::Hold {
+                    name,
+                    is_verified,
+                    is_lost: true,
+                } => self.held.hold(name, is_verified),
+                Command::Hold {
+                    name, is_verified, ..
+                } => self.held.watch(name, is_verified),
                 Command::Release { name, cause } => self.held.release(name, cause),
                 Command::Replicate { version } => {
                     let rings = Arc::clone(self.core.settled());

@@ -163,9 +163,9 @@ impl Flags {
         let timeout = self.unreachable_host_timeout.as_std();
         let timeout = timeout.filter(|timeout| !timeout.is_zero());
         timeout.map_or(SignedDuration::ZERO, |timeout| {
-            // Overlapping holds keep an actor type frozen for up to two timeouts.
+            // A hold lasts for up to three leases, and daprd's default lease is one timeout.
             let time = timeout
-                .saturating_mul(2)
+                .saturating_mul(3)
                 .saturating_add(HOST_DETECTION_TIME);
             time.try_into().unwrap_or(SignedDuration::MAX)
         })

@@ -4,12 +4,11 @@ use std::{path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
+use trilby_test_tools::DaprRelease;
 use trilby_testbed::{DatabaseSetup, JobStore, Node, Setup, workload::STATE_STORE};
 
 use crate::catalog::{Attack, Kind};
 
-/// The flag of placement and the scheduler that keeps an actor from running twice.
-const HOLD_FLAG: &str = "--unreachable-host-timeout=2m";
 /// The scheduler's flags for the hostile-tenant run. The small quota fills within seconds.
 const LIMIT_FLAGS: [&str; 2] = ["--tenant-limits", "--namespace-space-quota=64Mi"];
 /// Keeps the WAL of the fault `long-transaction` from filling the small volume.
@@ -39,9 +38,10 @@ pub(crate) struct Flags {
     /// faults]
     #[arg(long, conflicts_with = "hostile_tenant")]
     pub(crate) fault_seconds: Option<u64>,
-    /// Do not hold unreachable hosts. Dapr's programs need this flag, because they have no such option
+    /// Do not tell placement the version of daprd. Dapr's programs need this flag, because they have
+    /// no leases
     #[arg(long, conflicts_with = "hostile_tenant")]
-    no_holds: bool,
+    no_leases: bool,
     /// Store the jobs in PostgreSQL instead of etcd
     #[arg(long, conflicts_with = "hostile_tenant")]
     postgres: bool,
@@ -90,9 +90,9 @@ impl Flags {
             setup.scheduler_flags = LIMIT_FLAGS.map(Into::into).into();
         } else {
             setup.placements = Node::PLACEMENTS.into();
-            let hold = (!self.no_holds).then(|| HOLD_FLAG.to_owned());
-            setup.placement_flags.extend(hold.clone());
-            setup.scheduler_flags.extend(hold);
+            if !self.no_leases {
+                setup.placement_flags = vec![DaprRelease::Baseline.lease_flag()];
+            }
         }
         setup
             .scheduler_flags

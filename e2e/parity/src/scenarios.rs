@@ -61,8 +61,8 @@ pub(crate) enum Scenario {
     FrozenHost,
     /// 200 reminders that are due while a host gets SIGKILL
     KilledHost,
-    /// The scenario frozen-host, with Trilby holding unreachable hosts for 30 s
-    FrozenHostWithHold,
+    /// The scenario frozen-host, with Trilby's holds turned off
+    FrozenHostWithoutHold,
     /// Fan-outs that exceed a small quota, with Trilby enforcing tenant limits
     FullQuotaWithLimits,
 }
@@ -99,7 +99,9 @@ impl Scenario {
             Self::SlowSteps => return changes::slow_steps(run).await,
             Self::InterruptedTimers => return changes::interrupted_timers(run).await,
             Self::Churn => return changes::churn(run).await,
-            Self::FrozenHost | Self::FrozenHostWithHold => return faults::frozen_host(run).await,
+            Self::FrozenHost | Self::FrozenHostWithoutHold => {
+                return faults::frozen_host(run).await;
+            }
             Self::KilledHost => return faults::killed_host(run).await,
         };
         run.submit(kind, batch).await?;
@@ -109,9 +111,10 @@ impl Scenario {
     /// Enables the opt-in feature of Trilby that the scenario tests, if any.
     pub(crate) fn opt_in(self, mut setup: Setup) -> Setup {
         match self {
-            Self::FrozenHostWithHold => {
-                setup.placement_flags = vec!["--unreachable-host-timeout=30s".into()];
-                setup.scheduler_flags.clone_from(&setup.placement_flags);
+            Self::FrozenHostWithoutHold => {
+                let flag = "--unreachable-host-timeout=0s";
+                setup.placement_flags.push(flag.into());
+                setup.scheduler_flags.push(flag.into());
             }
             Self::FullQuotaWithLimits => {
                 let flags = ["--tenant-limits", "--namespace-space-quota=32Mi"];
@@ -122,8 +125,8 @@ impl Scenario {
         setup
     }
 
-    /// Returns the differences from Dapr that the scenario accepts. An opt-in feature may cost time,
-    /// but must not lose or repeat anything.
+    /// Returns the differences from Dapr that the scenario accepts. A safeguard may cost time, but
+    /// must not lose or repeat anything.
     pub(crate) fn allowance(self) -> Allowance {
         Allowance {
             repeats: match self {
@@ -136,7 +139,7 @@ impl Scenario {
             may_pause: self == Self::SlowSteps,
             is_timed: !matches!(
                 self,
-                Self::InterruptedTimers | Self::FrozenHostWithHold | Self::FullQuotaWithLimits
+                Self::InterruptedTimers | Self::FrozenHost | Self::FullQuotaWithLimits
             ),
         }
     }

@@ -1,5 +1,6 @@
 //! The testbed of a scenario on one of the two control planes.
 
+use trilby_test_tools::DaprRelease;
 use trilby_testbed::{DatabaseSetup, JobStore, Node, Setup};
 
 use crate::{flags::Flags, paths::Paths, scenarios::Scenario};
@@ -15,6 +16,7 @@ pub(crate) fn setup(flags: &Flags, scenario: Scenario, control_plane: ControlPla
     let mut setup = with_trilby(&flags.paths, &format!("{scenario}/{control_plane:?}"));
     if control_plane == ControlPlane::Dapr {
         setup.programs.clone_from(&flags.paths.dapr);
+        setup.placement_flags.clear();
         return setup;
     }
     if flags.postgres {
@@ -34,6 +36,7 @@ pub(crate) fn with_trilby(paths: &Paths, name: &str) -> Setup {
         tools: paths.tools.clone(),
         output: paths.output.join(name),
         placements: vec![Node::Placement(0)],
+        placement_flags: vec![DaprRelease::Baseline.lease_flag()],
         state_store: format!(
             "apiVersion: dapr.io/v1alpha1
 kind: Component

@@ -177,11 +177,11 @@ impl Candidate {
         let image = &self.options.container.image;
         operations.add(&["metadata", "annotations", CHOSEN_IMAGE], image)?;
         let container = &self.options.container;
-        let [api_token, app_token] = TOKEN_SECRETS;
+        let [for_sidecar, for_app] = TOKEN_SECRETS;
         for (key, name) in [
             (CONFIGURATION, &self.options.services.configuration),
-            (api_token, &container.api_token_secret),
-            (app_token, &container.app_token_secret),
+            (for_sidecar, &container.api_token_secret),
+            (for_app, &container.app_token_secret),
         ] {
             if !name.is_empty() && !self.pod.metadata.annotations.contains_key(key) {
                 operations.add(&["metadata", "annotations", key], name)?;

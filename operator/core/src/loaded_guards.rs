@@ -11,8 +11,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use trilby_model::Kind;
 
-use crate::guards::Protection;
-use crate::resource::{Resource, fingerprint};
+use crate::resource::fingerprint;
 use crate::rolling_restart::MAX_ROLLING_RESTART;
 use crate::secrets::foreign_store;
 
@@ -23,16 +22,6 @@ const INSTANT: [&str; 3] = [
     "middleware.http.oauth2clientcredentials",
     "middleware.http.routerchecker",
 ];
-
-/// Returns true if `component` is a guard whose changes must restart the sidecars that use it.
-pub fn needs_restart(component: &Resource) -> bool {
-    if *component.protection() != Protection::Guard {
-        return false;
-    }
-    let object = component.to_value();
-    let is_instant = INSTANT.iter().any(|name| object["spec"]["type"] == *name);
-    !is_instant || foreign_store(Kind::Component, &object).is_some()
-}
 
 /// The guards of each sidecar, by the remote address of its connection.
 #[derive(Debug, Default)]
@@ -59,8 +48,17 @@ pub struct GuardVersion<'a> {
 }
 
 impl GuardVersion<'_> {
-    fn fingerprint(&self) -> u64 {
-        fingerprint(&serde_json::from_slice(self.json).unwrap_or_default())
+    /// Returns the fingerprint of the fields whose changes need a restart. Returns it together with
+    /// `true` if that is only the type, which must match the pipeline that the sidecar has.
+    fn fingerprint(&self) -> (u64, bool) {
+        let object: Value = serde_json::from_slice(self.json).unwrap_or_default();
+        let type_ = &object["spec"]["type"];
+        if INSTANT.iter().any(|name| type_ == name)
+            && foreign_store(Kind::Component, &object).is_none()
+        {
+            return (fingerprint(&json!({"spec": {"type": type_}})), true);
+        }
+        (fingerprint(&object), false)
     }
 }
 
@@ -69,24 +67,18 @@ impl LoadedGuards {
     pub fn load(&mut self, address: SocketAddr, guard: GuardVersion<'_>, now: Timestamp) {
         let sidecar = self.sidecar(address, now);
         sidecar.outdated.remove(guard.name);
-        let version = Some(guard.fingerprint());
-        sidecar.loaded.insert(guard.name.into(), version);
+        let (version, _) = guard.fingerprint();
+        sidecar.loaded.insert(guard.name.into(), Some(version));
     }
 
     /// Returns true if the running sidecar has this version of a guard that it uses. Otherwise, marks
     /// the sidecar as outdated.
     ///
-    /// If the sidecar got the guard from another operator, it may lack a recent change. That is not the
-    /// case for a change up to `configured`, the last write of its Configuration, which causes a restart.
-    pub fn has(
-        &mut self,
-        address: SocketAddr,
-        guard: GuardVersion<'_>,
-        configured: Option<Timestamp>,
-        now: Timestamp,
-    ) -> bool {
-        let version = Some(guard.fingerprint());
-        let may_lack = guard.changed > configured.max(Some(now - MAX_ROLLING_RESTART));
+    /// If the sidecar got the guard from another operator, it may lack a recent change.
+    pub fn has(&mut self, address: SocketAddr, guard: GuardVersion<'_>, now: Timestamp) -> bool {
+        let (version, is_instant) = guard.fingerprint();
+        let version = Some(version);
+        let may_lack = !is_instant && guard.changed > Some(now - MAX_ROLLING_RESTART);
         let assumed = if may_lack { None } else { version };
         let sidecar = self.sidecar(address, now);
         let is_current = *sidecar.loaded.entry(guard.name.into()).or_insert(assumed) == version;
@@ -97,6 +89,11 @@ impl LoadedGuards {
             sidecar.outdated.insert(guard.name.into(), changed);
         }
         is_current
+    }
+
+    /// Returns true if the sidecar has received a guard.
+    pub fn has_any(&self, address: SocketAddr) -> bool {
+        self.0.contains_key(&address)
     }
 
     /// Returns the time of the latest change that the sidecar lacks, or `None` if it is not outdated.
@@ -131,7 +128,6 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::fixtures::component_with;
 
     const FIRST: &[u8] = br#"{"metadata": {"generation": 1}, "spec": 1}"#;
     const RELABELED: &[u8] = br#"{"metadata": {"labels": {"a": "b"}}, "spec": 1}"#;
@@ -157,47 +153,53 @@ mod tests {
     fn sidecar_is_outdated_for_as_long_as_the_content_differs() {
         let mut guards = LoadedGuards::default();
         guards.load(address(1), version(FIRST, 0), at(0));
-        assert!(guards.has(address(1), version(RELABELED, 10), None, at(10)));
+        assert!(guards.has(address(1), version(RELABELED, 10), at(10)));
         for now in (20..2000).step_by(60) {
-            assert!(!guards.has(address(1), version(RESCOPED, 20), None, at(now)));
+            assert!(!guards.has(address(1), version(RESCOPED, 20), at(now)));
         }
         assert_eq!(guards.outdated_since(address(1)), Some(at(20)));
-        assert!(guards.has(address(1), version(FIRST, 2000), None, at(2000)));
+        assert!(guards.has(address(1), version(FIRST, 2000), at(2000)));
         assert_eq!(guards.outdated_since(address(1)), None);
     }
 
     /// The sidecar connects at second 1000.
     #[rstest]
-    #[case::recent_change(900, 100, false)]
-    #[case::old_change(300, 100, true)]
-    #[case::applied_with_the_configuration(900, 900, true)]
+    #[case::recent_change(900, false)]
+    #[case::old_change(300, true)]
     fn sidecar_of_another_operator_may_lack_a_recent_change(
         #[case] changed: i64,
-        #[case] configured: i64,
         #[case] expected: bool,
     ) {
         let mut guards = LoadedGuards::default();
         for now in (1000..2000).step_by(60) {
             let guard = version(FIRST, changed);
-            let has = guards.has(address(1), guard, Some(at(configured)), at(now));
+            let has = guards.has(address(1), guard, at(now));
             assert_eq!(has, expected);
         }
     }
 
     #[rstest]
-    #[case("middleware.http.bearer", "", true)]
-    #[case("middleware.http.oauth2", "", false)]
-    #[case("middleware.http.oauth2", "vault", true)]
-    #[case("middleware.http.ratelimit", "vault", false)]
-    fn only_a_guard_that_takes_time_to_load_needs_a_restart(
-        #[case] type_: &str,
+    #[case::slow("bearer", "bearer", "", false)]
+    #[case::instant("oauth2", "oauth2", "", true)]
+    #[case::slow_secret_store("oauth2", "oauth2", "vault", false)]
+    #[case::to_instant_type("bearer", "oauth2", "", false)]
+    #[case::from_instant_type("oauth2", "bearer", "", false)]
+    fn only_a_guard_that_keeps_its_type_and_loads_instantly_changes_without_a_restart(
+        #[case] before: &str,
+        #[case] after: &str,
         #[case] store: &str,
         #[case] expected: bool,
     ) {
-        let spec =
-            json!({"type": type_, "metadata": [{"name": "a", "secretKeyRef": {"name": "s"}}]});
-        let fields = json!({"auth": {"secretStore": store}, "spec": spec});
-        assert_eq!(needs_restart(&component_with("login", &fields)), expected);
+        let guard = |type_: &str, secret: &str| {
+            let metadata = json!([{"name": "a", "secretKeyRef": {"name": secret}}]);
+            let spec = json!({"type": format!("middleware.http.{type_}"), "metadata": metadata});
+            json!({"auth": {"secretStore": store}, "spec": spec}).to_string()
+        };
+        let mut guards = LoadedGuards::default();
+        guards.load(address(1), version(guard(before, "a").as_bytes(), 0), at(0));
+        let changed = guard(after, "b");
+        let has = guards.has(address(1), version(changed.as_bytes(), 1), at(1));
+        assert_eq!(has, expected);
     }
 
     #[test]

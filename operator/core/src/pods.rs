@@ -169,6 +169,12 @@ impl PodIndex {
         names.any(|name| name.as_deref() == Some(configuration))
     }
 
+    /// Returns the names of the Configurations that the app's pods reference.
+    pub fn configurations(&self, app: &NamespacedName) -> impl Iterator<Item = &str> {
+        let names = self.apps.get(app).into_iter().flat_map(BTreeMap::keys);
+        names.filter_map(Option::as_deref)
+    }
+
     /// Returns true if a pod of the app references another Configuration than this one, or none.
     pub fn refers_to_other(&self, app: &NamespacedName, configuration: &str) -> bool {
         let mut names = self.apps.get(app).into_iter().flat_map(BTreeMap::keys);

@@ -76,7 +76,7 @@ pub fn ignored_keys(
         return None;
     }
     let remedy = if is_built_in {
-        format!("remove {NO_BUILT_IN_STORE} from the app's pods, or set auth.secretStore")
+        format!("remove {NO_BUILT_IN_STORE} and delete the app's pods, or set auth.secretStore")
     } else {
         "correct auth.secretStore, or add the app to the scopes of that store".to_owned()
     };
@@ -85,13 +85,17 @@ pub fn ignored_keys(
     ))
 }
 
-/// Makes daprd fail to load the Component `store` if its secret store lacks an encryption key.
+/// Makes daprd either encrypt with the keys of the Component `store`, or fail to load it.
 ///
 /// The operator cannot read other secret stores than Kubernetes. daprd replaces the value of an entry
 /// only if it finds the secret (Dapr: `pkg/runtime/processor/secret`).
-pub fn require_keys(store: &mut Value) {
+///
+/// # Errors
+///
+/// Returns the cause if daprd could load the Component without its secret store.
+pub fn require_keys(store: &mut Value, has_built_in_store: bool) -> Result<(), String> {
     if foreign_store(Kind::Component, store).is_none() {
-        return;
+        return use_built_in_store(store, has_built_in_store);
     }
     let entries = store["spec"]["metadata"].as_array_mut();
     for entry in entries.into_iter().flatten() {
@@ -100,6 +104,24 @@ pub fn require_keys(store: &mut Value) {
             entry["value"] = INVALID_KEY.into();
         }
     }
+    Ok(())
+}
+
+/// daprd does not wait for a secret store from which the Component reads nothing, and ignores the keys
+/// if that store has not loaded. The built-in store always loads first.
+fn use_built_in_store(store: &mut Value, has_built_in_store: bool) -> Result<(), String> {
+    let name = store["auth"]["secretStore"].as_str().unwrap_or_default();
+    if ["", BUILT_IN_STORE].contains(&name) {
+        return Ok(());
+    }
+    if !has_built_in_store {
+        return Err(format!(
+            "daprd would store state in plain text if the secret store {name:?} fails to load; read \
+             the encryption key from that store with secretKeyRef"
+        ));
+    }
+    store["auth"]["secretStore"] = BUILT_IN_STORE.into();
+    Ok(())
 }
 
 #[cfg(test)]
@@ -197,5 +219,21 @@ mod tests {
         let store = json!({"auth": {"secretStore": name}});
         let cause = ignored_keys(&store, &[&vault], has_built_in_store);
         assert_eq!(cause.is_some(), is_ignored, "{cause:?}");
+    }
+
+    #[rstest]
+    #[case::literal(json!({"value": "00"}), true, Some("kubernetes"))]
+    #[case::no_built_in_store(json!({"value": "00"}), false, None)]
+    #[case::reference(json!({"secretKeyRef": {"name": "s"}}), false, Some("vault"))]
+    fn encryption_never_depends_on_a_store_that_daprd_does_not_wait_for(
+        #[case] mut key: Value,
+        #[case] has_built_in_store: bool,
+        #[case] expected: Option<&str>,
+    ) {
+        key["name"] = "primaryEncryptionKey".into();
+        let mut store = json!({"auth": {"secretStore": "vault"}, "spec": {"metadata": [key]}});
+        let result = require_keys(&mut store, has_built_in_store).ok();
+        let name = result.and(store["auth"]["secretStore"].as_str());
+        assert_eq!(name, expected);
     }
 }

@@ -264,9 +264,10 @@ impl Resource {
     /// entry that it cannot parse makes it skip the list and continue (Dapr:
     /// `pkg/runtime/hotreload/loader/operator`). Its error message quotes an invalid timestamp.
     pub fn placeholder(&self, cause: &str) -> Vec<u8> {
-        let text = format!("the operator withholds {self:?}: {cause}");
-        let entry = json!({"metadata": {"name": self.name, "creationTimestamp": text}});
-        entry.to_string().into_bytes()
+        placeholder(
+            &self.name,
+            &format!("the operator withholds {self:?}: {cause}"),
+        )
     }
 
     /// Returns a reference to the resource for use in an Event.
@@ -274,6 +275,12 @@ impl Resource {
         let kind = self.kind.resource_type();
         kind.object_ref(&self.namespace, &self.name, &self.uid)
     }
+}
+
+/// Returns a [placeholder](Resource::placeholder) with which daprd logs `text`.
+pub fn placeholder(name: &str, text: &str) -> Vec<u8> {
+    let entry = json!({"metadata": {"name": name, "creationTimestamp": text}});
+    entry.to_string().into_bytes()
 }
 
 /// Prints only the kind, namespace and name, because the content may be sensitive.

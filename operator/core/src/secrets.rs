@@ -12,6 +12,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use serde_json::Value;
+use trilby_diagnostics::lint::is_encryption_key;
 use trilby_model::{Kind, shared::TOKEN};
 
 use crate::guards::is_guard;
@@ -201,6 +202,14 @@ pub fn resolve(
         let value = value(kind, reference, reference.find(secrets)?)?;
         if value.is_none() && is_required(kind, object, &path) {
             return Err(Unresolved(reference.missing_key()));
+        }
+        // daprd exits on an empty encryption key, even if it is already running.
+        let is_empty = value.as_ref().is_some_and(|value| value == "");
+        if is_empty && object.pointer(&path).is_some_and(is_encryption_key) {
+            let secret = reference.secret;
+            return Err(Unresolved(format!(
+                "the encryption key in Secret {secret:?} is empty"
+            )));
         }
         bytes += value.as_ref().and_then(Value::as_str).map_or(0, str::len);
         if bytes > MAX_MIB << 20 {

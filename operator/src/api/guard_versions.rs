@@ -6,8 +6,7 @@ use jiff::Timestamp;
 use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_operator_core::{
-    loaded_guards::{GuardVersion, needs_restart},
-    resource::Resource,
+    loaded_guards::GuardVersion, protection::Protection, resource::Resource,
 };
 use trilby_runtime::now;
 
@@ -28,7 +27,7 @@ impl Api {
         resource: &Resource,
         json: &[u8],
     ) -> bool {
-        if !needs_restart(resource) {
+        if *resource.protection() != Protection::Guard {
             return true;
         }
         let guard = GuardVersion {
@@ -36,13 +35,11 @@ impl Api {
             json,
             changed: self.last_change(resource).await,
         };
-        let users = self.configurations_needing(app, resource).await;
-        if stage == Stage::Starting || users.is_empty() {
+        if stage == Stage::Starting || !self.pipeline_needs(app, resource).await {
             self.guards.lock().load(address, guard, now());
             return true;
         }
-        let configured = users.iter().filter_map(|user| user.written()).min();
-        let is_current = self.guards.lock().has(address, guard, configured, now());
+        let is_current = self.guards.lock().has(address, guard, now());
         if !is_current {
             let configurations = self.stores.of(Kind::Configuration);
             configurations.resend(&app.namespace, address);

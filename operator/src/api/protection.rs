@@ -12,7 +12,7 @@ use trilby_model::Kind;
 use trilby_operator_core::{
     change::EventType,
     protection::{Protection, exposure, ignored_keys, pipeline_needs, require_keys, skips_guard},
-    resource::Resource,
+    resource::{Resource, placeholder},
     rolling_restart::MAX_ROLLING_RESTART,
 };
 use trilby_runtime::{chain, now};
@@ -22,6 +22,8 @@ use super::caller::{Caller, Stage};
 use super::render::RenderError;
 
 const RESTARTING: &str = "sidecars may still use the middleware of its previous version";
+const DELETED: &str =
+    "the operator withholds all Components, because the app's Configuration does not exist";
 
 impl Api {
     /// Refuses a sidecar that would run unprotected with `configuration`.
@@ -66,7 +68,13 @@ impl Api {
                 return Ok(Some(configuration.placeholder(RESTARTING)));
             }
         }
-        Ok(None)
+        // A sidecar keeps the pipelines of a deleted Configuration until it restarts.
+        let configurations = self.stores.of(Kind::Configuration);
+        let is_deleted = |name: &str| configurations.get(&app.namespace, name).is_none();
+        let may_need_guards = caller.stage == Stage::Running
+            && self.guards.lock().has_any(caller.address)
+            && self.pods.refer_to_any(app, is_deleted);
+        Ok(may_need_guards.then(|| placeholder("configuration", DELETED)))
     }
 
     /// Refuses the sidecars of an app if one of its pods names a Secret with an empty token.
@@ -116,20 +124,10 @@ impl Api {
 
     /// Returns true if a pipeline of the app [needs](pipeline_needs) `component`.
     pub(super) async fn pipeline_needs(&self, app: &Workload, component: &Resource) -> bool {
-        !self.configurations_needing(app, component).await.is_empty()
-    }
-
-    /// Returns the app's Configurations whose pipelines need `component`.
-    pub(super) async fn configurations_needing(
-        &self,
-        app: &Workload,
-        component: &Resource,
-    ) -> Vec<Arc<Resource>> {
-        let mut configurations = self.protective_configurations(app).await;
-        configurations.retain(|configuration| {
+        let configurations = self.protective_configurations(app).await;
+        configurations.iter().any(|configuration| {
             self.with_components(app, |all| pipeline_needs(configuration, all, component))
-        });
-        configurations
+        })
     }
 
     /// Changes `object`, the content of `component`, so that daprd either protects the app or fails
@@ -146,14 +144,12 @@ impl Api {
             }
             Protection::Encryption => {
                 let has_store = !self.pods.lack_built_in_store(app).await?;
-                if let Some(cause) =
-                    self.with_components(app, |all| ignored_keys(object, all, has_store))
-                {
+                let ignored = self.with_components(app, |all| ignored_keys(object, all, has_store));
+                if let Some(cause) = ignored.or_else(|| require_keys(object, has_store).err()) {
                     let note = format!("app {} does not get {component:?}: {cause}", app.app_id);
                     self.report(component, &note).await;
                     return Err(RenderError::Unprotected(cause));
                 }
-                require_keys(object);
             }
             Protection::Guard | Protection::OptionalSecretStore
                 if object["spec"]["ignoreErrors"] == true =>

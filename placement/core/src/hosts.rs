@@ -84,6 +84,12 @@ impl Hosts {
         self.table.content() != before
     }
 
+    /// Returns true if the pod of the stream's host is terminating.
+    pub(crate) fn is_terminating(&self, stream: StreamId) -> bool {
+        let host = self.by_stream.get(&stream);
+        host.is_some_and(|host| host_state(&self.terminating, host) == HostState::Terminating)
+    }
+
     /// Keeps a host in the ring of an actor type. See [`Table::hold`].
     pub(crate) fn hold(&mut self, actor_type: &str, name: &str, ring: &[Arc<Address>]) {
         self.table.hold(actor_type, name, ring);

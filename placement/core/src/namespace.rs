@@ -148,6 +148,8 @@ pub enum Command {
         name: String,
         /// True if the host connected from the IP address in its name.
         is_verified: bool,
+        /// False if the host has closed its stream, which usually means that it exits.
+        is_lost: bool,
     },
     /// Stop watching an unreachable host. On a new leader, this command can be issued for a host
     /// that is not watched yet.
@@ -292,11 +294,12 @@ impl Namespace {
             Event::Opened { stream, host } => self.open(stream, host, now),
             Event::Received { stream, host } => self.receive(stream, host),
             Event::Closed { stream } if self.leases.may_have_expired(stream, now) => {
-                self.lose(stream, now);
+                self.lose(stream, true, now);
             }
+            Event::Closed { stream } if self.awaits_exit(stream) => self.lose(stream, false, now),
             Event::Closed { stream } => self.close(stream),
             Event::Identified { address, lease } => self.identify(address, lease, now),
-            Event::Lost { stream } => self.lose(stream, now),
+            Event::Lost { stream } => self.lose(stream, true, now),
             Event::Gone { name } => self.release(&name, Release::Gone),
             Event::Replicated { version } => self.end_replication(version),
             Event::Terminating { addresses } => {
@@ -417,8 +420,8 @@ impl Namespace {
         }
     }
 
-    fn lose(&mut self, stream: StreamId, now: Now) {
-        let is_held = self.hold_stream(stream, now);
+    fn lose(&mut self, stream: StreamId, is_lost: bool, now: Now) {
+        let is_held = self.hold_stream(stream, is_lost, now);
         self.close(stream);
         // The table that this round has sent may move actors away from the held host.
         if is_held && self.round.as_ref().is_some_and(Round::is_unsettled) {

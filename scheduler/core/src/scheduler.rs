@@ -166,8 +166,8 @@ impl Scheduler {
     /// every few seconds, because a sidecar may never acknowledge such a delivery.
     pub fn sweep(&mut self, now: Timestamp) -> Vec<Command> {
         self.streams.sweep(now);
-        let is_stored = |name: &str| self.jobs.engine.state(name).is_some();
-        self.unsaved_steps.sweep(now, is_stored);
+        let due_of = |name: &str| self.jobs.engine.state(name).map(|(_, due)| due);
+        self.unsaved_steps.sweep(now, due_of);
         self.with_horizon(|leader| leader.evict_interrupted(now));
         self.settle(now);
         self.jobs.engine.sweep(now);

@@ -22,7 +22,7 @@ const SERVICES: [(&str, &str, i64); 6] = [
     ("Deployment", "dapr-sentry", 1),
     ("Deployment", "dapr-shared-instances", 1),
     ("Deployment", "dapr-sidecar-injector", 1),
-    ("StatefulSet", "dapr-placement-server", 1),
+    ("StatefulSet", "dapr-placement-server", 3),
     ("StatefulSet", "dapr-scheduler-server", 3),
 ];
 

@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::Result;
 use tokio::{task::LocalSet, time::sleep};
+use trilby_test_tools::DaprRelease;
 
 use self::crowd::{Crowd, Transport};
 use crate::{
@@ -31,10 +32,11 @@ struct Size {
     tls: bool,
 }
 
-const SIZES: [Size; 6] = [
+const SIZES: [Size; 7] = [
     Size::plain(50, 20),
     Size::plain(500, 20),
     Size::plain(2_000, 5),
+    Size::plain(3_000, 5),
     Size::plain(5_000, 2),
     Size::tls(500, 10),
     Size::tls(2_000, 3),
@@ -43,6 +45,8 @@ const SIZES: [Size; 6] = [
 const QUICK_SIZES: [Size; 1] = [Size::plain(500, 20)];
 /// Pause after a sidecar joins or leaves, before the next join or leave.
 const PAUSE: Duration = Duration::from_millis(20);
+/// The time without changes, which covers three renewals of the leases.
+const IDLE: Duration = Duration::from_secs(9);
 /// The app ID of all sidecars that authenticate with mTLS.
 const APP: &str = "shop";
 
@@ -59,7 +63,10 @@ pub(super) async fn run(
         let site = Site::new(&stage.folder("placement-load")?)?;
         let program = stage.binary(Service::Placement, implementation);
         let dependencies = size.tls.then_some(stage.dependencies());
-        let launch = Service::Placement.launch(program, &site, dependencies);
+        let mut launch = Service::Placement.launch(program, &site, dependencies);
+        if implementation == Implementation::Trilby {
+            launch.arguments.push(DaprRelease::Baseline.lease_flag());
+        }
         let (running, _) = launch.start_healthy(site.healthz).await?;
         let transport = if size.tls {
             Transport::Tls(Dialer::for_app(stage, APP, "dapr-placement", site.port).await?)
@@ -115,6 +122,9 @@ async fn measure(pid: u32, transport: Transport, size: Size) -> Result<Vec<Figur
     let used = Usage::now(pid, &crowd)?.since(&before);
     let bytes_per_sidecar = used.bytes / u64::from(steps) / u64::try_from(size.sidecars)?;
     let memory = usage::memory(pid)?.resident * 1024;
+    let before = usage::cpu(pid)?;
+    sleep(IDLE).await;
+    let idle = usage::cpu(pid)?.saturating_sub(before);
     let label = |measure: &str| format!("{size}: {measure}");
     let figures = [
         Figure::millis(
@@ -139,6 +149,11 @@ async fn measure(pid: u32, transport: Transport, size: Size) -> Result<Vec<Figur
             label("data per sidecar and step"),
             "KiB",
             kibibytes(bytes_per_sidecar),
+        ),
+        Figure::new(
+            label("CPU when idle"),
+            "% core",
+            100.0 * idle.div_duration_f64(IDLE),
         ),
         Figure::bytes(label("RSS"), memory),
         Figure::new(label("streams lost"), "", f64::from(crowd.lost())),

@@ -11,10 +11,7 @@ use crate::catalog::Kind;
 /// Default duration of a scheduler fault. A scheduler kills an unresponsive etcd after 60 s, and
 /// the fault lasts longer than that.
 const SCHEDULER_FAULT_DURATION: Duration = Duration::from_secs(70);
-/// Default duration of all other faults. daprd waits 30 s for a table dissemination to
-/// finish, and the fault lasts longer than that. The fault ends before placement's
-/// `--unreachable-host-timeout` expires. After that timeout, an actor may run on two hosts
-/// (docs/guides/high-availability.md).
+/// Default duration of all other faults, which outlast a sidecar's lease of 30 s.
 const OTHER_FAULT_DURATION: Duration = Duration::from_secs(40);
 const POWER_FAILURE_DURATION: Duration = Duration::from_secs(5);
 const AHEAD: SignedDuration = SignedDuration::from_hours(250 * 24);

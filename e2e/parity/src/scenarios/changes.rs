@@ -58,7 +58,8 @@ pub(super) async fn interrupted_timers(run: &mut Run) -> Result<Outcome> {
     // The workflows save their timers meanwhile.
     sleep(Duration::from_secs(2)).await;
     redis(&["client", "pause", "60000", "write"])?;
-    run.wait_until(|outcome| outcome.ran >= 20).await?;
+    // The timers fire meanwhile. Trilby runs no activity of a step that is not saved.
+    sleep(Duration::from_secs(4)).await;
     cut_connections()?;
     // daprd would repeat the writes unless it has canceled their steps first.
     sleep(Duration::from_millis(200)).await;

@@ -87,7 +87,8 @@ impl<'a> Dapr<'a> {
         let shown = |table: &str, app: &str| {
             let row = table.lines().find(|line| line.trim().starts_with(app));
             let columns: Vec<&str> = row.unwrap_or_default().split_whitespace().collect();
-            let replicas = if app == SCHEDULER { "3" } else { replicas };
+            let is_replicated = [SCHEDULER, "dapr-placement-server"].contains(&app);
+            let replicas = if is_replicated { "3" } else { replicas };
             columns.starts_with(&[app, CONTROL_PLANE, "True", "Running", replicas, version])
         };
         until(

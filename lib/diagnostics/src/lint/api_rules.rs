@@ -33,17 +33,11 @@ const APIS: [(&str, &[&str]); 18] = [
 /// Building blocks that daprd 1.18 does not have. Their rules are not checked.
 const NEWER: [&str; 3] = ["binarystore", "search", "vector"];
 
-/// The versions that an HTTP rule can name: those of the API groups, and those in the URL paths.
-const HTTP_VERSIONS: [&str; 8] = [
-    "v1",
-    "v1alpha1",
-    "v1alpha2",
-    "v1beta1",
-    "v1.0",
-    "v1.0-alpha1",
-    "v1.0-alpha2",
-    "v1.0-beta1",
-];
+/// The APIs whose version `v1` only an HTTP rule can name.
+const HTTP_V1: [&str; 2] = ["healthz", "workflows"];
+
+/// The versions in the URL paths, which an HTTP rule can name too.
+const PATH_VERSIONS: [&str; 4] = ["v1.0", "v1.0-alpha1", "v1.0-alpha2", "v1.0-beta1"];
 
 pub(super) fn check(api: &Value, found: &mut Problems) {
     for group in ["allowed", "denied"] {
@@ -94,8 +88,11 @@ fn problem(rule: &Value) -> Option<(&'static str, String)> {
         .iter()
         .find(|(api, _)| *api == name || (is_http && is_route(api)));
     let versions = match api {
-        Some(_) if is_http => &HTTP_VERSIONS[..],
-        Some((_, versions)) if !versions.is_empty() => versions,
+        Some((api, versions)) if is_http => {
+            let v1: &[&str] = if HTTP_V1.contains(api) { &["v1"] } else { &[] };
+            [v1, versions, &PATH_VERSIONS].concat()
+        }
+        Some((_, versions)) if !versions.is_empty() => versions.to_vec(),
         _ => return Some(("name", format!("daprd 1.18 has no {protocol} API {name:?}"))),
     };
     let text = || format!("{version:?} is not {}", versions.join(" or "));

@@ -65,6 +65,12 @@ impl DaprRelease {
         }
     }
 
+    /// Returns the flag with which Trilby's placement grants leases to sidecars of this release,
+    /// outside Kubernetes.
+    pub fn lease_flag(self) -> String {
+        format!("--daprd-version={}", self.version())
+    }
+
     /// Locates the release's source in Go's module cache, and downloads it if necessary.
     ///
     /// # Errors

@@ -137,3 +137,15 @@ fn key_of_a_security_setting_must_exist(
     let error = resolve(Kind::Component, &mut object, &secrets()).err();
     assert_eq!(error, is_required.then(|| Unresolved(NO_KEY.to_owned())));
 }
+
+#[test]
+fn an_encryption_key_must_not_be_empty() {
+    let secret = Secret::new([("keys".to_owned(), Vec::new())].into());
+    let secrets = [("keys".into(), secret)].into();
+    for (name, is_resolved) in [("primaryEncryptionKey", false), ("redisPassword", true)] {
+        let entry = json!({"name": name, "secretKeyRef": {"name": "keys"}});
+        let mut object = json!({"spec": {"type": "state.redis", "metadata": [entry]}});
+        let result = resolve(Kind::Component, &mut object, &secrets);
+        assert_eq!(result.is_ok(), is_resolved, "{name}");
+    }
+}

@@ -47,6 +47,18 @@ async fn change_that_removes_a_guard_reaches_no_sidecar(#[case] changed: Value) 
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn guard_stays_loaded_after_it_is_deleted_with_its_configuration() {
+    let fixture = secured();
+    fixture.components().await.unwrap();
+    let _events = fixture.watch(Kind::Component, 1).await.unwrap();
+    for (kind, name) in [(Kind::Configuration, "secure"), (Kind::Component, "login")] {
+        let deleted = resource(kind, name, json!({}));
+        fixture.stores.of(kind).delete(&deleted);
+    }
+    assert_eq!(fixture.withheld(Kind::Component).await, ["configuration"]);
+}
+
 /// The stream opens after the change, as it does on a new operator.
 #[tokio::test(start_paused = true)]
 async fn configuration_waits_for_its_guard() {

@@ -52,25 +52,29 @@ impl Holds {
 // === impl Namespace ===
 
 impl Namespace {
-    /// Lets the host of a closed stream keep its actors (a *hold*). Call this if the sidecar has
-    /// not noticed that the stream closed. Returns true if a new hold started.
-    pub(super) fn hold_stream(&mut self, stream: StreamId, now: Now) -> bool {
+    /// Lets the host of a closed stream keep its actors (a *hold*). Call this if the sidecar may
+    /// still run them. Returns true if a new hold started.
+    pub(super) fn hold_stream(&mut self, stream: StreamId, is_lost: bool, now: Now) -> bool {
         let Some(name) = self.members.name_unless_reconnected(stream) else {
             return false;
         };
         let name = name.to_owned();
         let is_held = self.hold(&name, self.leases.time_to_stop(stream), now);
         if is_held {
-            self.watch(name);
+            self.watch(name, is_lost);
         }
         is_held
     }
 
     /// Emits a command to watch an unreachable host. The watch detects when the host's process no
     /// longer exists.
-    pub(super) fn watch(&mut self, name: String) {
+    pub(super) fn watch(&mut self, name: String, is_lost: bool) {
         let is_verified = self.settled.is_verified(&name);
-        self.commands.push(Command::Hold { name, is_verified });
+        self.commands.push(Command::Hold {
+            name,
+            is_verified,
+            is_lost,
+        });
     }
 
     /// Lets a host keep its actors (a *hold*), and returns true if a new hold started. Each hash

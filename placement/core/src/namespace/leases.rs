@@ -58,17 +58,18 @@ impl Leases {
         (!self.is_empty()).then_some(self.next_renewal)
     }
 
-    /// Gives a stream a lease, unless it has one.
+    /// Gives a stream a lease. Of two durations, the longer one is safe.
     pub(super) fn grant(&mut self, stream: StreamId, duration: Duration, now: Now) {
         if self.is_empty() {
             self.next_renewal = now.saturating_add(RENEWAL_INTERVAL);
         }
-        self.by_stream.entry(stream).or_insert(Lease {
+        let lease = self.by_stream.entry(stream).or_insert(Lease {
             duration,
             confirmed: now,
             pending: None,
             is_updating: false,
         });
+        lease.duration = lease.duration.max(duration);
     }
 
     /// Returns true if the stream had a lease.
@@ -116,6 +117,17 @@ impl Namespace {
     /// describes.
     pub fn has_lease(&self, stream: StreamId) -> bool {
         self.leases.by_stream.contains_key(&stream)
+    }
+
+    /// Returns true if a closed stream must be held until its sidecar has exited or reconnected. After
+    /// a reset of the connection, daprd still drains its calls.
+    ///
+    /// An exit is taken on trust if the pod is terminating, or if placement may not probe the address.
+    pub(super) fn awaits_exit(&self, stream: StreamId) -> bool {
+        let name = self.members.name_unless_reconnected(stream);
+        self.has_lease(stream)
+            && !self.hosts.is_terminating(stream)
+            && name.is_some_and(|name| self.settled.is_verified(name))
     }
 
     /// Renews the leases if that is due. A stream has at most one renewal in transit, so that a

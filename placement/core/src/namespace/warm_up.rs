@@ -56,7 +56,7 @@ impl Namespace {
         let missing = ended.and_then(|warm_up| warm_up.missing);
         for name in missing.into_iter().flatten() {
             if self.holds.contains(&name) {
-                self.watch(name);
+                self.watch(name, true);
             }
         }
     }

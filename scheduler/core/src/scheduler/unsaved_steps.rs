@@ -19,6 +19,8 @@ use crate::{engine::Trigger, job::Outcome, name};
 /// The time after which a workflow whose steps fail or hang no longer holds back any job. A step can
 /// fail for as long as an app that it calls is down.
 const PATIENCE: SignedDuration = SignedDuration::from_mins(1);
+/// An interrupted step is due again within this time, unless it was overwritten by a later timer.
+const RETRY_TIME: SignedDuration = SignedDuration::from_secs(5);
 
 /// The workflows with steps that may have started something without saving that.
 #[derive(Debug, Default)]
@@ -137,11 +139,15 @@ impl UnsavedSteps {
         self.released.pop_front()
     }
 
-    /// Releases the jobs of workflows that are stuck, and obsolete jobs. Forgets the steps for which
-    /// `is_stored` returns false.
-    pub(super) fn sweep(&mut self, now: Timestamp, is_stored: impl Fn(&str) -> bool) {
+    /// Releases the jobs of workflows that are stuck, and obsolete jobs. Forgets the steps that will not
+    /// be repeated. `due_of` returns the due time of a stored job.
+    pub(super) fn sweep(&mut self, now: Timestamp, due_of: impl Fn(&str) -> Option<Timestamp>) {
         self.workflows.retain(|_, workflow| {
-            workflow.steps.retain(|name, _| is_stored(name));
+            let is_running = workflow.since.is_some();
+            let is_pending = |due: Timestamp| is_running || due.duration_since(now) <= RETRY_TIME;
+            workflow
+                .steps
+                .retain(|name, _| due_of(name).is_some_and(is_pending));
             self.released.extend(workflow.take_ready());
             let is_stuck = workflow.is_stuck(now);
             let is_released = |trigger: &mut Trigger| is_stuck || trigger.is_obsolete();

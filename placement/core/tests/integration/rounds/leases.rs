@@ -1,6 +1,6 @@
 //! Tests leases. A host with a lease stops its actors by itself, so its hold has a known end.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use rstest::rstest;
 use trilby_placement_core::{Event, Host, Namespace, Operation, Rings, Settings, StreamId};
@@ -110,6 +110,38 @@ fn a_host_that_closes_its_stream_is_held_if_its_lease_may_have_expired(
     let mut script = one_host(LEASED, Some(LEASE));
     script.after(silence);
     assert_eq!(script.close(1), expected);
+}
+
+#[rstest]
+#[case::connection_was_reset(false, "hold 10.0.0.1:1")]
+#[case::pod_terminates(true, "")]
+fn a_host_that_can_be_probed_is_held_until_it_has_exited(
+    #[case] is_terminating: bool,
+    #[case] expected: &str,
+) {
+    let mut script = Script::of(Namespace::new(LEASED));
+    let host = Host {
+        name: "10.0.0.1:1".into(),
+        lease: Some(LEASE),
+        is_verified: true,
+        ..host(1, &["a"], Operation::Report)
+    };
+    let stream = StreamId(1);
+    script.event(Event::Opened { stream, host });
+    script.complete(&[1], 1);
+    let addresses = is_terminating.then_some([10, 0, 0, 1].into());
+    let addresses = Arc::new(addresses.into_iter().collect());
+    script.event(Event::Terminating { addresses });
+    assert_eq!(script.close(1), expected);
+}
+
+#[test]
+fn a_hold_covers_the_longest_lease_that_a_host_may_have() {
+    let mut script = one_host(LEASED, Some(LEASE));
+    identify(&mut script, 1, Some(2 * LEASE));
+    let stream = StreamId(1);
+    script.event(Event::Lost { stream });
+    assert_stopped_after(&mut script, 62);
 }
 
 #[rstest]

@@ -84,6 +84,22 @@ fn a_step_that_does_not_succeed_holds_an_activity_for_a_minute() {
     }
 }
 
+/// A workflow that continues as new reuses the names of its timers.
+#[test]
+fn an_interrupted_step_that_has_replaced_its_own_timer_holds_nothing() {
+    let (mut replica, closed) = with_running_step();
+    let (metadata, mut spec) = reminder_of(WORKFLOW, "order");
+    spec.due_time = Some("1h".into());
+    replica.put("timer-0", (metadata, spec));
+    start_activity(&mut replica);
+    replica.handle(Event::Closed { stream: closed });
+    let stream = open(&mut replica);
+    replica.wait(5);
+    replica.sweep();
+    replica.wait(0);
+    assert_eq!(replica.names(), [(stream, "run-activity".into())]);
+}
+
 #[test]
 fn a_deleted_step_holds_nothing() {
     let (mut replica, stream) = with_running_step();
