@@ -36,7 +36,7 @@ async fn write(store: &Store, job: &str, record: Bytes) {
             Ok(()) => return tracing::debug!(job, "stored timer that revives a stalled workflow"),
             Err(_) if attempt < MAX_ATTEMPTS => sleep(RETRY_INTERVAL).await,
             Err(status) => {
-                tracing::warn!(job, %status, "failed to store wake-up timer of workflow")
+                tracing::warn!(job, %status, "failed to store wake-up timer of workflow");
             }
         }
     }

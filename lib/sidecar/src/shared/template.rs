@@ -73,7 +73,7 @@ impl Instance {
             namespace,
             cluster: &config.defaults.or(&daprd::LIVENESS),
         };
-        let (mut options, mut warnings) = Options::read(sources, config);
+        let (mut options, mut warnings) = Options::read(sources, &stop::with_long_delay(config));
         warnings.extend(daprd::without_effect(&self.annotations));
         warnings.extend(self.missing_volumes(&options));
         if matches!(self.app, App::Knative(_)) && options.app.health.take().is_some() {

@@ -291,7 +291,7 @@ impl Namespace {
             return;
         }
         for stream in silent {
-            self.hold_stream(stream, now);
+            self.hold_stream(stream, true, now);
             self.close_timed_out_stream(stream);
         }
         self.abort_round(now);

@@ -110,8 +110,12 @@ fn backdate(apps: &Apps<'_>, annotation: &str, times: &str) {
     let annotation = format!("{annotation}={times}");
     let args = ["annotate", "secret", SECRET, &annotation, "--overwrite"];
     apps.kube.run(&args).unwrap();
-    for verb in ["restart", "status"] {
+    let rollout = |verb| {
         let args = ["rollout", verb, "deployment/dapr-shared-instances"];
-        apps.kube.control_plane().run(&args).unwrap();
-    }
+        apps.kube.control_plane().run(&args)
+    };
+    // kubectl refuses a restart within a second of another one, which a concurrent test can cause.
+    let restarted = || Ok(rollout("restart").ok());
+    until("the service restarts", Duration::from_secs(10), restarted).unwrap();
+    rollout("status").unwrap();
 }

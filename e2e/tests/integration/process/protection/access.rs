@@ -51,8 +51,8 @@ fn denial_without_a_verb_applies_to_http_calls() {
     add_pod(&cluster, "orders", "dapr.io/config", "secure");
     await_status(&cluster, "configuration/secure", "NoProblem");
     let app = serve_app();
-    let (mut called, port) = cluster.daprd("orders", &["--config=secure", &app]);
-    assert!(starts(&mut called, port), "{}", called.log());
+    let (mut orders, port) = cluster.daprd("orders", &["--config=secure", &app]);
+    assert!(starts(&mut orders, port), "{}", orders.log());
     let (mut caller, port) = cluster.daprd("caller", &["--config=secure"]);
     assert!(starts(&mut caller, port), "{}", caller.log());
 

@@ -215,6 +215,7 @@ fn replaced(default: &str, domain: &str, verb: &str) -> Value {
 #[case(access("allow", &policy("n", "Shop", "*")), Unprotected)]
 #[case(access("allow", &policy("n", "d", "post")), Unprotected)]
 #[case(access("deny", &policy("n", "d", "post")), Ignored)]
+#[case(json!({"api": {"denied": [rule("http", "metadata", "v1alpha1")]}}), Unprotected)]
 #[case(json!({"api": {"allowed": [rule("GRPC", "state", "v1")]}}), Unprotected)]
 #[case(json!({"api": {"denied": [rule("grpc", "state", "v1"), rule("grpc", "state", "v2")]}}), Ignored)]
 fn ineffective_rule_is_unsafe_only_if_it_leaves_access_open(

@@ -9,7 +9,7 @@
 //! The proxy is a native sidecar, so the kubelet stops it only after daprd has exited. Until then,
 //! daprd can still deliver events to the app, and apps can still call daprd.
 
-use crate::options::Shutdown;
+use crate::{SidecarConfig, options::Shutdown};
 
 /// Default time that daprd keeps running after its pod is deleted, in seconds. The daprd processes of
 /// other apps cache the pod's address for 20 seconds, and DNS usually for 5 (`docs/concepts/injection.md`).
@@ -21,6 +21,14 @@ const DEFAULT_GRACE_SECONDS: u64 = 5;
 const DRAIN: u64 = 15;
 /// Extra time for processes to exit and for the kubelet to detect their exit, in seconds.
 const MARGIN: u64 = 5;
+
+/// Returns a copy of `config` whose default shutdown delay is at least [`DELAY`].
+pub(super) fn with_long_delay(config: &SidecarConfig) -> SidecarConfig {
+    SidecarConfig {
+        shutdown_delay: config.shutdown_delay.max(DELAY),
+        ..config.clone()
+    }
+}
 
 /// Returns how long an instance's daprd keeps running after its pod is deleted, in seconds. Returns
 /// `None` if `dapr.io/block-shutdown-duration` is set.

@@ -381,7 +381,8 @@ fn applies_scheduling_and_resource_settings() {
 
 #[rstest]
 #[case::built_in(&[], 0, Some(30), 56)]
-#[case::cluster_default(&[], 10, Some(10), 36)]
+#[case::short_cluster_default(&[], 2, Some(30), 56)]
+#[case::long_cluster_default(&[], 60, Some(60), 86)]
 #[case::annotated(&[("block-shutdown-duration", "1m500ms"), ("graceful-shutdown-seconds", "20")], 10, None, 101)]
 #[case::invalid_duration(&[("block-shutdown-duration", "soon")], 10, None, 26)]
 fn grace_period_covers_all_shutdown_steps(
