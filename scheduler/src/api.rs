@@ -31,7 +31,7 @@ use trilby_proto::scheduler::v1::{
     WatchJobsResponse, scheduler_server::Scheduler,
 };
 use trilby_scheduler_core::{
-    Priority, commit_queue::FINISH_DELAY, name, partition_id, record, usage::size, wake_up,
+    Priority, commit_queue::FINISH_DELAY, name, partition_id, record, usage::size,
 };
 
 use self::{
@@ -250,13 +250,9 @@ impl Api {
         let job = record::Job::new(spec(requested, metadata)?, now, id).map_err(unknown)?;
         let priority = Priority::of(metadata, &request.name);
         let record = Bytes::from(job.encode_to_vec());
-        let canceled = wake_up::canceled_by(&composed, &job, now);
         drop(job);
         let size = size(&composed, &record);
         let _permit = self.budgets.schedule(&composed, size, priority).await?;
-        for timer in canceled {
-            self.store.delete(&timer).await?;
-        }
         if if_exists == IfExists::Replace {
             self.store.replace(&composed, record, priority).await?;
         } else if !self.create(&composed, record, priority).await? {

@@ -21,7 +21,7 @@ use trilby_model::NamespacedName;
 use trilby_runtime::{chain, now};
 use trilby_scheduler_core::{
     Command, Event, LeaderEvent, Outcome, Ownership, Scheduler, StreamId, Write, backlog::Share,
-    horizon::Read, wake_up::WakeUp,
+    horizon::Read,
 };
 
 pub(crate) use self::handle::{DispatcherHandle, JobStream};
@@ -47,7 +47,6 @@ pub(crate) struct Dispatcher {
     messages: UnboundedReceiver<Message>,
     streams: HashMap<StreamId, Arc<Mailbox>>,
     writes: UnboundedSender<Write>,
-    wake_ups: UnboundedSender<WakeUp>,
     ownership: Ownership,
     /// The destination of the reads of the latest term. It is closed when that term ends.
     reads: Option<UnboundedSender<Read>>,
@@ -63,7 +62,6 @@ impl Dispatcher {
     pub(crate) fn new(
         ownership: Ownership,
         reminder_retry_time: SignedDuration,
-        wake_ups: UnboundedSender<WakeUp>,
         metrics: Metrics,
         pod_events: PodEvents,
     ) -> (Self, DispatcherHandle, UnboundedReceiver<Write>) {
@@ -78,7 +76,6 @@ impl Dispatcher {
             messages,
             streams: HashMap::new(),
             writes,
-            wake_ups,
             ownership,
             reads: None,
             metrics,
@@ -93,7 +90,6 @@ impl Dispatcher {
         let (dispatcher, handle, _) = Self::new(
             ownership,
             SignedDuration::ZERO,
-            mpsc::unbounded_channel().0,
             Metrics::default(),
             PodEvents::default(),
         );
@@ -208,9 +204,6 @@ impl Dispatcher {
             match command {
                 Command::Write(write) => {
                     let _ = self.writes.send(write);
-                }
-                Command::Wake(wake_up) => {
-                    let _ = self.wake_ups.send(*wake_up);
                 }
                 Command::Read(read) => {
                     // If the term has just ended, the read must stay unanswered.

@@ -35,7 +35,6 @@ mod server;
 mod socket;
 mod start;
 mod store;
-mod wake_ups;
 mod writer;
 
 pub use flags::{Flags, Mode};

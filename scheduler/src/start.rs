@@ -197,12 +197,9 @@ impl Scheduler {
 
     /// Starts the tasks that deliver jobs and store their progress.
     fn dispatch(&self, store: &Store, stops: &ShutdownTokens) -> DispatcherHandle {
-        let (sender, wake_ups) = tokio::sync::mpsc::unbounded_channel();
-        self.spawn("wake-ups", crate::wake_ups::run(store.clone(), wake_ups));
         let (dispatcher, handle, progress) = Dispatcher::new(
             store.ownership(),
             self.flags.reminder_retry_time(),
-            sender,
             self.metrics.clone(),
             self.pod_events.clone(),
         );

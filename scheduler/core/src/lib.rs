@@ -38,7 +38,6 @@ pub mod schedule;
 pub mod scheduler;
 pub mod streams;
 pub mod usage;
-pub mod wake_up;
 
 pub use engine::{Engine, StoredCounter, StoredJob, Trigger, Version, Write, WriteResult};
 pub use job::Outcome;

@@ -192,34 +192,24 @@ pub(crate) fn workflow_instance(name: &str) -> Option<&str> {
 }
 
 /// Returns the [`workflow_instance`] whose step has started this job, if the job is an activity or
-/// the start of a child whose ID shows its parent. The result is valid only within one app.
+/// the start of a child workflow. The result is valid only if both belong to the same app.
+///
+/// The actor ID of an activity is `<instance>::<task>::<generation>`. The Go, Python and JavaScript
+/// SDKs name a child `<instance>:<hexadecimal number>` by default. No other ID shows the parent.
 pub(crate) fn starting_workflow(name: &str) -> Option<String> {
     let app = workflow_app(name)?;
     let (namespace, actor_type) = namespace_and_target(name);
-    let (actor_id, _) = name.splitn(4, "||").last()?.rsplit_once("||")?;
+    let (actor_id, reminder) = name.splitn(4, "||").last()?.rsplit_once("||")?;
     let instance = if actor_type.ends_with(".activity") {
-        // The actor ID is `<instance ID>::<task>::<generation>`.
         actor_id.rsplitn(3, "::").nth(2)?
     } else {
-        parent_id(actor_id).filter(|_| is_workflow_start(name))?
+        let (parent, number) = actor_id.rsplit_once(':')?;
+        let is_child = reminder.starts_with("start") && u32::from_str_radix(number, 16).is_ok();
+        is_child.then_some(parent)?
     };
     Some(format!(
         "actorreminder||{namespace}||{app}.workflow||{instance}"
     ))
-}
-
-/// Returns the parent's part of an instance ID that the Go, Python or JavaScript SDK has generated for a
-/// child workflow. These append a colon and at least four hexadecimal digits.
-pub(crate) fn parent_id(instance_id: &str) -> Option<&str> {
-    let (parent, number) = instance_id.rsplit_once(':')?;
-    let is_number = number.len() >= 4 && number.bytes().all(|digit| digit.is_ascii_hexdigit());
-    is_number.then_some(parent)
-}
-
-/// Returns true if a reminder of a workflow instance starts that instance.
-pub(crate) fn is_workflow_start(name: &str) -> bool {
-    name.rsplit_once("||")
-        .is_some_and(|(_, reminder)| reminder.starts_with("start"))
 }
 
 /// Returns true if a reminder of a workflow instance is one of its timers. daprd recognizes them by

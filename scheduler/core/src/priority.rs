@@ -42,11 +42,15 @@ impl Priority {
 
 /// Returns true if an instance ID has a form that the SDKs generate for a child workflow.
 ///
-/// The SDKs for Java and .NET derive a UUID of version 5 from the parent's ID.
+/// The SDKs for Go, Python and JavaScript append a colon and at least four hexadecimal digits to the
+/// parent's ID. Those for Java and .NET derive a UUID of version 5 from it.
 fn is_child(instance_id: &str) -> bool {
+    let is_hex = |text: &str| text.bytes().all(|digit| digit.is_ascii_hexdigit());
+    if let Some((_, number)) = instance_id.rsplit_once(':') {
+        return number.len() >= 4 && is_hex(number);
+    }
     let digits = instance_id.replace('-', "");
-    let is_uuid = digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    name::parent_id(instance_id).is_some() || (is_uuid && digits.as_bytes()[12] == b'5')
+    digits.len() == 32 && is_hex(&digits) && digits.as_bytes()[12] == b'5'
 }
 
 #[cfg(test)]

@@ -30,7 +30,6 @@ use crate::{
     job::Outcome,
     name,
     streams::{Output, StreamId, Streams, Subscription, TargetType},
-    wake_up::WakeUp,
 };
 
 /// Maximum number of queued jobs to fire before other events are handled. The limit prevents
@@ -258,7 +257,7 @@ impl Scheduler {
                 if let Some((_, due)) = self.jobs.engine.state(&name) {
                     self.workflow_pause.loaded(&name, revision, due);
                     if due <= now {
-                        self.unsaved_steps.loaded(now, &name, revision);
+                        self.unsaved_steps.loaded(&name, revision);
                     }
                 }
             }
@@ -325,7 +324,7 @@ impl Scheduler {
         let Version { name, revision } = trigger.version.clone();
         let Some(trigger) = self.workflow_pause.admit(now, trigger) else {
             // A step is paused because it may be running.
-            self.unsaved_steps.interrupt(now, &name, revision);
+            self.unsaved_steps.add(&name, revision);
             return self.jobs.explain(&name, Decision::Paused);
         };
         match self.unsaved_steps.admit(now, trigger) {
@@ -429,10 +428,7 @@ impl Scheduler {
                 self.with_horizon(|leader| {
                     leader.set_stage(now, &trigger.version.name, Stage::Sent);
                 });
-                if self.unsaved_steps.send(now, &trigger) {
-                    let wake_up = WakeUp::after(&trigger).map(Box::new);
-                    self.jobs.commands.extend(wake_up.map(Command::Wake));
-                }
+                self.unsaved_steps.send(now, &trigger);
                 self.jobs.commands.push(Command::Send {
                     stream,
                     id,
@@ -471,8 +467,6 @@ impl Scheduler {
         let name = &trigger.version.name;
         if stream.is_some_and(|stream| !self.streams.is_open(stream)) {
             self.workflow_pause.pause_instance(now, trigger);
-            self.unsaved_steps
-                .interrupt(now, name, trigger.version.revision);
         }
         self.unsaved_steps.resolve(now, name, outcome);
         let was_current = self.jobs.is_explained && self.jobs.engine.is_in_flight(trigger);

@@ -143,13 +143,8 @@ impl Trigger {
 
     /// Returns the job's concurrency key, which selects a named concurrency limit.
     pub(crate) fn concurrency_key(&self) -> Option<String> {
-        let key = self.metadata()?.concurrency_key;
+        let key = stored_metadata(&self.spec()?).ok()?.concurrency_key;
         key.filter(|key| !key.is_empty())
-    }
-
-    /// Returns the job's metadata, or `None` if the job is obsolete.
-    pub(crate) fn metadata(&self) -> Option<JobMetadata> {
-        stored_metadata(&self.spec()?).ok()
     }
 
     /// Returns the message for the stream. Call this only when the message is about to be sent.

@@ -9,7 +9,6 @@ use crate::{
     job::Outcome,
     partition::Quorum,
     streams::{GateMetric, StreamId, Subscription, SubscriptionError, TargetType},
-    wake_up::WakeUp,
 };
 
 /// The way in which replicas own jobs. It depends on the job store, and never changes while a
@@ -144,8 +143,6 @@ pub enum Command {
         /// The job to send.
         trigger: Trigger,
     },
-    /// Store the [timers](WakeUp::jobs) that revive a workflow if it stalls.
-    Wake(Box<WakeUp>),
     /// Reject a stream. The scheduler keeps no state for it.
     Reject {
         /// The stream to reject.

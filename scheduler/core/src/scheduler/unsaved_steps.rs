@@ -41,8 +41,6 @@ struct Workflow {
     waiting: Vec<Trigger>,
     /// The time since which the steps have run without a success. `None` while they wait for a stream.
     since: Option<Timestamp>,
-    /// The time at which a step may have been canceled, unless a step has been sent since.
-    interrupted: Option<Timestamp>,
 }
 
 // === impl UnsavedSteps ===
@@ -53,9 +51,9 @@ impl UnsavedSteps {
     }
 
     /// Records a due job that the store has reported. Another process may have sent it before the load.
-    pub(super) fn loaded(&mut self, now: Timestamp, name: &str, revision: i64) {
+    pub(super) fn loaded(&mut self, name: &str, revision: i64) {
         if self.predates_load(revision) {
-            self.interrupt(now, &name.into(), revision);
+            self.add(&name.into(), revision);
         }
     }
 
@@ -64,22 +62,20 @@ impl UnsavedSteps {
         self.released.extend(self.awaiting_load.drain(..));
     }
 
-    /// Records that daprd may have canceled a job. Does nothing unless the job is a workflow step.
-    pub(super) fn interrupt(&mut self, now: Timestamp, name: &Arc<str>, revision: i64) {
-        if let Some(workflow) = self.add(name, revision) {
-            workflow.interrupted = Some(now);
+    /// Records that a job may have been sent. Does nothing unless the job is a workflow step.
+    pub(super) fn add(&mut self, name: &Arc<str>, revision: i64) {
+        if let Some(instance) = name::workflow_instance(name) {
+            let workflow = self.workflows.entry(instance.to_owned()).or_default();
+            workflow.steps.entry(name.clone()).or_insert(revision);
         }
     }
 
-    /// Records that a job is being sent. Returns true if it is the first step after an interruption,
-    /// and the app may still be running the canceled step.
-    pub(super) fn send(&mut self, now: Timestamp, trigger: &Trigger) -> bool {
-        let Some(workflow) = self.add(&trigger.version.name, trigger.version.revision) else {
-            return false;
-        };
-        workflow.since.get_or_insert(now);
-        let interrupted = workflow.interrupted.take();
-        interrupted.is_some_and(|time| now.duration_since(time) < PATIENCE)
+    /// Records that a job is being sent.
+    pub(super) fn send(&mut self, now: Timestamp, trigger: &Trigger) {
+        self.add(&trigger.version.name, trigger.version.revision);
+        if let Some(workflow) = self.workflow_of(&trigger.version.name) {
+            workflow.since.get_or_insert(now);
+        }
     }
 
     /// Records the outcome of a delivery.
@@ -155,13 +151,6 @@ impl UnsavedSteps {
                 .extend(workflow.waiting.extract_if(.., is_released));
             !workflow.steps.is_empty()
         });
-    }
-
-    fn add(&mut self, step: &Arc<str>, revision: i64) -> Option<&mut Workflow> {
-        let instance = name::workflow_instance(step)?;
-        let workflow = self.workflows.entry(instance.to_owned()).or_default();
-        workflow.steps.entry(step.clone()).or_insert(revision);
-        Some(workflow)
     }
 
     fn predates_load(&self, revision: i64) -> bool {

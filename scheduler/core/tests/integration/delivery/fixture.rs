@@ -8,7 +8,6 @@ use trilby_scheduler_core::{
     Spec, StoredJob, StreamId, Subscription, Trigger, Write, WriteResult, name,
     record::{Job, JobTargetMetadata, Target, TargetActorReminder, TargetJob},
     streams::{GateMetric, Limit, TargetType},
-    wake_up::WakeUp,
 };
 
 /// A replica and the commands that it has issued. The test can clear the recorded commands.
@@ -21,7 +20,6 @@ pub(crate) struct Fixture {
     pub(crate) writes: Vec<Write>,
     pub(crate) outcomes: Vec<(TargetType, Outcome)>,
     pub(crate) gates: Vec<GateMetric>,
-    pub(crate) wake_ups: Vec<WakeUp>,
     pub(crate) others: Vec<Command>,
 }
 
@@ -111,7 +109,6 @@ impl Fixture {
             writes: Vec::new(),
             outcomes: Vec::new(),
             gates: Vec::new(),
-            wake_ups: Vec::new(),
             others: Vec::new(),
         };
         let until = fixture.now + SignedDuration::from_mins(10);
@@ -230,7 +227,6 @@ impl Fixture {
                     target, outcome, ..
                 } => self.outcomes.push((target, outcome)),
                 Command::Gate(metric) => self.gates.push(metric),
-                Command::Wake(wake_up) => self.wake_ups.push(*wake_up),
                 other => self.others.push(other),
             }
         }

@@ -1,8 +1,7 @@
-//! Tests that an activity or a child workflow waits for the step that started it, and that an
-//! interrupted workflow is woken up.
+//! Tests that an activity or a child workflow waits for the step that started it.
 
 use rstest::rstest;
-use trilby_scheduler_core::{Event, Outcome, Partition, Spec, StreamId, record::Job, wake_up};
+use trilby_scheduler_core::{Event, Outcome, Partition, StreamId};
 
 use crate::delivery::{
     fixture::{Fixture, reminder_of, subscription},
@@ -119,49 +118,4 @@ fn a_loaded_activity_waits_for_a_step_that_is_loaded_after_it() {
     assert_eq!(replica.names(), [(stream, "timer-0".into())]);
     replica.acknowledge(stream, 1, Outcome::Success);
     assert_eq!(replica.names(), [(stream, "run-activity".into())]);
-}
-
-#[rstest]
-#[case::sidecar_reconnects(1, 1)]
-#[case::app_was_down(120, 0)]
-fn a_workflow_is_woken_up_if_the_app_may_still_run_its_canceled_step(
-    #[case] seconds: i64,
-    #[case] expected: usize,
-) {
-    let (mut replica, closed) = with_running_step();
-    assert!(replica.wake_ups.is_empty());
-    replica.handle(Event::Closed { stream: closed });
-    replica.wait(seconds);
-    let stream = open(&mut replica);
-    replica.acknowledge(stream, 1, Outcome::Success);
-    replica.wait(5);
-    replica.put("new-event-1", reminder_of(WORKFLOW, "order"));
-    assert_eq!(replica.sent.len(), 2);
-    assert_eq!(replica.wake_ups.len(), expected);
-}
-
-#[rstest]
-#[case::scheduled_start("start-es-1", "1h", true)]
-#[case::immediate_start("start-es-1", "0s", false)]
-#[case::timer("timer-1", "1h", false)]
-fn a_scheduled_run_cancels_the_wake_up_of_an_earlier_run(
-    #[case] name: &str,
-    #[case] due_time: &str,
-    #[case] cancels: bool,
-) {
-    let (mut replica, closed) = with_running_step();
-    open(&mut replica);
-    replica.handle(Event::Closed { stream: closed });
-    let timers = replica.wake_ups[0].jobs(replica.now, || 7).into_iter();
-    let timers: Vec<_> = timers.map(|(name, _)| name).collect();
-    assert_eq!(timers.len(), 2);
-
-    let spec = Spec {
-        due_time: Some(due_time.into()),
-        ..Spec::default()
-    };
-    let job = Job::new(spec, replica.now, 7).unwrap();
-    let name = format!("actorreminder||ns||{WORKFLOW}||order||{name}");
-    let expected = if cancels { timers } else { Vec::new() };
-    assert_eq!(wake_up::canceled_by(&name, &job, replica.now), expected);
 }

@@ -232,7 +232,7 @@ impl Leader {
                     self.check(&trigger);
                     self.sent.push_back((stream, id, trigger));
                 }
-                Command::Count { .. } | Command::Gate(_) | Command::Wake(_) => {}
+                Command::Count { .. } | Command::Gate(_) => {}
                 Command::Explain(explanation) => self.decisions.push(explanation.decision),
                 other => panic!("{other:?}"),
             }

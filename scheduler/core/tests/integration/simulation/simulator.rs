@@ -283,10 +283,7 @@ impl Simulation {
                 Command::Reject { error, .. } => panic!("{error}"),
                 Command::Skip { name, error } => panic!("{name}: {error}"),
                 Command::Read(read) => panic!("only a leader reads: {read:?}"),
-                Command::Count { .. }
-                | Command::Gate(_)
-                | Command::Explain(_)
-                | Command::Wake(_) => {}
+                Command::Count { .. } | Command::Gate(_) | Command::Explain(_) => {}
             }
         }
         let clock = self.clock(replica);
