@@ -2,6 +2,7 @@
 
 The suite submits work over HTTP. The app appends a line to a shared journal for each piece of work
 that Dapr accepted (`expected KEY`) or refused (`refused KEY`), and for each execution (`ran KEY`).
+A workflow also records `run KEY TOKEN`, where the token differs between two runs of that workflow.
 In a steady load, the line `delayed MILLISECONDS` reports how long a request took or how late a job was.
 """
 
@@ -109,11 +110,13 @@ def work(_context, task):
     receive(task["key"], task["data"])
     while task["blocks"] and not os.path.exists(RELEASE_FILE):
         time.sleep(1)
+    return os.urandom(4).hex()
 
 
 @runtime.activity
-def finish(_context, key):
-    record("ran", key)
+def finish(_context, end):
+    record("run", f"{end['key']} {end['token']}")
+    record("ran", end["key"])
 
 
 @runtime.workflow
@@ -128,10 +131,11 @@ def pipeline(context, request):
     for step in range(batch.steps):
         keys = [f"{key}/{step}.{branch}" for branch in range(batch.width)]
         tasks = [{"key": k, "data": k + " " + "x" * batch.size, "blocks": batch.blocks} for k in keys]
-        yield when_all([context.call_activity(work, input=task) for task in tasks])
+        results = yield when_all([context.call_activity(work, input=task) for task in tasks])
         if batch.due_seconds:
             yield context.create_timer(batch.due(0))
-    yield context.call_activity(finish, input=key)
+    # The history has one result for each activity, even if the activity was repeated.
+    yield context.call_activity(finish, input={"key": key, "token": min(results)})
 
 
 class AlarmInterface(ActorInterface):

@@ -22,6 +22,8 @@ pub(crate) struct Outcome {
     pub(crate) lost: usize,
     /// Number of executions after the first.
     repeated: usize,
+    /// Number of additional runs of whole workflows, such as children that were started again.
+    rerun: usize,
     /// Number of executions with the data of other work.
     pub(crate) corrupt: usize,
     /// Number of requests that failed.
@@ -67,9 +69,11 @@ impl Outcome {
     pub(crate) fn of(journal: &str) -> Self {
         let mut outcome = Self::default();
         let mut executions = HashMap::<_, usize>::new();
+        let mut runs = HashSet::new();
         for (event, key) in entries(journal) {
             match event {
                 "expected" => {}
+                "run" => runs.extend(key.split_once(' ')),
                 "ran" => *executions.entry(key).or_default() += 1,
                 "refused" => outcome.refused += 1,
                 "delayed" => {
@@ -80,8 +84,10 @@ impl Outcome {
                 _ => outcome.corrupt += 1,
             }
         }
+        let workflows: HashSet<_> = runs.iter().map(|(key, _)| key).collect();
         Self {
             ran: executions.len(),
+            rerun: runs.len() - workflows.len(),
             lost: unfinished(journal).len(),
             repeated: executions.values().map(|count| count - 1).sum(),
             ..outcome
@@ -94,6 +100,7 @@ impl Outcome {
         let has_done_less = self.refused > dapr.refused || self.ran < dapr.ran;
         self.lost > dapr.lost
             || self.corrupt > dapr.corrupt
+            || self.rerun > dapr.rerun
             || self.stalled > dapr.stalled
             || (self.slow > dapr.slow && !allowance.may_pause)
             || self.repeated > dapr.repeated + allowance.repeats
@@ -107,6 +114,7 @@ impl Outcome {
             (self.lost, "lost"),
             (self.corrupt, "with other data"),
             (self.repeated, "repeated"),
+            (self.rerun, "started again"),
             (self.refused, "refused"),
             (self.stalled, "stalled"),
             (self.slow, "slow"),
@@ -142,6 +150,7 @@ mod tests {
         for fault in [
             "expected c",
             "ran a",
+            "run a 1\nrun a 2",
             "refused c",
             "corrupt a",
             "delayed 2001",

@@ -53,6 +53,8 @@ pub(crate) enum Scenario {
     RollingRestart,
     /// 500 workflows with parallel activities and slow steps, during restarts and cut connections
     SlowSteps,
+    /// 1,000 parents and 1,000 children with slow steps and timers, during the same faults
+    SlowFamilies,
     /// 10 workflows whose timers fire while the state store hangs and connections are cut
     InterruptedTimers,
     /// Jobs and workflows, while a scheduler replica joins and leaves every two seconds
@@ -97,6 +99,7 @@ impl Scenario {
             Self::SchedulerCrash => return faults::scheduler_crash(run).await,
             Self::RollingRestart => return changes::rolling_restart(run).await,
             Self::SlowSteps => return changes::slow_steps(run).await,
+            Self::SlowFamilies => return changes::slow_families(run).await,
             Self::InterruptedTimers => return changes::interrupted_timers(run).await,
             Self::Churn => return changes::churn(run).await,
             Self::FrozenHost | Self::FrozenHostWithoutHold => {
@@ -136,7 +139,7 @@ impl Scenario {
                 _ => 0,
             },
             may_refuse: self == Self::FullQuotaWithLimits,
-            may_pause: self == Self::SlowSteps,
+            may_pause: matches!(self, Self::SlowSteps | Self::SlowFamilies),
             is_timed: !matches!(
                 self,
                 Self::InterruptedTimers | Self::FrozenHost | Self::FullQuotaWithLimits

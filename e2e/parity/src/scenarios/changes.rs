@@ -3,7 +3,7 @@
 use std::{convert::Infallible, process::Command, time::Duration};
 
 use anyhow::Result;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{
     select,
     time::{interval, sleep},
@@ -27,18 +27,33 @@ pub(super) async fn rolling_restart(run: &mut Run) -> Result<Outcome> {
     let batch = json!({
         "name": "steady", "count": 144, "steps": 2, "width": 2, "submit_seconds": 72,
     });
-    try_join!(run.submit("workflows", batch), restart_twice(&run.testbed))?;
+    try_join!(run.submit("workflows", batch), restart(&run.testbed, 2))?;
     run.finish().await
 }
 
-/// Runs workflows with slow steps during restarts and cut connections. Then revives those that have
-/// stalled, as docs/guides/troubleshooting.md describes.
+/// Runs workflows with parallel activities and slow steps.
 pub(super) async fn slow_steps(run: &mut Run) -> Result<Outcome> {
     let batch = json!({
         "name": "slow", "count": 500, "width": 3, "step_seconds": 1, "named": true,
         "submit_seconds": 100,
     });
-    let work = async { try_join!(run.submit("workflows", batch), restart_twice(&run.testbed)) };
+    interrupt(run, batch, 2).await
+}
+
+/// Runs parents with one child each. Both have slow steps and a timer.
+pub(super) async fn slow_families(run: &mut Run) -> Result<Outcome> {
+    let batch = json!({
+        "name": "family", "count": 1000, "children": 1, "width": 2, "due_seconds": 1,
+        "step_seconds": 1, "named": true, "submit_seconds": 216,
+    });
+    interrupt(run, batch, 6).await
+}
+
+/// Runs a batch of workflows during `rounds` of restarts and during cut connections. Then revives those
+/// that have stalled, as docs/guides/troubleshooting.md describes.
+async fn interrupt(run: &Run, batch: Value, rounds: usize) -> Result<Outcome> {
+    let restarts = restart(&run.testbed, rounds);
+    let work = async { try_join!(run.submit("workflows", batch), restarts) };
     select! {
         submitted = work => submitted?,
         Err(error) = keep_cutting_connections() => return Err(error),
@@ -80,9 +95,9 @@ pub(super) async fn churn(run: &mut Run) -> Result<Outcome> {
     run.finish().await
 }
 
-async fn restart_twice(testbed: &Testbed) -> Result<()> {
+async fn restart(testbed: &Testbed, rounds: usize) -> Result<()> {
     let mut ticks = interval(RESTART_INTERVAL);
-    for replica in testbed.schedulers().repeat(2) {
+    for replica in testbed.schedulers().repeat(rounds) {
         ticks.tick().await;
         testbed.terminate(replica).await?;
         testbed.member(replica)?.restart()?;
