@@ -20,6 +20,7 @@ use trilby_runtime::chain;
 
 use crate::flags::Flags;
 use crate::pods::{PodAccess, Pods};
+use crate::stalled;
 
 /// Maximum number of concurrent requests for Secrets.
 const SECRET_CONCURRENCY: usize = 20;
@@ -100,6 +101,7 @@ pub(crate) async fn facts(
     if flags.filename.is_empty() {
         probe(client, flags, &mut facts).await;
         read_secret_keys(client, flags, &mut facts).await;
+        stalled::record(client, flags.timeout(), &mut facts).await;
     }
     Ok(facts)
 }

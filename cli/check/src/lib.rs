@@ -8,10 +8,14 @@
 
 mod cluster;
 mod flags;
+mod history;
 mod logs;
+mod loopback;
 mod manifests;
 mod output;
 mod pods;
+mod stalled;
+mod workflows;
 
 use std::time::Duration;
 
@@ -26,7 +30,9 @@ use crate::manifests::Manifests;
 
 pub use crate::cluster::objects;
 pub use crate::flags::Flags;
+pub use crate::loopback::Loopback;
 pub use crate::pods::{MAX_TOTAL_RESPONSE_BYTES, PodAccess, Pods, max_bytes};
+pub use crate::workflows::{NO_WORKER, Workflows};
 
 /// Maximum number of clusters that are read concurrently.
 const CONCURRENCY: usize = 8;

@@ -26,7 +26,7 @@ const CONCURRENCY: usize = 20;
 /// Timeout for one request to a pod.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of one response, in bytes. Tenants control the responses.
-const MAX_RESPONSE_BYTES: usize = 4 << 20;
+pub(crate) const MAX_RESPONSE_BYTES: usize = 4 << 20;
 /// Maximum total size of the responses that are requested together, in bytes.
 pub const MAX_TOTAL_RESPONSE_BYTES: usize = 32 << 20;
 /// Lower bound for the per-response size limit of [`Pods::stream`], in bytes. Together, streamed

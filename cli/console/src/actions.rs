@@ -5,12 +5,12 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
+use trilby_check::NO_WORKER;
 use trilby_console_core::workflow::Action;
 use trilby_console_core::{Content, Page, Query};
 
 use crate::console::Console;
 use crate::error::Unavailable;
-use crate::lookups::NO_WORKER;
 use crate::pages::error_page;
 use crate::request::{Caller, PageRequest};
 

@@ -1,11 +1,9 @@
 //! Executes the lookups that pages request: in Prometheus, and at the loopback ports of sidecars
 //! and schedulers.
 
-mod history;
 mod jobs;
 mod limits;
 mod local;
-mod loopback;
 mod prometheus;
 mod workflows;
 
@@ -14,17 +12,14 @@ use std::time::Duration;
 use futures::future::join_all;
 use kube::Client;
 use tokio::time::timeout;
+use trilby_check::{Loopback, Workflows};
 use trilby_console_core::workflow::Action;
 use trilby_console_core::{Features, Found, Lookup, LoopbackAccess, LoopbackPort};
 use trilby_runtime::{BoxError, chain};
 
-use self::loopback::Loopback;
-use self::workflows::Workflows;
-
 pub(crate) use limits::MAX_LOOKUP_BYTES;
 pub(crate) use local::local_sidecars;
 pub use prometheus::Prometheus;
-pub(crate) use workflows::NO_WORKER;
 
 /// Timeout of one lookup or action.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -65,7 +60,7 @@ impl Lookups {
 
     /// Executes `lookup`. An error is returned as its message.
     pub(crate) async fn find(&self, lookup: Lookup) -> Result<Found, String> {
-        let workflows = |port| Workflows::connect(self.loopback.clone(), port);
+        let connect = |port| Workflows::connect(self.loopback.clone(), port);
         match lookup {
             Lookup::Traffic(query) => {
                 let prometheus = self.prometheus.as_ref().ok_or("no URL is set")?;
@@ -74,11 +69,11 @@ impl Lookups {
                     .map(Found::Traffic)
             }
             Lookup::Instances(port, search) => {
-                let search = async { workflows(port).await?.search(&search).await };
+                let search = async { workflows::search(connect(port).await?, &search).await };
                 limited(search).await.map(Found::Instances)
             }
             Lookup::Instance(port, id) => {
-                let instance = async { workflows(port).await?.instance(&id).await };
+                let instance = async { workflows::instance(connect(port).await?, &id).await };
                 limited(instance).await.map(Found::Instance)
             }
             Lookup::Jobs(ports, path) => {
@@ -97,10 +92,10 @@ impl Lookups {
         id: String,
         action: Action,
     ) -> Result<String, String> {
-        let workflows = Workflows::connect(self.loopback.clone(), port);
+        let connected = Workflows::connect(self.loopback.clone(), port);
         let applied = timeout(
             TIMEOUT,
-            Box::pin(async { workflows.await?.apply(id, action).await }),
+            Box::pin(async { workflows::apply(connected.await?, id, action).await }),
         );
         // daprd confirms a termination only after a worker has processed it.
         let unconfirmed = "the sidecar has not confirmed the change, which can still take effect; \

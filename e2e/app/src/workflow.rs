@@ -1,9 +1,11 @@
-//! Four workflows, selected by name.
+//! Five workflows, selected by name.
 //!
 //! - `chain` runs activities in sequence. Its input is the number of activities.
 //! - `fan` runs activities in parallel. Its input is the number of activities.
 //! - `document` runs two activities with a timer of 0 s between them. Each activity gets the
 //!   workflow's input.
+//! - `stall` runs one activity and then schedules nothing, like a workflow whose last step daprd has
+//!   mixed up.
 //! - Any other name runs the activity `begin`, waits for a timer, and runs the activity `end`. Its
 //!   input is the timer's duration in seconds.
 //!
@@ -153,6 +155,8 @@ fn advance(request: &WorkflowRequest, token: String) -> WorkflowResponse {
     } else if let Some(width) = fan_width(&events).filter(|width| done < *width) {
         let branch = |id| action(id, schedule(&format!("branch-{id}"), None));
         (begun..width).map(branch).collect()
+    } else if begun > 0 && started(&events).is_some_and(|started| started.name == "stall") {
+        Vec::new()
     } else {
         (begun..=done).map(|id| step(id, &events)).collect()
     };

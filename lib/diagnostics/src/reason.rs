@@ -475,6 +475,12 @@ reasons! { findings {
          workflows fail. Since daprd 1.18.3, that includes actors that keep no state",
         "choose one state store that the app can use, and add `actorStateStore: \"true\"` to its \
          `spec.metadata`. If daprd is older than 1.18.3, restart the workload";
+    WorkflowStalled Warning
+        "a running workflow has not changed for 30 seconds, and has no pending activity, child \
+         workflow or timer. It has stalled, unless it waits for an external event",
+        "raise an event for which the workflow does not wait, with `POST \
+         /v1.0/workflows/dapr/INSTANCE_ID/raiseEvent/revive` or in `trilby console`. If the \
+         workflow still does not continue, terminate it and start it again";
     SecretNotFound Critical
         "a resource or annotation refers to a Secret that does not exist. New sidecars either \
          fail to start or start without the resource",

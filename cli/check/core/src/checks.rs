@@ -267,6 +267,7 @@ rules! {
     runtime::sidecars
         finds [ResourceNotLoaded, ActorStoreMissing, PubsubNotFound, DuplicateSubscription, SidecarUnreachable]
         checks [] needs [Pods, Resources(Component)];
+    runtime::workflows finds [WorkflowStalled] checks [] needs [Pods];
 }
 
 /// Returns the rules that apply to `facts`, in the order in which they run.

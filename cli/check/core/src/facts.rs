@@ -16,6 +16,7 @@ mod secret_keys;
 mod service;
 mod sharing;
 mod source;
+mod workflows;
 mod workload;
 mod workload_pods;
 
@@ -35,7 +36,7 @@ pub(crate) use mesh::{Membership, Proxy};
 pub(crate) use metadata::Metadata;
 pub(crate) use metrics::Metrics;
 pub use pod::{Container, PodFacts, Sharing};
-pub use pod_request::{LogRequest, PodEndpoint, PodRequest, PodResponse};
+pub use pod_request::{LogRequest, LoopbackPort, PodEndpoint, PodRequest, PodResponse};
 pub(crate) use probes::ProbeResult;
 pub use service::Service;
 pub(crate) use service::{
@@ -90,6 +91,10 @@ pub struct Facts {
     secrets: BTreeMap<ObjectKey, Result<Presence, String>>,
     /// Those of the `secrets` whose key `token` is empty.
     empty_tokens: BTreeSet<ObjectKey>,
+    /// The IDs of the workflow instances that have stalled, by the workload of their app.
+    pub(crate) stalled_workflows: BTreeMap<ObjectKey, Vec<String>>,
+    /// The first error in reading the workflow instances of an app.
+    pub(crate) unread_workflows: Option<String>,
     pub(crate) exceptions: BTreeMap<ObjectKey, Exceptions>,
     pub(crate) places: BTreeMap<ObjectKey, FileLocation>,
 }

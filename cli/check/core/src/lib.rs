@@ -16,10 +16,11 @@ mod finding;
 mod moves;
 mod report;
 mod vulnerabilities;
+pub mod workflow;
 
 pub use facts::{
-    Container, FactSource, Facts, Instance, LogRequest, PodEndpoint, PodFacts, PodRequest,
-    PodResponse, Service, Sharing, WorkloadFacts,
+    Container, FactSource, Facts, Instance, LogRequest, LoopbackPort, PodEndpoint, PodFacts,
+    PodRequest, PodResponse, Service, Sharing, WorkloadFacts,
 };
 pub use finding::{FileLocation, Finding};
 pub use moves::{Memory, Move, moves};

@@ -136,7 +136,11 @@ fn gaps(facts: &Facts) -> Vec<UnreadSource> {
         not_checked: vec![Reason::SecretNotFound, Reason::SecretKeyNotFound],
         ..gap("secrets", cause, std::iter::empty())
     });
-    gaps.chain(pods).chain(secrets).collect()
+    let workflows = facts.unread_workflows.as_ref().map(|cause| UnreadSource {
+        not_checked: vec![Reason::WorkflowStalled],
+        ..gap("workflows", cause, std::iter::empty())
+    });
+    gaps.chain(pods).chain(secrets).chain(workflows).collect()
 }
 
 fn gap(source: &str, cause: &str, rules: impl Iterator<Item = &'static Rule>) -> UnreadSource {

@@ -1,10 +1,12 @@
 //! Requests for data that is neither cached nor available from a pod's public ports, and their
 //! results.
 
+use trilby_check_core::LoopbackPort;
+use trilby_check_core::workflow::{History, Instance};
 use trilby_model::job_list::JobList;
 use trilby_traffic::{PrometheusQuery, Traffic};
 
-use crate::workflow::{History, Instance, InstanceSearch, Instances};
+use crate::workflow::{InstanceSearch, Instances};
 
 /// The optional abilities of a console.
 #[derive(Clone, Copy, Debug, Default)]
@@ -36,15 +38,6 @@ pub struct LocalSidecar {
     /// The sidecar's app ID.
     pub app_id: String,
     /// The port of the sidecar's gRPC API.
-    pub port: u16,
-}
-
-/// A port that listens on a loopback interface.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LoopbackPort {
-    /// The namespace and name of the pod, or `None` for the console's host.
-    pub pod: Option<(String, String)>,
-    /// The port number.
     pub port: u16,
 }
 

@@ -6,8 +6,8 @@ mod apps;
 use std::collections::{BTreeMap, BTreeSet};
 
 use trilby_check_core::{
-    Facts, Finding, Ignored, ObjectKey, PodFacts, PodRequest, Report, Service, UnreadSource,
-    WorkloadFacts,
+    Facts, Finding, Ignored, LoopbackPort, ObjectKey, PodFacts, PodRequest, Report, Service,
+    UnreadSource, WorkloadFacts,
 };
 use trilby_crds::api_key::ApiKey;
 use trilby_crds::sidecar_rollout::SidecarRolloutStatus;
@@ -143,14 +143,9 @@ impl<'a> View<'a> {
         scrapes.collect()
     }
 
-    /// Returns the port that the setting `annotation` selects for a workload, if any.
-    pub(crate) fn port(self, workload: &ObjectKey, annotation: &str) -> Option<u16> {
-        self.facts
-            .settings(workload)
-            .get(annotation)?
-            .0
-            .parse()
-            .ok()
+    /// Returns the port of the workflow API in a pod that runs daprd.
+    pub(crate) fn workflow_port(self, key: &ObjectKey, pod: &PodFacts) -> LoopbackPort {
+        self.facts.workflow_port(key, pod)
     }
 
     /// Returns true if the checks know the daprd version that new pods get.

@@ -1,9 +1,7 @@
-//! Workflow instances and their histories, as the workflow API of a sidecar reports them.
+//! Searches for workflow instances, and the changes that a user can make to one.
 
-use std::collections::HashMap;
-
-use jiff::Timestamp;
 use serde_json::Value;
+use trilby_check_core::workflow::{Instance, Status};
 
 use crate::content::Tone;
 use crate::format::{MAX_NAME, truncate};
@@ -16,104 +14,16 @@ const MAX_EXAMINED: usize = 2000;
 /// Maximum length of an instance ID in the results of a search, in characters.
 const MAX_ID: usize = 512;
 
-/// The runtime status of an instance.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Status {
-    /// The instance is created, but has not started.
-    #[default]
-    Pending,
-    /// The instance runs or waits for a step.
-    Running,
-    /// The instance is paused.
-    Suspended,
-    /// No worker has the version of the workflow that the instance needs.
-    Stalled,
-    /// The instance has returned a result.
-    Completed,
-    /// The instance has returned an error.
-    Failed,
-    /// A user or a parent has ended the instance.
-    Terminated,
-}
-
-/// The current state of a workflow instance.
-#[derive(Clone, Debug, Default)]
-pub struct Instance {
-    /// The instance ID.
-    pub id: String,
-    /// The name of the workflow.
-    pub name: String,
-    /// The runtime status.
-    pub status: Status,
-    /// The time at which the instance was created.
-    pub created: Option<Timestamp>,
-    /// The time of the latest change.
-    pub updated: Option<Timestamp>,
-    /// The serialized input. Empty in the results of a search.
-    pub input: String,
-    /// The serialized result, or the error message of a failed instance.
-    pub output: String,
-}
-
-/// The recorded past of an instance.
-#[derive(Clone, Debug, Default)]
-pub struct History {
-    /// The events that begin and end steps, oldest first.
-    pub events: Vec<Event>,
-    /// True if another workflow started the instance.
-    pub has_parent: bool,
-}
-
-/// An event in the history of an instance.
-#[derive(Clone, Debug)]
-pub struct Event {
-    /// The time at which the event was recorded.
-    pub time: Timestamp,
-    /// What happened.
-    pub change: Change,
-}
-
-/// The content of an [`Event`].
-#[derive(Clone, Debug)]
-pub enum Change {
-    /// A step began.
-    Began {
-        /// The event ID, which also identifies the step. External events have no ID.
-        id: Option<u32>,
-        /// The kind of the step.
-        kind: StepKind,
-        /// The name of the activity, workflow, timer or event.
-        name: String,
-        /// The serialized input of the step.
-        input: String,
-    },
-    /// The step with this ID ended with a serialized result or with an error message.
-    Ended(u32, Result<String, String>),
-}
-
-/// The kind of a step in a workflow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StepKind {
-    /// A call of an activity.
-    Activity,
-    /// A call of another workflow.
-    ChildWorkflow,
-    /// A durable timer.
-    Timer,
-    /// An external event, which has no duration.
-    Event,
-}
-
-/// A step of an instance: the event that began it, and the event that ended it, if any.
-#[derive(Debug)]
-pub(crate) struct Step<'a> {
-    pub(crate) id: Option<u32>,
-    pub(crate) kind: StepKind,
-    pub(crate) name: &'a str,
-    pub(crate) input: &'a str,
-    pub(crate) began: Timestamp,
-    pub(crate) end: Option<(Timestamp, &'a Result<String, String>)>,
-}
+/// The statuses, in the order of the search form.
+pub(crate) const STATUSES: [Status; 7] = [
+    Status::Running,
+    Status::Failed,
+    Status::Completed,
+    Status::Terminated,
+    Status::Suspended,
+    Status::Stalled,
+    Status::Pending,
+];
 
 /// The criteria of a search for instances. The workflow API can only list all instance IDs, so the
 /// console examines each instance.
@@ -155,73 +65,16 @@ pub enum Action {
     },
 }
 
-// === impl Instance ===
-
-impl Instance {
-    /// Returns the time at which the instance finished, or `None` if it has not finished.
-    pub(crate) fn finished(&self) -> Option<Timestamp> {
-        if self.status.is_finished() {
-            self.updated
-        } else {
-            None
-        }
+pub(crate) const fn label(status: Status) -> (&'static str, Tone) {
+    match status {
+        Status::Pending => ("Pending", Tone::Muted),
+        Status::Running => ("Running", Tone::Plain),
+        Status::Suspended => ("Suspended", Tone::Muted),
+        Status::Stalled => ("Stalled", Tone::Warning),
+        Status::Completed => ("Completed", Tone::Good),
+        Status::Failed => ("Failed", Tone::Critical),
+        Status::Terminated => ("Terminated", Tone::Muted),
     }
-}
-
-// === impl Status ===
-
-impl Status {
-    pub(crate) const ALL: [Self; 7] = [
-        Self::Running,
-        Self::Failed,
-        Self::Completed,
-        Self::Terminated,
-        Self::Suspended,
-        Self::Stalled,
-        Self::Pending,
-    ];
-
-    pub(crate) const fn label(self) -> (&'static str, Tone) {
-        match self {
-            Self::Pending => ("Pending", Tone::Muted),
-            Self::Running => ("Running", Tone::Plain),
-            Self::Suspended => ("Suspended", Tone::Muted),
-            Self::Stalled => ("Stalled", Tone::Warning),
-            Self::Completed => ("Completed", Tone::Good),
-            Self::Failed => ("Failed", Tone::Critical),
-            Self::Terminated => ("Terminated", Tone::Muted),
-        }
-    }
-
-    pub(crate) const fn is_finished(self) -> bool {
-        matches!(self, Self::Completed | Self::Failed | Self::Terminated)
-    }
-}
-
-/// Pairs the events of a history into steps, in the order in which the steps began.
-pub(crate) fn steps(history: &[Event]) -> Vec<Step<'_>> {
-    let ends = history.iter().filter_map(|event| match &event.change {
-        Change::Ended(id, result) => Some((*id, (event.time, result))),
-        Change::Began { .. } => None,
-    });
-    let ends: HashMap<_, _> = ends.collect();
-    let steps = history.iter().filter_map(|event| match &event.change {
-        Change::Began {
-            id,
-            kind,
-            name,
-            input,
-        } => Some(Step {
-            id: *id,
-            kind: *kind,
-            name,
-            input,
-            began: event.time,
-            end: id.and_then(|id| ends.get(&id).copied()),
-        }),
-        Change::Ended(..) => None,
-    });
-    steps.collect()
 }
 
 // === impl InstanceSearch ===
@@ -239,7 +92,7 @@ impl InstanceSearch {
     pub fn examine(&self, instance: &Instance, found: &mut Instances) {
         let has_text = |text: &str| text.to_lowercase().contains(&self.text);
         found.examined += 1;
-        if ["", instance.status.label().0].contains(&&*self.status)
+        if ["", label(instance.status).0].contains(&&*self.status)
             && (has_text(&instance.id) || has_text(&instance.name))
         {
             // A sidecar controls the size of each field.

@@ -4,13 +4,13 @@ use axum::body::Body;
 use http::{Request, header::HOST};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use trilby_check::Loopback;
 use trilby_console_core::LoopbackPort;
 use trilby_model::job_list::JobList;
 use trilby_net::read_body;
 use trilby_runtime::BoxError;
 
 use super::limits::MAX_RESPONSE_BYTES;
-use super::loopback::Loopback;
 
 pub(super) async fn list(
     loopback: &Loopback,

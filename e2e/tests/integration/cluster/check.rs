@@ -1,12 +1,16 @@
-//! Tests that `trilby check` and the console report a resource that real sidecars failed to load.
+//! Tests the findings of `trilby check` and the console that need real sidecars.
 
 use std::{collections::BTreeSet, process::Command, time::Duration};
 
 use serde_json::{Value, json};
-use trilby_e2e::{Apps, Install};
+use trilby_e2e::{Apps, Install, modes::TestApp};
 use trilby_test_process::{output, program, until};
 
-use crate::cluster::stage::{local_cluster, with_apps};
+use crate::cluster::{
+    load::{self, DAPR},
+    shared::{SHARED, broker},
+    stage::{local_cluster, with_apps},
+};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -43,6 +47,38 @@ fn reports_component_that_sidecars_failed_to_load() {
     });
 }
 
+#[test]
+#[ignore = "needs the local cluster"]
+fn names_only_the_workflows_that_have_stalled() {
+    with_apps(|_, apps| {
+        broker(apps);
+        for (name, mode) in [("beside", None), ("bound", SHARED)] {
+            let app = TestApp {
+                workflows: true,
+                ..TestApp::new(name, mode)
+            };
+            app.up(apps).unwrap();
+            // In this order, the others are as old as the stalled workflow.
+            for (workflow, seconds) in [("trip", 0), ("trip", 3600), ("stall", 0)] {
+                let id = format!("{workflow}-{seconds}");
+                let url = format!("{DAPR}/workflows/dapr/{workflow}/start?instanceID={id}");
+                let body = seconds.to_string();
+                let load = json!({"urls": [url], "body": body, "rate": 1, "seconds": 1});
+                assert_eq!(load::run(apps, name, &load)["failed"], 0);
+            }
+        }
+        let both_stalled = || {
+            let mut found = findings(apps);
+            found.retain(|finding| finding["reason"] == "WorkflowStalled");
+            Ok((found.len() == 2).then_some(found))
+        };
+        for finding in until("both apps have a finding", TIMEOUT, both_stalled).unwrap() {
+            let message = finding["message"].as_str().unwrap();
+            assert!(message.ends_with("(1): stall-0"), "{finding}");
+        }
+    });
+}
+
 fn install_console(install: &Install<'_>) {
     let registry = &install.images.registry;
     let tag = &install.images.tag;
@@ -52,15 +88,20 @@ fn install_console(install: &Install<'_>) {
     output(helm.arg(format!("--set=image.registry={registry},image.tag={tag}"))).unwrap();
 }
 
-/// Runs `trilby check` on the namespace and returns the findings with a severity above "advice".
-/// Asserts that the command was able to read all the data that it needs.
-pub(crate) fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
+/// Runs `trilby check` on the namespace and returns the findings. Asserts that the command was able
+/// to read all the data that it needs.
+fn findings(apps: &Apps<'_>) -> Vec<Value> {
     let mut check = Command::new(program("trilby"));
     check.args(["check", "-ojson", "--namespace", apps.kube.namespace()]);
     check.env("KUBECONFIG", local_cluster().kubeconfig());
     let report: Value = serde_json::from_slice(&check.output().unwrap().stdout).unwrap();
     assert_eq!(report["reports"][0]["notRead"], json!([]));
-    let findings = report["reports"][0]["findings"].as_array().unwrap().iter();
+    report["reports"][0]["findings"].as_array().unwrap().clone()
+}
+
+/// Returns the reasons and the objects of the findings with a severity above "advice".
+pub(crate) fn finding_names(apps: &Apps<'_>) -> BTreeSet<String> {
+    let findings = findings(apps).into_iter();
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let urgent = findings.filter(|finding| finding["severity"] != "advice");
     urgent

@@ -39,7 +39,7 @@ pub(crate) const SHARED: Option<&str> = Some("shared-deployment");
 
 /// Starts the message broker and the ledger. The ledger is a test service that records the events
 /// that apps receive.
-fn broker(apps: &Apps<'_>) {
+pub(crate) fn broker(apps: &Apps<'_>) {
     broker_with_timeout(apps, "5s");
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use trilby_config::Quantity;
 use trilby_diagnostics::Reason::{
     ActorStoreMissing, ActorTableLarge, DuplicateSubscription, MemoryNearLimit, PubsubNotFound,
-    ResourceNotLoaded, SidecarUnreachable, SigningFailing,
+    ResourceNotLoaded, SidecarUnreachable, SigningFailing, WorkflowStalled,
 };
 use trilby_model::Kind;
 use trilby_operator_core::status::is_actor_store;
@@ -22,6 +22,8 @@ const LARGE_TABLE_KIB: i64 = 3 << 10;
 /// Minimum number of rejected certificate requests that causes a finding. A few rejections are
 /// normal, because a pod can be deleted while its sidecar requests a certificate.
 const MIN_REJECTIONS: i64 = 10;
+/// Maximum number of workflow instances that a finding names.
+const MAX_NAMED_WORKFLOWS: usize = 10;
 
 /// Checks the metadata of running sidecars. This check runs last, so that it can skip problems
 /// whose cause another check has already reported.
@@ -115,6 +117,17 @@ fn subscriptions(
                 .add(DuplicateSubscription, &pod.owner, message)
                 .related = Some((*key).clone().into());
         }
+    }
+}
+
+pub(super) fn workflows(facts: &Facts, findings: &mut Findings) {
+    for (workload, ids) in &facts.stalled_workflows {
+        let named = ids[..ids.len().min(MAX_NAMED_WORKFLOWS)].join(", ");
+        let message = format!(
+            "running workflows without a pending activity, child workflow or timer ({}): {named}",
+            ids.len()
+        );
+        findings.add(WorkflowStalled, workload, message);
     }
 }
 

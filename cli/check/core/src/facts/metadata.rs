@@ -18,6 +18,8 @@ pub(crate) struct Metadata {
     pub(crate) not_loaded: Box<[SmolStr]>,
     /// True if the app hosts actors or runs workflows.
     pub(crate) has_actors: bool,
+    /// True if a workflow worker is connected.
+    pub(crate) has_workflows: bool,
     /// Pub/sub name and topic of each subscription that the app declares in its code. daprd gives
     /// such subscriptions precedence over Subscription resources.
     pub(crate) subscriptions: Box<[(SmolStr, SmolStr)]>,
@@ -34,6 +36,7 @@ impl Metadata {
             not_loaded: not_loaded.map(SmolStr::from).collect(),
             has_actors: metadata["actorRuntime"]["activeActors"][0].is_object()
                 || workers > Some(0),
+            has_workflows: workers > Some(0),
             subscriptions: in_code(&metadata["subscriptions"]),
         })
     }

@@ -46,6 +46,15 @@ pub struct PodResponse {
     pub text: Result<String, String>,
 }
 
+/// A port that listens on a loopback interface.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoopbackPort {
+    /// The namespace and name of the pod, or `None` for this host.
+    pub pod: Option<(String, String)>,
+    /// The port number.
+    pub port: u16,
+}
+
 // === impl LogRequest ===
 
 impl LogRequest {

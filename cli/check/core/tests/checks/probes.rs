@@ -178,3 +178,23 @@ fn strips_terminal_escape_sequences_from_pod_errors() {
     }
     assert_eq!(check("c", &facts, &[]).not_read[0].cause, "a ]52;c;eA==  b");
 }
+
+#[test]
+fn stalled_workflows_are_named_and_an_incomplete_search_is_reported() {
+    let mut facts = cluster().facts();
+    run_probes(&mut facts, 0, &metadata(&json!({})), "");
+    assert_eq!(facts.workflow_apps(), []);
+    let with_worker = metadata(&json!({"workflows": {"connectedWorkers": 1}}));
+    run_probes(&mut facts, 60, &with_worker, "");
+    let (workload, port) = facts.workflow_apps().remove(0);
+    assert_eq!(port.port, 50001);
+    let ids = (10..40).map(|number| format!("order-{number}")).collect();
+    facts.record_stalled_workflows(workload, ids, Some("timed out"));
+    let report = check("c", &facts, &[]);
+    let mut findings = report.findings.iter();
+    let stalled = findings.find(|finding| finding.reason.name() == "WorkflowStalled");
+    let message = &stalled.unwrap().message;
+    assert!(message.contains("(30): order-10, "), "{message}");
+    assert!(message.ends_with("order-19"), "{message}");
+    assert!(report.not_read[0].cause.ends_with(": timed out"));
+}

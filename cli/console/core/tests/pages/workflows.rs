@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use rstest::rstest;
 use serde_json::json;
-use trilby_console_core::workflow::{Action, Change, Event, History, Instance, Status, StepKind};
+use trilby_check_core::workflow::{Change, Event, History, Instance, Status, StepKind};
+use trilby_console_core::workflow::Action;
 use trilby_console_core::{Found, LoopbackAccess, Page, Query, Rights};
 use trilby_model::job_list::JobList;
 

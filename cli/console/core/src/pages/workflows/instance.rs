@@ -1,13 +1,14 @@
 //! The page of one workflow instance: its timeline, and the forms that confirm changes to it.
 
 use jiff::Timestamp;
+use trilby_check_core::workflow::{History, Instance, Step, StepKind, steps};
 
 use super::instances::duration;
 use super::source::{path, unavailable};
 use crate::app::{Name, segment};
 use crate::content::{Cell, Content, Form, Part, Table, Tone};
 use crate::format::{MAX_NAME, truncate};
-use crate::workflow::{History, Instance, Step, StepKind, steps};
+use crate::workflow::label;
 use crate::{Found, LoopbackAccess, Query, View, format};
 
 /// Maximum number of steps on the page. A longer timeline shows its latest steps.
@@ -56,7 +57,7 @@ pub(crate) fn instance(view: View<'_>, name: Name<'_>, id: &str, query: &Query) 
 }
 
 fn summary(view: View<'_>, name: Name<'_>, instance: &Instance) -> Part {
-    let (status, tone) = instance.status.label();
+    let (status, tone) = label(instance.status);
     Part::Summary(vec![
         ("Status", Cell::of(status).tone(tone)),
         ("Workflow", Cell::of(truncate(&instance.name, MAX_NAME))),
@@ -67,7 +68,7 @@ fn summary(view: View<'_>, name: Name<'_>, instance: &Instance) -> Part {
 }
 
 fn data(instance: &Instance) -> impl Iterator<Item = Part> {
-    let has_failed = instance.status.label().1 == Tone::Critical;
+    let has_failed = label(instance.status).1 == Tone::Critical;
     let result = if has_failed { "Error" } else { "Output" };
     let data = [("Input", &instance.input), (result, &instance.output)].into_iter();
     let data = data.filter(|(_, text)| !text.is_empty());

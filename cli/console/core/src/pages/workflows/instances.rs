@@ -2,15 +2,17 @@
 
 use std::cmp::Reverse;
 
+use trilby_check_core::workflow::Instance;
+
 use super::source::{path, unavailable};
 use crate::app::{Name, segment};
 use crate::content::{Cell, FilterField, Part, Table, Tone};
 use crate::format::{MAX_NAME, truncate};
-use crate::workflow::{Instance, Status};
+use crate::workflow::{STATUSES, label};
 use crate::{Found, Query, View, format};
 
 pub(crate) fn fields() -> Vec<FilterField> {
-    let statuses = Status::ALL.map(|status| status.label().0);
+    let statuses = STATUSES.map(|status| label(status).0);
     vec![
         FilterField::text("q", "Instance ID or workflow"),
         FilterField::choice("status", "Status", "All", statuses),
@@ -50,7 +52,7 @@ pub(crate) fn instances(view: View<'_>, name: Name<'_>, query: &Query) -> Vec<Pa
 }
 
 fn row(view: View<'_>, name: Name<'_>, instance: &Instance) -> Vec<Cell> {
-    let (status, tone) = instance.status.label();
+    let (status, tone) = label(instance.status);
     let link = format!("{}/{}", path(name), segment(&instance.id));
     vec![
         Cell::of(truncate(&instance.id, MAX_NAME)).link(link),

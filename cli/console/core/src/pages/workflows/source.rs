@@ -1,8 +1,5 @@
 //! Finds the sidecar that serves the workflows of an app.
 
-use trilby_check_core::Sharing;
-use trilby_model::shared::{GRPC_PORT, PORT_FORWARD_PORT};
-
 use crate::app::{self, Name};
 use crate::content::{Part, Tone};
 use crate::pages::common::needs_own_credentials;
@@ -35,15 +32,7 @@ pub(crate) fn sidecar(view: View<'_>, name: Name<'_>) -> Result<LoopbackPort, St
     let pods = app.daprd_pods();
     let mut ready = pods.filter(|(_, pod)| pod.sidecar().is_some_and(|daprd| daprd.is_ready));
     let (key, pod) = ready.next().ok_or("The app has no ready sidecar.")?;
-    // The daprd of a shared instance requires a token, which its proxy adds.
-    let port = if pod.sharing == Some(Sharing::Replica) {
-        PORT_FORWARD_PORT
-    } else {
-        view.port(&pod.owner, "dapr.io/grpc-port")
-            .unwrap_or(GRPC_PORT)
-    };
-    let pod = Some((key.namespace.to_string(), key.name.to_string()));
-    Ok(LoopbackPort { pod, port })
+    Ok(view.workflow_port(key, pod))
 }
 
 /// Returns the note for a page whose lookup was impossible or has failed.

@@ -6,25 +6,31 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use trilby_check_core::LoopbackPort;
 use trilby_cli_support::forward_port;
-use trilby_console_core::LoopbackPort;
 use trilby_model::shared::{PORT_FORWARD_PORT, preface};
 use trilby_runtime::BoxError;
 
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+/// A connection to a loopback port.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// Opens connections with the credentials of the console's kubeconfig.
+/// Opens connections with the credentials of the user's kubeconfig.
 #[derive(Clone)]
-pub(super) struct Loopback(Client);
+pub struct Loopback(Client);
 
 impl Loopback {
-    pub(super) fn new(client: Client) -> Self {
+    /// Creates a connector that reaches pods through `client`.
+    pub fn new(client: Client) -> Self {
         Self(client)
     }
 
-    pub(super) async fn open(&self, target: &LoopbackPort) -> Result<Box<dyn Stream>, BoxError> {
+    /// Connects to a port.
+    ///
+    /// # Errors
+    /// Fails if the port is closed, or the user may not forward ports of the pod.
+    pub async fn open(&self, target: &LoopbackPort) -> Result<Box<dyn Stream>, BoxError> {
         let Some((namespace, pod)) = &target.pod else {
             let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, target.port)).await?;
             stream.set_nodelay(true)?;

@@ -1,4 +1,4 @@
-//! Converts the messages of the workflow API to the types that pages use.
+//! Converts the messages of the workflow API to the types of the core.
 
 use dapr_durabletask_proto::history_event::EventType;
 use dapr_durabletask_proto::{
@@ -6,18 +6,18 @@ use dapr_durabletask_proto::{
 };
 use jiff::Timestamp;
 use prost::{DecodeError, Message};
-use trilby_console_core::workflow::{Change, Event, History, Instance, Status, StepKind};
+use trilby_check_core::workflow::{Change, Event, History, Instance, Status, StepKind};
 
 /// The response to `GetInstanceHistory`, with events that are still encoded. A decoded event takes
 /// hundreds of bytes, even if it is empty.
 #[derive(Message)]
-pub(super) struct EncodedHistory {
+pub(crate) struct EncodedHistory {
     #[prost(bytes = "vec", repeated, tag = "1")]
     events: Vec<Vec<u8>>,
 }
 
 impl EncodedHistory {
-    pub(super) fn into_history(self) -> Result<History, DecodeError> {
+    pub(crate) fn into_history(self) -> Result<History, DecodeError> {
         let mut history = History::default();
         for bytes in self.events {
             let decoded = HistoryEvent::decode(&*bytes)?;
@@ -30,7 +30,7 @@ impl EncodedHistory {
     }
 }
 
-pub(super) fn instance(state: WorkflowState) -> Instance {
+pub(crate) fn instance(state: WorkflowState) -> Instance {
     let status = match state.workflow_status() {
         OrchestrationStatus::Running | OrchestrationStatus::ContinuedAsNew => Status::Running,
         OrchestrationStatus::Completed => Status::Completed,
