@@ -48,7 +48,10 @@ use crate::{
     store::{Hosts, REDIRECT_DELAY, Store},
 };
 
-pub(crate) use self::budgets::{Budgets, QUEUE_TIMEOUT};
+pub(crate) use self::{
+    budgets::{Budgets, QUEUE_TIMEOUT},
+    watch_jobs::PING_TIMEOUT,
+};
 
 /// Implementation of the `Scheduler` gRPC service.
 #[derive(Clone, Debug)]

@@ -22,7 +22,7 @@ use trilby_proto::{
 
 use crate::{
     admin::Exporter,
-    api::{Api, QUEUE_TIMEOUT},
+    api::{Api, PING_TIMEOUT, QUEUE_TIMEOUT},
     backlog::BacklogApi,
     flags::Flags,
     limits::MemoryBounds,
@@ -35,7 +35,6 @@ const MAX_CALLS: usize = 60_000;
 /// Interval between keepalive pings, as in Dapr. It is short so that the jobs of a dead sidecar are
 /// quickly redelivered to another sidecar.
 const PING_INTERVAL: Duration = Duration::from_secs(3);
-pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// A sidecar acknowledges jobs on up to three streams. If the window of a stream were smaller,
 /// uploading a job of several megabytes would be slow.
 const WINDOWS: Windows = Windows {

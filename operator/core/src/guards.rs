@@ -6,10 +6,6 @@ use serde_json::Value;
 use trilby_diagnostics::lint::{Effect, encrypts_state, nearest, problems};
 use trilby_model::Kind;
 
-use crate::resource::Resource;
-use crate::secrets::foreign_store;
-use crate::status::is_secret_store;
-
 /// The fields of a Configuration that list middleware.
 const PIPELINES: [&str; 2] = ["httpPipeline", "appHttpPipeline"];
 
@@ -21,10 +17,6 @@ const NOT_GUARDS: [&str; 4] = [
     "middleware.http.sentinel",
     "middleware.http.uppercase",
 ];
-
-/// Maximum length of a chain of secret stores that get their credentials from each other. A longer
-/// chain counts as a cycle.
-const MAX_SECRET_STORES: usize = 8;
 
 /// The part that a resource has in protecting an app.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,22 +75,8 @@ pub(crate) fn handlers(spec: &Value) -> impl Iterator<Item = (&str, usize, &Valu
     })
 }
 
-/// Returns the secret stores among `components` that daprd must load before `component`, or `None` if
-/// one is missing. daprd starts without a Component that waits for a store (Dapr:
-/// `pkg/runtime/processor`).
-pub(crate) fn secret_stores<'a>(
-    component: &Resource,
-    components: &[&'a Resource],
-) -> Option<Vec<&'a Resource>> {
-    let mut stores = Vec::new();
-    let mut object = component.to_value();
-    while let Some(name) = foreign_store(Kind::Component, &object) {
-        let store = *components.iter().find(|store| store.name() == name)?;
-        object = store.to_value();
-        if !is_secret_store(&object["spec"]) || stores.len() == MAX_SECRET_STORES {
-            return None;
-        }
-        stores.push(store);
-    }
-    Some(stores)
+/// Returns true if a Component's `spec` describes a secret store.
+pub fn is_secret_store(spec: &Value) -> bool {
+    let type_ = spec["type"].as_str();
+    type_.is_some_and(|type_| type_.starts_with("secretstores."))
 }

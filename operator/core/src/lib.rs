@@ -31,6 +31,7 @@ pub mod resource;
 pub mod rolling_restart;
 pub mod rotation;
 pub mod secret_cache;
+mod secret_stores;
 pub mod secrets;
 pub mod service;
 pub mod sidecar_status;

@@ -9,9 +9,10 @@ use trilby_diagnostics::lint::is_encryption_key;
 use trilby_model::Kind;
 use trilby_sidecar::NO_BUILT_IN_STORE;
 
-pub use crate::guards::Protection;
-use crate::guards::{handlers, secret_stores};
+use crate::guards::handlers;
+pub use crate::guards::{Protection, is_secret_store};
 use crate::resource::Resource;
+use crate::secret_stores::secret_stores;
 use crate::secrets::foreign_store;
 use crate::status::{has_secret_store, skipped_handlers};
 

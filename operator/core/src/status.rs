@@ -26,4 +26,4 @@ pub use ready::{READY, Readiness};
 pub use references::missing_components;
 pub(crate) use references::skipped_handlers;
 pub(crate) use secrets::has_secret_store;
-pub use secrets::{Presence, had_secrets, has_secrets, is_secret_store, reports_secrets};
+pub use secrets::{Presence, had_secrets, has_secrets, reports_secrets};

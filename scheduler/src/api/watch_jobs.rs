@@ -24,11 +24,13 @@ use crate::{
     dispatcher::{DispatcherHandle, JobStream},
     limits::MemoryBounds,
     metrics::{Metrics, SidecarError},
-    server::PING_TIMEOUT,
     store::Hosts,
 };
 
 const KIB: usize = 1024;
+/// The time after which the server closes a connection whose sidecar does not respond to a ping.
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Memory overhead of each actor type or concurrency limit, in bytes. Its name and namespace
 /// are counted separately.
 const ENTRY_BYTES: usize = 128;

@@ -7,8 +7,9 @@ use serde_json::Value;
 use trilby_diagnostics::Reason;
 use trilby_model::Kind;
 
-use crate::guards::{Protection, handlers, is_guard_type, secret_stores};
+use crate::guards::{Protection, handlers, is_guard_type};
 use crate::resource::Resource;
+use crate::secret_stores::secret_stores;
 
 /// A pipeline handler for which daprd has no middleware.
 pub(crate) struct SkippedHandler {

@@ -9,6 +9,7 @@ use trilby_diagnostics::Reason;
 use trilby_model::Kind;
 
 use super::assessment::{Assessment, assess, is_fault, quoted};
+use crate::guards::is_secret_store;
 use crate::resource::Resource;
 use crate::secrets::{first_missing_key, required_keys};
 
@@ -149,10 +150,4 @@ pub(super) fn secret_store(store: &str, namespace: &str, components: &[&Resource
 pub(crate) fn has_secret_store(components: &[&Resource], name: &str) -> bool {
     let mut named = components.iter().filter(|store| store.name() == name);
     named.any(|store| is_secret_store(&store.to_value()["spec"]))
-}
-
-/// Returns true if a Component's `spec` describes a secret store.
-pub fn is_secret_store(spec: &Value) -> bool {
-    let type_ = spec["type"].as_str();
-    type_.is_some_and(|type_| type_.starts_with("secretstores."))
 }

@@ -14,7 +14,7 @@ use trilby_diagnostics::Reason::{
 use trilby_model::{Kind, Release, pod::SIDECAR_IMAGE, shared::MODE};
 use trilby_operator_core::access_policy::{REQUIRES_SINCE, first_requirement};
 use trilby_operator_core::denials::first_skipped_denial;
-use trilby_operator_core::status::is_secret_store;
+use trilby_operator_core::protection::is_secret_store;
 
 use super::sidecars::{injected_releases, releases};
 use crate::facts::PLACEMENT;
