@@ -101,6 +101,8 @@ pub(crate) async fn facts(
     if flags.filename.is_empty() {
         probe(client, flags, &mut facts).await;
         read_secret_keys(client, flags, &mut facts).await;
+    }
+    if flags.workflows {
         stalled::record(client, flags.timeout(), &mut facts).await;
     }
     Ok(facts)

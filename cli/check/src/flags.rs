@@ -47,8 +47,11 @@ pub struct Flags {
     /// Helm values file to use for the --to upgrade check, as in `helm upgrade -f`. Can be repeated
     #[arg(long, requires = "to", value_name = "FILE")]
     pub(crate) values: Vec<PathBuf>,
-    /// Timeout for each request to the Kubernetes API server, for probing all pods, and for the
-    /// search for stalled workflows
+    /// Also search for stalled workflows. This reads each workflow from its app's state store
+    #[arg(long, conflicts_with = "filename")]
+    pub(crate) workflows: bool,
+    /// Timeout for each request to the Kubernetes API server, for probing all pods, and for
+    /// --workflows
     #[arg(long, default_value = "30s", value_name = "DURATION")]
     timeout: GoDuration,
     /// Maximum time to repeat the check until all findings are below the --fail-on severity. Useful

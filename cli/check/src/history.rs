@@ -1,6 +1,7 @@
 //! Converts the messages of the workflow API to the types of the core.
 
 use dapr_durabletask_proto::history_event::EventType;
+use dapr_durabletask_proto::timer_created_event::Origin;
 use dapr_durabletask_proto::{
     HistoryEvent, OrchestrationStatus, TaskFailureDetails, WorkflowState,
 };
@@ -96,7 +97,11 @@ fn event(event: HistoryEvent) -> Option<Event> {
                 .fire_at
                 .and_then(time)
                 .map(|due| format!("due {due:.0}"));
-            began(StepKind::Timer, timer.name.unwrap_or_default(), due)
+            let name = match timer.origin {
+                Some(Origin::ExternalEvent(awaited)) => awaited.name,
+                _ => timer.name.unwrap_or_default(),
+            };
+            began(StepKind::Timer, name, due)
         }
         EventType::TimerFired(timer) => completed(timer.timer_id, None)?,
         EventType::EventRaised(raised) => began(StepKind::Event, raised.name, raised.input),

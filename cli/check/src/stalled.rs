@@ -20,7 +20,7 @@ const MAX_ID_CHARS: usize = 200;
 /// Records the stalled workflows of each app, as far as they are found within `timeout`.
 pub(crate) async fn record(client: &Client, timeout: Duration, facts: &mut Facts) {
     let deadline = Instant::now() + timeout;
-    let searches = stream::iter(facts.workflow_apps()).map(async |(workload, port)| {
+    let searches = stream::iter(facts.begin_workflow_search()).map(async |(workload, port)| {
         let mut found = Vec::new();
         let searched = timeout_at(deadline, Box::pin(search(client, port, &mut found))).await;
         let timed_out = |_| Err("timed out before all instances were read (see --timeout)".into());

@@ -267,6 +267,11 @@ rules! {
     runtime::sidecars
         finds [ResourceNotLoaded, ActorStoreMissing, PubsubNotFound, DuplicateSubscription, SidecarUnreachable]
         checks [] needs [Pods, Resources(Component)];
+}
+
+rules! {
+    WORKFLOW_RULES:
+
     runtime::workflows finds [WorkflowStalled] checks [] needs [Pods];
 }
 
@@ -274,8 +279,10 @@ rules! {
 pub(crate) fn rules(facts: &Facts) -> impl Iterator<Item = &'static Rule> {
     let upgrade = facts.target.iter().flat_map(|_| BEFORE_UPGRADES);
     let probe_rules = facts.pods_unreachable().is_none().then_some(PROBE_RULES);
+    let workflows = facts.stalled_workflows.iter().flat_map(|_| WORKFLOW_RULES);
     ALWAYS
         .iter()
         .chain(upgrade)
+        .chain(workflows)
         .chain(probe_rules.into_iter().flatten())
 }

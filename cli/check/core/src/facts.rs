@@ -91,8 +91,9 @@ pub struct Facts {
     secrets: BTreeMap<ObjectKey, Result<Presence, String>>,
     /// Those of the `secrets` whose key `token` is empty.
     empty_tokens: BTreeSet<ObjectKey>,
-    /// The IDs of the workflow instances that have stalled, by the workload of their app.
-    pub(crate) stalled_workflows: BTreeMap<ObjectKey, Vec<String>>,
+    /// The IDs of the workflow instances that have stalled, by the workload of their app. `None`
+    /// without a search.
+    pub(crate) stalled_workflows: Option<BTreeMap<ObjectKey, Vec<String>>>,
     /// The first error in reading the workflow instances of an app.
     pub(crate) unread_workflows: Option<String>,
     pub(crate) exceptions: BTreeMap<ObjectKey, Exceptions>,

@@ -1,6 +1,6 @@
 //! Workflow instances and their histories, as the workflow API of a sidecar reports them.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -148,18 +148,17 @@ impl History {
     /// A wait for an external event has a timer with the event's name, which never fires once the
     /// event has arrived. Older SDKs create no timer for a wait without a timeout.
     pub fn has_pending_step(&self) -> bool {
-        let mut later_events = HashSet::new();
-        steps(&self.events).iter().rev().any(|step| {
-            let name = step.name.to_lowercase();
+        let steps = steps(&self.events).into_iter();
+        let mut timers = HashMap::<_, usize>::new();
+        for step in steps.filter(|step| step.end.is_none()) {
+            let count = timers.entry(step.name.to_lowercase()).or_default();
             match step.kind {
-                StepKind::Event => {
-                    later_events.insert(name);
-                    false
-                }
-                StepKind::Timer if later_events.contains(&name) => false,
-                _ => step.end.is_none(),
+                StepKind::Activity | StepKind::ChildWorkflow => return true,
+                StepKind::Timer => *count += 1,
+                StepKind::Event => *count = count.saturating_sub(1),
             }
-        })
+        }
+        timers.values().any(|count| *count > 0)
     }
 }
 
@@ -220,6 +219,7 @@ mod tests {
     #[case::child(true, vec![began(0, ChildWorkflow, "c")])]
     #[case::timer(true, vec![began(0, Timer, ""), raised("other")])]
     #[case::second_wait(true, vec![began(0, Timer, "go"), raised("go"), began(1, Timer, "go")])]
+    #[case::two_waits(true, vec![began(0, Timer, "go"), began(1, Timer, "go"), raised("go")])]
     #[case::all_ended(false, vec![began(0, Activity, "a"), ended(0)])]
     #[case::result_before_start(false, vec![ended(0), began(0, Activity, "a")])]
     #[case::wait_is_over(false, vec![began(0, Timer, "Go"), raised("go")])]

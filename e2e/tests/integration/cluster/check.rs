@@ -93,6 +93,7 @@ fn install_console(install: &Install<'_>) {
 fn findings(apps: &Apps<'_>) -> Vec<Value> {
     let mut check = Command::new(program("trilby"));
     check.args(["check", "-ojson", "--namespace", apps.kube.namespace()]);
+    check.arg("--workflows");
     check.env("KUBECONFIG", local_cluster().kubeconfig());
     let report: Value = serde_json::from_slice(&check.output().unwrap().stdout).unwrap();
     assert_eq!(report["reports"][0]["notRead"], json!([]));

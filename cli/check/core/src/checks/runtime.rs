@@ -121,7 +121,7 @@ fn subscriptions(
 }
 
 pub(super) fn workflows(facts: &Facts, findings: &mut Findings) {
-    for (workload, ids) in &facts.stalled_workflows {
+    for (workload, ids) in facts.stalled_workflows.iter().flatten() {
         let named = ids[..ids.len().min(MAX_NAMED_WORKFLOWS)].join(", ");
         let message = format!(
             "running workflows without a pending activity, child workflow or timer ({}): {named}",

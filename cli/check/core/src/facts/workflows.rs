@@ -1,5 +1,7 @@
 //! Selects the sidecars that are searched for stalled workflows, and stores the results.
 
+use std::collections::BTreeMap;
+
 use trilby_model::shared::{GRPC_PORT, PORT_FORWARD_PORT};
 
 use super::ProbeResult;
@@ -21,8 +23,10 @@ impl Facts {
         LoopbackPort { pod, port }
     }
 
-    /// Returns the workload and the workflow API of each app whose probe has shown a worker.
-    pub fn workflow_apps(&self) -> Vec<(ObjectKey, LoopbackPort)> {
+    /// Enables the check for stalled workflows. Returns the workload and the workflow API of each app
+    /// whose probe has shown a worker.
+    pub fn begin_workflow_search(&mut self) -> Vec<(ObjectKey, LoopbackPort)> {
+        self.stalled_workflows = Some(BTreeMap::new());
         let apps = self.app_probe_results().filter(
             |(_, _, result)| matches!(result, ProbeResult::Sidecar(daprd) if daprd.has_workflows),
         );
@@ -43,7 +47,8 @@ impl Facts {
             self.unread_workflows.get_or_insert_with(cause);
         }
         if !ids.is_empty() {
-            self.stalled_workflows.insert(workload, ids);
+            let stalled = self.stalled_workflows.get_or_insert_default();
+            stalled.insert(workload, ids);
         }
     }
 }

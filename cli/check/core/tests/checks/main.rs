@@ -36,6 +36,7 @@ use cluster::{Cluster, names, root};
 fn healthy_cluster_has_no_findings() {
     let mut facts = Cluster::healthy().facts();
     facts.set_target("1.19.0-trilby.1".to_owned(), json!({}));
+    facts.begin_workflow_search();
     let report = check("c", &facts, &[]);
     assert_eq!(report.findings, []);
     assert_eq!(report.not_read, []);

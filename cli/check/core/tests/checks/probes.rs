@@ -183,10 +183,10 @@ fn strips_terminal_escape_sequences_from_pod_errors() {
 fn stalled_workflows_are_named_and_an_incomplete_search_is_reported() {
     let mut facts = cluster().facts();
     run_probes(&mut facts, 0, &metadata(&json!({})), "");
-    assert_eq!(facts.workflow_apps(), []);
+    assert_eq!(facts.begin_workflow_search(), []);
     let with_worker = metadata(&json!({"workflows": {"connectedWorkers": 1}}));
     run_probes(&mut facts, 60, &with_worker, "");
-    let (workload, port) = facts.workflow_apps().remove(0);
+    let (workload, port) = facts.begin_workflow_search().remove(0);
     assert_eq!(port.port, 50001);
     let ids = (10..40).map(|number| format!("order-{number}")).collect();
     facts.record_stalled_workflows(workload, ids, Some("timed out"));
