@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use axum::http::Request;
 
 use crate::flags::Flags;
 
@@ -15,6 +16,21 @@ const ROUTE_PROBES: [(&str, &str); 2] = [
     ("0.0.0.0:0", "192.0.2.1:80"),
     ("[::]:0", "[2001:db8::1]:80"),
 ];
+
+/// The host:port that a sidecar has dialed. Unlike an address of this host, it also works through NAT,
+/// without a default route, and after the host's address has changed.
+#[derive(Clone, Debug)]
+pub(crate) struct Dialed(pub(crate) String);
+
+/// Adds [`Dialed`] to the extensions of a request.
+pub(crate) fn record_dialed<B>(mut request: Request<B>) -> Request<B> {
+    let authority = request.uri().authority();
+    let authority = authority.filter(|authority| authority.port().is_some());
+    if let Some(dialed) = authority.map(|authority| Dialed(authority.to_string())) {
+        request.extensions_mut().insert(dialed);
+    }
+    request
+}
 
 /// Returns the host:port at which sidecars can reach this replica's gRPC server.
 pub(crate) fn broadcast(flags: &Flags) -> Result<String> {
@@ -38,6 +54,7 @@ pub(crate) fn broadcast(flags: &Flags) -> Result<String> {
         Some(host_ip) => host_ip
             .parse()
             .context("DAPR_HOST_IP is not a valid IP address")?,
+        None if flags.advertise_dialed_address => bound_ip.unwrap_or(Ipv4Addr::LOCALHOST.into()),
         None if flags.store.requirements().allows_loopback => bound_ip
             .or_else(default_route_address)
             .unwrap_or_else(loopback),

@@ -456,10 +456,11 @@ impl Scheduler for Api {
 
     async fn watch_hosts(
         &self,
-        _: Request<WatchHostsRequest>,
+        request: Request<WatchHostsRequest>,
     ) -> RpcResult<Self::WatchHostsStream> {
+        let dialed = request.extensions().get().cloned();
         let mut response = Response::new(match self.now() {
-            Ok(_) => watch_hosts::lists(self.hosts.clone(), self.store.clone()).boxed(),
+            Ok(_) => watch_hosts::lists(self.hosts.clone(), self.store.clone(), dialed).boxed(),
             // The sidecar asks another replica.
             Err(_) => empty().boxed(),
         });

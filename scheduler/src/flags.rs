@@ -48,6 +48,10 @@ pub struct Flags {
     /// Address (host:port) to advertise to sidecars instead of the detected address
     #[arg(long)]
     pub override_broadcast_host_port: Option<String>,
+    /// Advertise to each sidecar the address that it has dialed; only for a scheduler without other
+    /// replicas
+    #[arg(long, conflicts_with = "override_broadcast_host_port")]
+    pub advertise_dialed_address: bool,
     /// Serve gRPC with mTLS, using a certificate issued by sentry; always enabled in kubernetes
     /// mode
     #[arg(long, default_value_t = false, action = ArgAction::Set, num_args = 0..=1,

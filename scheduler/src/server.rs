@@ -9,6 +9,7 @@ use tonic::{
     Request, Status,
     service::{Routes, interceptor::InterceptedService},
 };
+use tower::util::MapRequestLayer;
 use tracing::{Level, Span};
 use trilby_identity::{
     Listener,
@@ -21,6 +22,7 @@ use trilby_proto::{
 };
 
 use crate::{
+    address,
     admin::Exporter,
     api::{Api, PING_TIMEOUT, QUEUE_TIMEOUT},
     backlog::BacklogApi,
@@ -51,6 +53,8 @@ pub(crate) struct Services {
     pub(crate) api: Api,
     /// If true, `api` rejects all calls.
     pub(crate) is_paused: bool,
+    /// If true, `api` advertises to each sidecar the address that it has dialed.
+    pub(crate) advertises_dialed_address: bool,
     pub(crate) backlogs: BacklogApi,
     /// The services that the job store offers to other replicas.
     pub(crate) store: Routes,
@@ -90,7 +94,15 @@ pub(crate) async fn serve(
         // Each step of a workflow is a call, and only debug lines need the caller's fields.
         server = server.trace_fn(|_| Span::none());
     }
+    let record_dialed = MapRequestLayer::new(move |request| {
+        if services.advertises_dialed_address {
+            address::record_dialed(request)
+        } else {
+            request
+        }
+    });
     let server = server
+        .layer(record_dialed)
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .add_routes(services.store)

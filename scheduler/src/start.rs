@@ -160,6 +160,7 @@ impl Scheduler {
             store: store.replica_services(),
             api: self.api(store, dispatcher, hosts),
             is_paused: self.flags.paused,
+            advertises_dialed_address: self.flags.advertise_dialed_address,
             exporter,
         };
         let memory = self.flags.limits.limits().memory;

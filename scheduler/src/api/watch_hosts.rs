@@ -8,7 +8,10 @@ use tokio::time::timeout;
 use tonic::Status;
 use trilby_proto::scheduler::v1::{Host, WatchHostsResponse};
 
-use crate::store::{Hosts, Store};
+use crate::{
+    address::Dialed,
+    store::{Hosts, Store},
+};
 
 /// How long a replica waits for a quorum before it redirects sidecars to other replicas. Reaching a
 /// quorum at startup or after a failover normally takes less time.
@@ -17,16 +20,22 @@ pub(super) const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 /// Streams the list of replica addresses. The list is sent again only if it has changed, because
 /// each new list makes the sidecar reconnect. The stream ends if this replica has no list, or only
 /// one that may be outdated. The sidecar then asks any replica.
+///
+/// If `dialed` is set, it replaces the address of the only replica.
 pub(super) fn lists(
     mut hosts: Hosts,
     store: Store,
+    dialed: Option<Dialed>,
 ) -> impl Stream<Item = Result<WatchHostsResponse, Status>> {
     let watched = store.clone();
     let lists = stream! {
         store.confirm_hosts().await;
         let mut sent = None;
         while let Some(changed) = next_hosts(&mut hosts, sent.as_ref()).await {
-            yield Ok(list(changed.iter()));
+            // A replica that stops lists itself twice.
+            let is_alone = changed.windows(2).all(|pair| pair[0] == pair[1]);
+            let dialed = dialed.as_ref().filter(|_| is_alone);
+            yield Ok(list(changed.iter().map(|own| dialed.map_or(own, |dialed| &dialed.0))));
             sent = Some(changed);
         }
     };
