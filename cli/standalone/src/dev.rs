@@ -5,6 +5,7 @@ mod flags;
 mod greeting;
 mod name_resolution;
 mod ports;
+mod pubsub;
 
 use std::{
     process::ExitCode,
@@ -38,6 +39,7 @@ pub fn run(mut flags: Flags) -> Result<ExitCode> {
     };
     let home = DaprHome::find()?;
     if flags.components {
+        home.add_pubsub(pubsub::is_redis_running())?;
         for warning in home.write_components(&data)? {
             eprintln!("warning: {warning}");
         }

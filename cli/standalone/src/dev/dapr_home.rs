@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use trilby_config::truthy;
 use trilby_files::yaml;
 
-use super::name_resolution;
+use super::{name_resolution, pubsub};
 
 /// Name of the state store Component, and of its file.
 const STORE: &str = "statestore";
@@ -34,13 +34,18 @@ impl DaprHome {
     /// that fixes the problem. `mtls` is true if sentry is running.
     pub(super) fn missing_prerequisites(&self, mtls: bool) -> Vec<&'static str> {
         let has_daprd = self.0.join("bin/daprd").exists();
+        let components = self.read_components();
+        let has = |is_wanted: fn(&Value) -> bool| components.iter().any(|(_, one)| is_wanted(one));
         let needs = [
             (has_daprd, "daprd is not installed: run `dapr init --slim`"),
             (
-                self.read_components()
-                    .iter()
-                    .any(|(_, component)| is_actor_store(component)),
+                has(is_actor_store),
                 "actors and workflows need a state store: run `trilby dev --components`",
+            ),
+            (
+                !has(|component| component["spec"]["type"] == pubsub::IN_MEMORY),
+                "messages stay within one app, and are not stored: start Redis, and run `trilby \
+                 dev --components`",
             ),
             (
                 mtls || !self.enables_mtls(),
@@ -59,6 +64,24 @@ impl DaprHome {
         let store = self.add_actor_store(&data.join("state.db"))?;
         let names = name_resolution::add(&self.0.join("config.yaml"), &data.join("names.db"))?;
         Ok(store.into_iter().chain(names).collect())
+    }
+
+    /// Writes a pub/sub Component unless the user has one. An earlier result is replaced, so that it
+    /// follows whether Redis runs, but only if the user has not edited it.
+    pub(super) fn add_pubsub(&self, has_redis: bool) -> Result<()> {
+        let file = self.components().join(pubsub::NAME).with_extension("yaml");
+        let outdated = trilby_config::yaml::to_string(&pubsub::component(!has_redis))?;
+        if fs::read(&file).is_ok_and(|text| text == outdated.as_bytes()) {
+            fs::remove_file(&file)?;
+        }
+        let is_taken = self.read_components().iter().any(|(_, component)| {
+            let kind = component["spec"]["type"].as_str().unwrap_or_default();
+            kind.starts_with("pubsub.") || component["metadata"]["name"] == pubsub::NAME
+        });
+        if is_taken || file.symlink_metadata().is_ok() {
+            return Ok(());
+        }
+        write_new(&file, &pubsub::component(has_redis))
     }
 
     /// Returns a warning if the store's name or file is taken.
@@ -202,6 +225,25 @@ mod tests {
             home.missing_prerequisites(false)[0].contains("--mtls")
                 && home.missing_prerequisites(true).is_empty()
         );
+    }
+
+    #[test]
+    fn the_broker_follows_redis_until_the_user_edits_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let home = DaprHome(folder.path().to_owned());
+        let file = home.components().join("pubsub.yaml");
+        let after = |has_redis| {
+            home.add_pubsub(has_redis).unwrap();
+            fs::read_to_string(&file).unwrap()
+        };
+        assert!(after(false).contains("pubsub.in-memory"));
+        assert!(after(true).contains("pubsub.redis"));
+        let edited = format!("# Mine.\n{}", after(false));
+        fs::write(&file, &edited).unwrap();
+        assert_eq!(after(true), edited);
+        fs::rename(&file, file.with_file_name("own.yaml")).unwrap();
+        home.add_pubsub(true).unwrap();
+        assert!(!file.exists());
     }
 
     #[rstest::rstest]

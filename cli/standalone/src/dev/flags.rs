@@ -25,8 +25,8 @@ pub struct Flags {
     /// Store jobs and certificates in a temporary directory that is deleted on exit
     #[arg(long, conflicts_with_all = ["data_dir", "components"])]
     pub(super) ephemeral: bool,
-    /// Add a file-based state store and a name resolution setting to ~/.dapr if they are missing.
-    /// Actors and workflows need the state store. Service invocation needs name resolution
+    /// Add a file-based state store, a pub/sub Component and name resolution to ~/.dapr if they are
+    /// missing. Pub/sub uses Redis if it is running
     #[arg(long)]
     pub(super) components: bool,
     /// Also run sentry, and require mTLS from sidecars
