@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 use trilby_cluster::Spec;
-use trilby_test_tools::{Group, Progress, Tools, browser, prometheus};
+use trilby_test_tools::{Group, Progress, Tools, browser, debian, prometheus};
 
 use crate::{
     build::Profile,
@@ -39,6 +39,8 @@ enum Program {
     CertManager,
     /// Consul, through which apps on three self-hosted servers find each other
     Consul,
+    /// systemd, which runs three servers and two app hosts from the Debian packages
+    Systemd,
     /// The health checks of Flux and Argo CD
     Gitops,
     /// Helm 3 and Helm 4, with Trilby as a subchart
@@ -96,6 +98,7 @@ impl Program {
             Self::Keda => ("ecosystem::keda::", &[Group::Keda]),
             Self::CertManager => ("ecosystem::cert_manager::", &[Group::CertManager]),
             Self::Consul => ("ecosystem::consul::", &[Group::Cli]),
+            Self::Systemd => ("ecosystem::systemd::", &[Group::Cli]),
             Self::Gitops => ("ecosystem::gitops::", &[Group::GitOps]),
             Self::Helm => ("ecosystem::helm::", &[]),
             Self::Prometheus => ("ecosystem::prometheus::", &[]),
@@ -128,6 +131,13 @@ fn run_on_cluster(workspace: &Path, args: &Ecosystem) -> Result<()> {
     Tools::ensure(workspace, &groups.concat(), Progress)?;
     if selected.contains(&Program::Prometheus) || selected.contains(&Program::Shop) {
         prometheus::ensure(Progress)?;
+    }
+    if selected.contains(&Program::Systemd) {
+        let packages = [
+            ("/usr/bin/dh", "debhelper"),
+            ("/usr/bin/systemd-nspawn", "systemd-container"),
+        ];
+        debian::ensure(&packages, Progress)?;
     }
     if selected.contains(&Program::Oauth2Proxy) {
         browser::ensure(workspace, Progress)?;

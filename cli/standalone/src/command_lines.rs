@@ -102,12 +102,11 @@ impl Settings<'_> {
             Some(peers) => peers.addresses(port),
             None => self.local_address(port),
         };
-        let placement = at(self.ports.placement);
-        let scheduler = at(self.ports.scheduler);
         let sentry = self.local_address(self.ports.sentry);
-        format!(
-            "--enable-mtls --sentry-address {sentry} --placement-host-address {placement} \
-             --scheduler-host-address {scheduler}"
+        sidecar_flags(
+            &sentry,
+            &at(self.ports.placement),
+            &at(self.ports.scheduler),
         )
     }
 
@@ -145,6 +144,8 @@ impl Settings<'_> {
             let address = peers.own_address(self.ports.scheduler);
             line.push(flag("--id", &peers.own));
             line.push(flag("--override-broadcast-host-port", address));
+        } else {
+            line.push("--advertise-dialed-address".into());
         }
         line.extend(self.postgres_flags().unwrap_or_else(|| self.etcd_flags()));
         if self.job_store.is_some_and(|store| store.scheduler_paused) {
@@ -253,6 +254,14 @@ impl Settings<'_> {
         };
         address(host, port)
     }
+}
+
+/// Returns the daprd flags that enable mTLS and connect to the services at these addresses.
+pub(crate) fn sidecar_flags(sentry: &str, placement: &str, scheduler: &str) -> String {
+    format!(
+        "--enable-mtls --sentry-address {sentry} --placement-host-address {placement} \
+         --scheduler-host-address {scheduler}"
+    )
 }
 
 /// Returns the directory in which sentry stores its keys and certificates.

@@ -10,9 +10,11 @@
 //! as if it were a separate program. The services share logging, health checks, metrics and
 //! shutdown (docs/adr/0013).
 
+mod app_host;
 mod command_lines;
 mod control_plane;
 pub mod dev;
+mod exchange;
 #[cfg(test)]
 mod frozen;
 mod job_store;
@@ -21,9 +23,12 @@ mod peer_settings;
 mod peers;
 mod private;
 mod probe;
+mod revocations;
 pub mod server;
 mod status;
 mod systemd;
+#[cfg(test)]
+mod testing;
 mod tokens;
 
 use std::{path::Path, process::ExitCode};

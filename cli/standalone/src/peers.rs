@@ -98,6 +98,11 @@ impl Peers {
         self.list(|_, host| host.to_owned())
     }
 
+    /// Returns the name and the address of each host.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.hosts.iter().map(|(name, host)| (&**name, &**host))
+    }
+
     /// Returns the comma-separated `name=host` entries, in the format that [`Peers::parse`] reads.
     pub(crate) fn entries(&self) -> String {
         self.list(|name, host| format!("{name}={host}"))

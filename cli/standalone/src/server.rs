@@ -1,17 +1,30 @@
 //! `trilby server`: runs and manages a self-hosted control plane that authenticates each app.
 
 mod config;
-mod credentials;
 mod daprd_version;
+mod membership;
+mod revoke;
+mod sidecar;
 
 use std::process::ExitCode;
 
 use anyhow::Result;
+use axum::Router;
 use clap::{Args, Subcommand};
+use tokio::runtime::Builder;
+use trilby_runtime::Service;
 
-use crate::{control_plane::ControlPlane, join, peer_settings::PeerSettings, status, systemd};
+use crate::{
+    app_host::{Credential, Issuer, agent},
+    control_plane::ControlPlane,
+    join,
+    peer_settings::PeerSettings,
+    revocations, status, systemd,
+};
 use config::{Config, ConfigFlag};
-use credentials::{JoinFlags, RevokeFlags, TokenFlags};
+use membership::{JoinFlags, JoinTokenFlags};
+use revoke::{RevokeHostFlags, RevokeTokensFlags};
+use sidecar::TokenFlags;
 
 /// Flags of `trilby server`.
 #[derive(Args, Debug)]
@@ -30,13 +43,16 @@ enum Command {
     Status(status::Flags),
     /// Create the credentials that an app's daprd needs to connect to the control plane
     Token(TokenFlags),
-    /// Revoke an app's existing tokens. Run this on every control plane host
-    RevokeTokens(RevokeFlags),
+    /// Revoke an app's existing tokens on all servers
+    RevokeTokens(RevokeTokensFlags),
+    /// Revoke an app host and its tokens on all servers
+    RevokeHost(RevokeHostFlags),
     /// Print a single-use token, valid for one day, that lets another host join this one
-    JoinToken(ConfigFlag),
+    JoinToken(JoinTokenFlags),
     /// Add this host to an existing control plane, using a token from `join-token`
     ///
-    /// Reads the token from standard input, and copies the keys from the other host.
+    /// Reads the token from standard input, and copies the keys from the other host. An app host
+    /// gets only a credential for its apps.
     Join(JoinFlags),
 }
 
@@ -51,21 +67,57 @@ pub fn run(flags: &Flags) -> Result<ExitCode> {
     match &flags.command {
         None => serve(flags.config.read()?),
         Some(Command::Status(flags)) => status::run(flags),
-        Some(Command::Token(flags)) => credentials::token(flags).map(succeeded),
-        Some(Command::RevokeTokens(flags)) => credentials::revoke_tokens(flags).map(succeeded),
-        Some(Command::JoinToken(config)) => credentials::join_token(config).map(succeeded),
-        Some(Command::Join(flags)) => credentials::join(flags).map(succeeded),
+        Some(Command::Token(flags)) => sidecar::token(flags).map(succeeded),
+        Some(Command::RevokeTokens(flags)) => revoke::tokens(flags).map(succeeded),
+        Some(Command::RevokeHost(flags)) => revoke::host(flags).map(succeeded),
+        Some(Command::JoinToken(flags)) => membership::join_token(flags).map(succeeded),
+        Some(Command::Join(flags)) => membership::join(flags).map(succeeded),
     }
 }
 
+fn block_on<T>(task: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(task)
+}
+
+fn serve_app_host(config: Config) -> ExitCode {
+    let service = Service {
+        name: "app host",
+        flags: trilby_runtime::Flags {
+            log_level: config.log_level,
+            healthz_port: config.ports.healthz,
+            enable_metrics: true,
+            metrics_port: config.ports.metrics,
+            ..trilby_runtime::Flags::personal()
+        },
+        routes: Router::new(),
+    };
+    trilby_runtime::run_on(1, service, async move |process| -> Result<()> {
+        agent::start(&process, config.data_dir, config.ports.sentry).await?;
+        process.spawn_until_stopping("watchdog", systemd::notify(process.health().clone()));
+        Ok(())
+    })
+}
+
 fn serve(mut config: Config) -> Result<ExitCode> {
+    if Credential::read(&config.data_dir)?.is_some() {
+        return Ok(serve_app_host(config));
+    }
     config.daprd_version = config.daprd_version.or_else(daprd_version::installed);
     let peers = config.peers()?;
     config.job_store.check(&config.data_dir, peers.is_some())?;
     let control_plane = ControlPlane::new(&config.settings(peers.as_ref()))?;
     config.job_store.record(&config.data_dir, peers.is_some())?;
     let mut service = control_plane.service();
-    service.routes = service.routes.merge(join::routes(config.data_dir.clone()));
+    let issuer = Issuer {
+        data: config.data_dir.clone(),
+        servers: config.servers(peers.as_ref()),
+    };
+    service.routes = service
+        .routes
+        .merge(revocations::routes(config.data_dir.clone()))
+        .merge(join::routes(issuer.clone()))
+        .merge(issuer.routes());
     Ok(trilby_runtime::run(
         service,
         async move |process| -> Result<()> {
@@ -76,6 +128,8 @@ fn serve(mut config: Config) -> Result<ExitCode> {
             if let Some(peers) = &peers {
                 let settings = PeerSettings::new(&config.settings(Some(peers)), peers)?;
                 settings.publish(&process, config.ports.metrics);
+                let replication = config.replication(peers.clone());
+                process.spawn_until_stopping("revocations", replication.follow());
             }
             process.spawn_until_stopping("watchdog", systemd::notify(process.health().clone()));
             Ok(())

@@ -16,7 +16,7 @@ use trilby_config::GoDuration;
 use trilby_diagnostics::prometheus::series;
 use trilby_runtime::Process;
 
-use crate::{peer_settings::PeerSettings, probe};
+use crate::{app_host::agent, peer_settings::PeerSettings, probe};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -47,7 +47,11 @@ const TIMESTAMPS: [(&str, &str); 2] = [
 
 /// Pairs of a `/healthz` check name and an explanation. The report shows the explanation instead of
 /// the name.
-const HEALTH_CHECKS: [(&str, &str); 3] = [
+const HEALTH_CHECKS: [(&str, &str); 4] = [
+    (
+        agent::HEALTH_CHECK,
+        "a server that accepts this app host (`journalctl -u trilby` shows the cause)",
+    ),
     (
         "scheduler-database",
         "the PostgreSQL database (`journalctl -u trilby` shows the cause)",

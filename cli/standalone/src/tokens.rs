@@ -21,11 +21,14 @@ use zeroize::Zeroizing;
 
 use crate::{
     command_lines::{configuration, credentials, token_file, token_key_set},
+    exchange::Token,
     private::write,
 };
 
 /// The namespace of the control plane.
 const NAMESPACE: &str = "default";
+/// Trust domain that daprd uses unless its Configuration sets another one.
+const APP_TRUST_DOMAIN: &str = "public";
 /// App IDs of the control plane services that request certificates from sentry.
 const SERVICES: [&str; 2] = ["dapr-placement", "dapr-scheduler"];
 /// Lifetime of the control plane services' tokens: ten years. The tokens are stored next to the
@@ -57,6 +60,27 @@ pub(crate) fn prepare(data: &Path, trust_domain: &str) -> Result<()> {
     Ok(())
 }
 
+/// Returns the identity of an app.
+pub(crate) fn app(namespace: &str, app_id: &str) -> Result<Workload> {
+    Ok(Workload::new(APP_TRUST_DOMAIN.parse()?, namespace, app_id))
+}
+
+/// Returns the secret that all hosts of the control plane share. It changes with the signing key.
+pub(crate) fn shared_secret(data: &Path) -> Result<Token> {
+    let file = key_file(data);
+    let key = fs::read(&file).with_context(|| format!("failed to read {}", file.display()))?;
+    Ok(Token::of_key(&Zeroizing::new(key)))
+}
+
+/// Returns the revocations that sentry on this host applies.
+pub(crate) fn revocations(data: &Path) -> Result<Revocations> {
+    read_revocations(&token_key_set(data))
+}
+
+fn key_file(data: &Path) -> PathBuf {
+    credentials(data).join("tokens.key")
+}
+
 // === impl Tokens ===
 
 impl Tokens {
@@ -75,7 +99,7 @@ impl Tokens {
             skew: GoDuration::from_secs(0),
         };
         let lock = lock(&credentials(data))?;
-        let file = credentials(data).join("tokens.key");
+        let file = key_file(data);
         let parts = match fs::read(&file) {
             Ok(key) => jwt::complete(Zeroizing::new(key), &options)?,
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -102,21 +126,38 @@ impl Tokens {
     /// # Errors
     /// Fails if the workload has no valid SPIFFE ID, or signing fails.
     pub(crate) fn issue(&self, workload: &Workload) -> Result<String> {
+        self.issue_bound(workload, None)
+    }
+
+    /// Issues a token that has a [`Revocations::bound_audience`], if `bound` is set.
+    pub(crate) fn issue_bound(&self, workload: &Workload, bound: Option<&str>) -> Result<String> {
         let sentry = generate::sentry(&self.trust_domain, NAMESPACE).spiffe_id()?;
         let id = workload.spiffe_id()?.to_string();
         let now = self.revocations.issue_time(&id, trilby_runtime::now());
         let audience = sentry.to_string();
-        Ok(self.signer.sign(&id, &[&audience], now, &SystemRandom)?)
+        let audiences: Vec<_> = [&*audience].into_iter().chain(bound).collect();
+        Ok(self.signer.sign(&id, &audiences, now, &SystemRandom)?)
     }
 
-    /// Revokes all existing tokens of a workload. A running sentry applies the revocation within a
-    /// second.
+    /// Revokes all existing credentials of a SPIFFE ID or of an app host. A running sentry applies the
+    /// revocation within a second. Returns the Unix time to which a new credential must be dated.
     ///
     /// # Errors
-    /// Fails if the workload has no valid SPIFFE ID, or the key set cannot be written.
-    pub(crate) fn revoke(&mut self, workload: &Workload) -> Result<()> {
-        let id = workload.spiffe_id()?.to_string();
-        self.revocations.revoke(&id, trilby_runtime::now());
+    /// Fails if the key set cannot be written.
+    pub(crate) fn revoke(&mut self, subject: &str) -> Result<i64> {
+        let now = trilby_runtime::now();
+        self.revocations.revoke(subject, now);
+        self.save()?;
+        Ok(self.revocations.issue_time(subject, now).as_second())
+    }
+
+    /// Applies the revocations of another host too.
+    pub(crate) fn merge(&mut self, revocations: &Revocations) -> Result<()> {
+        self.revocations.merge(revocations);
+        self.save()
+    }
+
+    fn save(&self) -> Result<()> {
         write(&self.key_set_file, self.key_set()?.as_bytes())
     }
 
@@ -224,6 +265,19 @@ mod tests {
     }
 
     #[test]
+    fn a_bound_token_is_revoked_with_its_host_even_if_it_was_issued_later() {
+        let data = frozen::credentials();
+        let data = data.path();
+        let joined = open(data).revoke("host:vm4").unwrap();
+        let bound = Revocations::bound_audience("host:vm4", joined);
+        let issue = |bound| open(data).issue_bound(&app("orders"), bound).unwrap();
+        assert!(is_accepted(data, "orders", &issue(Some(&bound))));
+        open(data).revoke("host:vm4").unwrap();
+        assert!(!is_accepted(data, "orders", &issue(Some(&bound))));
+        assert!(is_accepted(data, "orders", &issue(None)));
+    }
+
+    #[test]
     fn credentials_are_written_in_the_frozen_format() {
         let data = frozen::credentials();
         let folder = credentials(data.path());
@@ -248,7 +302,8 @@ mod tests {
         for _ in 0..2 {
             let token = open(data).issue(&app("orders")).unwrap();
             assert!(is_accepted(data, "orders", &token));
-            open(data).revoke(&app("orders")).unwrap();
+            let subject = app("orders").spiffe_id().unwrap().to_string();
+            open(data).revoke(&subject).unwrap();
             assert!(!is_accepted(data, "orders", &token));
             prepare(data, TRUST_DOMAIN).unwrap();
             assert!(!is_accepted(data, "orders", &token));

@@ -1,17 +1,23 @@
 //! Tests `trilby dev` and `trilby server` with the unmodified `dapr` CLI and daprd, on their
 //! default ports.
 
+mod app_host;
 mod disasters;
 mod ecosystem;
 mod machine;
+mod network;
 mod packages;
 mod three;
 
-use std::{net::TcpListener, path::Path, process::id};
+use std::{
+    net::TcpListener,
+    path::Path,
+    process::{Command, id},
+};
 
 use serde_json::{Value, json};
 use trilby_e2e::{Tutorial, console::operate_workflow};
-use trilby_test_process::until;
+use trilby_test_process::{Process, output, until};
 
 use machine::{DEADLINE, call, call_at, run_isolated, run_isolated_without_init};
 use three::{ThreeHosts, address, post_at};
@@ -75,6 +81,36 @@ fn jobs_reminders_and_workflows_outlive_the_control_plane() {
     assert!(jobs.contains("app/travel/later"), "{jobs}");
     let all = wait_for_event(r#""activity":"end""#);
     assert_eq!(all.matches(r#""activity":"begin""#).count(), 1, "{all}");
+}
+
+#[test]
+#[ignore = "needs root, daprd and the Dapr CLI"]
+fn messages_arrive_without_redis_and_with_it() {
+    let Some(host) = run_isolated(&SLIM) else {
+        return;
+    };
+    let limit = "messages stay within one app";
+    let publish = |text: &str| {
+        let dev = host.dev(&["--components"]);
+        let app = host.app("export TOPICS=orders", APP_STARTED);
+        let received = until(text, DEADLINE, || {
+            post("/v1.0/publish/pubsub/orders", &json!(text));
+            let received = call("GET", 3000, "/received", &Value::Null)?;
+            Ok(received.contains(text).then_some(()))
+        });
+        received.unwrap();
+        let greeting = dev.wait_for_output("ready in");
+        app.stop();
+        dev.stop();
+        greeting
+    };
+    assert!(publish("embedded").contains(limit));
+    let mut redis = Command::new("redis-server");
+    let _redis = Process::spawn(redis.args(["--save", ""]).current_dir(host.home())).unwrap();
+    let keys = || output(Command::new("redis-cli").args(["-e", "keys", "*"]));
+    until("Redis responds", DEADLINE, || Ok(keys().ok())).unwrap();
+    assert!(!publish("brokered").contains(limit));
+    assert!(keys().unwrap().contains("orders"));
 }
 
 #[test]

@@ -83,11 +83,15 @@ fn seconds(now: Timestamp) -> f64 {
 // === impl Audience ===
 
 impl Audience {
-    fn contains(&self, audience: &str) -> bool {
+    fn all(&self) -> &[String] {
         match self {
-            Self::One(one) => one == audience,
-            Self::Many(many) => many.iter().any(|one| one == audience),
+            Self::One(one) => std::slice::from_ref(one),
+            Self::Many(many) => many,
         }
+    }
+
+    fn contains(&self, audience: &str) -> bool {
+        self.all().iter().any(|one| one == audience)
     }
 }
 

@@ -182,6 +182,10 @@
   description: "Single sign-on to the console"
   command: ecosystem oauth2-proxy
 
+- name: systemd
+  description: "Three servers and two app hosts from the Debian packages, each cut off and killed"
+  command: ecosystem systemd
+
 - name: consul
   description: "Consul with three self-hosted servers"
   command: ecosystem consul

@@ -12,10 +12,13 @@ use trilby_config::GoDuration;
 use trilby_files::yaml::{self, Node};
 use trilby_scheduler::LimitFlags;
 
+use super::daprd_version;
 use crate::{
+    app_host::{Credential, Servers},
     command_lines::{Certificates, Ports, Settings, trust_anchors},
     job_store::JobStore,
     peers::Peers,
+    revocations::Replication,
 };
 
 /// Default path of the configuration file. The file is optional at this path, but must exist at any
@@ -69,7 +72,7 @@ pub(super) struct Config {
     pub(super) job_store: JobStore,
     /// Log messages of this level or higher to standard error
     #[arg(long, default_value = "info")]
-    log_level: String,
+    pub(super) log_level: String,
 }
 
 // === impl ConfigFlag ===
@@ -78,6 +81,18 @@ impl ConfigFlag {
     /// Reads the configuration file that the flag selects.
     pub(super) fn read(&self) -> Result<Config> {
         Config::read(&self.config)
+    }
+
+    /// Like [`Self::read`], for a command that would have no effect on an app host, or in a data
+    /// directory in which no server has run.
+    pub(super) fn read_for_server(&self) -> Result<Config> {
+        let config = self.read()?;
+        ensure!(
+            !Credential::file(&config.data_dir).exists(),
+            "this host is an app host; run the command on a server"
+        );
+        config.read_trust_anchors()?;
+        Ok(config)
     }
 }
 
@@ -122,20 +137,36 @@ impl Config {
 
     pub(super) fn read_trust_anchors(&self) -> Result<String> {
         let file = trust_anchors(&self.data_dir);
-        let anchors = trilby_files::read(&file).with_context(|| {
+        trilby_files::read(&file).with_context(|| {
             format!(
                 "failed to read {}; start trilby server to create it",
                 file.display()
             )
-        })?;
-        // The server's user owns this file. A quote would let it add variables such as LD_PRELOAD
-        // to the environment file, which daprd@ also loads for a command that runs as root.
-        ensure!(
-            !anchors.contains('\''),
-            "{} contains a single quote; remove all text outside of the certificates",
-            file.display()
-        );
-        Ok(anchors)
+        })
+    }
+
+    /// Returns what app hosts need to know about the control plane.
+    pub(super) fn servers(&self, peers: Option<&Peers>) -> Servers {
+        let hosts = peers.into_iter().flat_map(Peers::iter);
+        let version = self.daprd_version.as_deref();
+        Servers {
+            hosts: hosts.map(|(_, host)| host.to_owned()).collect(),
+            placement_port: self.ports.placement,
+            scheduler_port: self.ports.scheduler,
+            sentry_port: self.ports.sentry,
+            healthz_port: self.ports.healthz,
+            trust_domain: self.trust_domain.clone(),
+            has_leases: version.is_some_and(daprd_version::supports_leases),
+        }
+    }
+
+    pub(super) fn replication(&self, peers: Peers) -> Replication {
+        Replication {
+            data: self.data_dir.clone(),
+            trust_domain: self.trust_domain.clone(),
+            peers,
+            healthz_port: self.ports.healthz,
+        }
     }
 
     /// Returns the hosts of the control plane, or `None` if `peers` is not set.
@@ -246,17 +277,6 @@ mod tests {
         assert!(config.settings(None).certificates.unwrap().needs_token);
         let config = Config::parse_file("name: b\npeers: {a: 10.0.0.1, b: x, c: y}\n").unwrap();
         assert_eq!(config.peers().unwrap().unwrap().hosts(), "10.0.0.1,x,y");
-    }
-
-    #[test]
-    fn trust_anchors_cannot_add_variables_to_the_environment_file() {
-        let data = tempfile::tempdir().unwrap();
-        let config = Config::parse_file(&format!("data-dir: {}", data.path().display())).unwrap();
-        let file = trust_anchors(data.path());
-        fs::create_dir(file.parent().unwrap()).unwrap();
-        fs::write(&file, "PEM'\nLD_PRELOAD='/tmp/evil.so").unwrap();
-        let error = config.read_trust_anchors().unwrap_err().to_string();
-        assert!(error.contains("single quote"), "{error}");
     }
 
     #[rstest::rstest]

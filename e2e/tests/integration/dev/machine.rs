@@ -126,10 +126,10 @@ impl Host {
     }
 
     /// Runs a subcommand of `trilby server` with the configuration file of [`Self::server`].
-    pub(crate) fn manage_server(&self, args: &[&str]) {
+    pub(crate) fn manage_server(&self, args: &[&str]) -> String {
         let mut trilby = self.command(&self.bundle().join("trilby"));
         trilby.arg("server").args(args);
-        output(trilby.args(["--config", "config.yaml"])).unwrap();
+        output(trilby.args(["--config", "config.yaml"])).unwrap()
     }
 
     /// Runs a subcommand of `trilby scheduler` for the server with this data directory.

@@ -37,6 +37,7 @@ test "$(id --name --user trilby)" = trilby
 test -x /usr/lib/trilby/etcd
 grep --line-regexp User=daprd-%i /lib/systemd/system/daprd@.service
 test "$(stat --format %U:%a /etc/dapr/apps)" = root:700
+test "$(stat --format %U:%G:%a /etc/dapr/resources)" = root:daprd:750
 grep 50006 /usr/lib/sysctl.d/10-trilby.conf
 /usr/lib/trilby/placement --help | grep initial-cluster
 mkdir /var/lib/trilby

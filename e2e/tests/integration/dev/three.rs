@@ -13,13 +13,10 @@ use trilby_test_process::{Process, output, until};
 use trilby_test_tools::Group;
 
 use crate::dev::machine::{DEADLINE, Host, call_at};
+use crate::dev::network::{self, OWN_ADDRESS, ip};
 use crate::tools::tool;
 
 pub(crate) const NAMES: [&str; 3] = ["vm1", "vm2", "vm3"];
-
-/// The address of both Redis and the ledger service. Redis stores the apps' state, and the ledger
-/// records the apps' events.
-const BACKEND_ADDRESS: &str = "10.7.0.254";
 
 /// The init script of a host. `$0` is the host's name and `$1` is its address. A test can start more
 /// programs and set `DAPRD_FLAGS` in the file `extra.sh`.
@@ -62,7 +59,7 @@ done
 const DROP_FOR_PLACEMENT: &str = "\
 add table inet dropped { chain input { type filter hook input priority 0; tcp dport 50005 drop; }; }";
 
-const STORE: &str = "\
+pub(crate) const STORE: &str = "\
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata: {name: statestore}
@@ -79,12 +76,23 @@ pub(crate) struct ThreeHosts<'m> {
     _backends: [Process; 2],
 }
 
-fn ip(args: &str) {
-    output(Command::new("ip").args(args.split(' '))).unwrap();
-}
-
 pub(crate) fn address(index: usize) -> String {
     format!("10.7.0.{}", index + 1)
+}
+
+/// Starts Redis, which stores the state of the apps, and the ledger.
+pub(crate) fn start_backends(home: &Path) -> [Process; 2] {
+    let mut redis = Command::new("redis-server");
+    redis.args([
+        "--bind",
+        OWN_ADDRESS,
+        "--protected-mode",
+        "no",
+        "--save",
+        "",
+    ]);
+    let mut ledger = Command::new(home.join("bundle/testapp"));
+    [&mut redis, &mut ledger].map(|command| Process::spawn(command.stdout(Stdio::null())).unwrap())
 }
 
 // === impl ThreeHosts ===
@@ -101,9 +109,7 @@ impl<'m> ThreeHosts<'m> {
     /// Like [`Self::start`], but does not start the third host. `third` is the third host's
     /// address, which is written to every host's configuration.
     pub(crate) fn start_two(host: &'m Host, third: &str) -> Self {
-        ip("link add machines type bridge");
-        ip(&format!("addr add {BACKEND_ADDRESS}/24 dev machines"));
-        ip("link set machines up");
+        network::create();
         let home = host.home();
         // Without the `trilby-etcd` package, `trilby` looks for etcd next to its own executable.
         fs::copy(
@@ -123,22 +129,10 @@ impl<'m> ThreeHosts<'m> {
             let config = format!("name: {name}\n{peers}\n{hold}\ndata-dir: data\n");
             fs::write(home.join(name).join("config.yaml"), config).unwrap();
         }
-        let mut redis = Command::new("redis-server");
-        redis.args([
-            "--bind",
-            BACKEND_ADDRESS,
-            "--protected-mode",
-            "no",
-            "--save",
-            "",
-        ]);
-        let mut ledger = Command::new(home.join("bundle/testapp"));
-        let backends = [&mut redis, &mut ledger]
-            .map(|command| Process::spawn(command.stdout(Stdio::null())).unwrap());
         let mut three = Self {
             host,
             running: [None, None, None],
-            _backends: backends,
+            _backends: start_backends(home),
         };
         three.boot(0);
         three.join();
@@ -161,21 +155,7 @@ impl<'m> ThreeHosts<'m> {
 
     /// Starts a host that is down.
     pub(crate) fn boot(&mut self, index: usize) {
-        let home = self.host.home();
-        let mut boot = Command::new("unshare");
-        boot.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc"]);
-        boot.args(["sh", "-ec", BOOT, NAMES[index], &address(index)]);
-        let log = home.join(NAMES[index]).join("log");
-        let boot = Process::start(boot.current_dir(home), &log).unwrap();
-        let id = boot.pid();
-        let network = |id: &str| fs::read_link(Path::new("/proc").join(id).join("ns/net")).ok();
-        let outer = network("self");
-        let has_own = || Ok((network(&id.to_string()) != outer).then_some(()));
-        until("the host has its own network namespace", DEADLINE, has_own).unwrap();
-        ip(&format!(
-            "link add vm{id} type veth peer name eth0 netns {id}"
-        ));
-        ip(&format!("link set vm{id} master machines up"));
+        let boot = network::boot(self.host.home(), BOOT, &[NAMES[index], &address(index)]);
         self.running[index] = Some(boot);
     }
 
@@ -183,7 +163,7 @@ impl<'m> ThreeHosts<'m> {
     /// to this host are dead.
     pub(crate) fn kill(&mut self, index: usize) {
         let mut host = self.running[index].take().unwrap();
-        ip(&format!("link set vm{} down", host.pid()));
+        network::set_link(&host, false);
         host.kill().unwrap();
     }
 

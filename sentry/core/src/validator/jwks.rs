@@ -13,7 +13,7 @@ use jsonwebtoken::{DecodingKey, Header, Validation, errors::ErrorKind};
 use serde::{Deserialize, Serialize};
 use trilby_identity_core::{SpiffeId, Workload};
 
-use super::{Claims, Grant, MAX_SKEW, SigningCaller, seconds};
+use super::{Audience, Claims, Grant, MAX_SKEW, SigningCaller, seconds};
 use crate::{Error, Result, jwt::key_set};
 
 /// Base64 decoder that accepts input with or without padding.
@@ -158,6 +158,36 @@ impl Revocations {
             .insert(subject.to_owned(), latest_issued + 1);
     }
 
+    /// Adds the revocations of `other`. The order of merges does not affect the result.
+    pub fn merge(&mut self, other: &Self) {
+        for (subject, second) in &other.not_before {
+            let own = self.not_before.entry(subject.clone()).or_insert(*second);
+            *own = (*own).max(*second);
+        }
+    }
+
+    /// Returns true if all revocations of `other` apply here too.
+    pub fn includes(&self, other: &Self) -> bool {
+        let mut entries = other.not_before.iter();
+        entries.all(|(subject, second)| self.not_before.get(subject) >= Some(second))
+    }
+
+    /// Returns the subjects that have been revoked at any time.
+    pub fn subjects(&self) -> impl Iterator<Item = &str> {
+        self.not_before.keys().map(String::as_str)
+    }
+
+    /// Returns true if a credential that `subject` got at the Unix time `issued` is revoked.
+    pub fn has_revoked(&self, subject: &str, issued: i64) -> bool {
+        self.not_before.get(subject) > Some(&issued)
+    }
+
+    /// Returns the audience that makes a token invalid as soon as the credential of
+    /// [`Self::has_revoked`] is.
+    pub fn bound_audience(subject: &str, issued: i64) -> String {
+        format!("{subject}@{issued}")
+    }
+
     /// Returns the `iat` claim for a new token of `subject`. Right after a revocation, the result
     /// is slightly later than `now`. The claim has a resolution of one second, so the new token
     /// would otherwise count as revoked.
@@ -174,6 +204,14 @@ impl Revocations {
     /// Rejects a token that was issued before the subject's last revocation. A token without an
     /// `iat` claim could predate the revocation, so it is rejected too.
     fn check(&self, subject: &str, claims: &Claims) -> Result<()> {
+        let audiences = claims.aud.iter().flat_map(Audience::all);
+        let mut bound = audiences.filter_map(|audience| {
+            let (subject, issued) = audience.rsplit_once('@')?;
+            Some((subject, issued.parse().ok()?))
+        });
+        if bound.any(|(subject, issued)| self.has_revoked(subject, issued)) {
+            return Err(Error::Revoked);
+        }
         match self.earliest(subject) {
             Some(earliest) if claims.iat.is_none_or(|at| at < seconds(earliest)) => {
                 Err(Error::Revoked)
