@@ -76,6 +76,10 @@ impl Samples {
             folder: release.source.join("config/samples").display().to_string(),
         };
         samples.run(&["apply"]);
+        // The controller raises `spec.replicas` to the minimum of the sample's autoscaling.
+        let scaled = "--for=jsonpath={.spec.replicas}=2";
+        let wait = ["wait", scaled, "--timeout=2m", "sharedinstance/harbor"];
+        samples.kube.run(&wait).unwrap();
         samples
     }
 
@@ -155,7 +159,8 @@ fn wait_for_image(apps: &Apps<'_>, app: &str, tag: &str) {
 
 /// Returns the restart counts of the containers in each pod of the apps.
 fn app_pods(apps: &Apps<'_>) -> BTreeMap<String, Vec<Value>> {
-    let pods = live(apps, &format!("app in (front,back,{APP},{RELAYED})"));
+    // The selector is a part of a URL.
+    let pods = live(apps, &format!("app+in+(front,back,{APP},{RELAYED})"));
     let restarts = |pod: &Value| {
         let lists = ["initContainerStatuses", "containerStatuses"];
         let statuses = lists
