@@ -46,8 +46,12 @@ const SERVICES: [&str; 5] = ["operator", "sentry", "placement", "injector", "sch
 const HELPERS: [&str; 2] = ["MCPSTDIOSERVER", "CONTROLLERGEN"];
 /// Script that renders the chart for the Helm test cases. The script enables the scheduler, because
 /// the test cases expect a scheduler. The script also hides Trilby's extra `dapr-placement`
-/// Service, because the test cases count Services.
+/// Service, because the test cases count Services. The operator's template has another path than Dapr's.
 const RENDERER: &str = r#"#!/bin/sh
+for argument; do
+    shift
+    set -- "$@" "$(printf %s "$argument" | sed 's|charts/dapr_operator/.*_deployment|templates/operator|')"
+done
 rendered=$(./helm template release-name --include-crds --set global.scheduler.enabled=true "$@") || exit
 printf '%s\n' "$rendered" | awk 'BEGIN { RS = "---\n" }
     !(/\nkind: Service\n/ && /\n  name: dapr-placement\n/) { printf "%s%s", separator, $0; separator = RS }'
