@@ -13,6 +13,7 @@ mod credential;
 mod issuer;
 #[cfg(test)]
 mod tests;
+mod wire;
 
 use std::{fmt, path::Path, str::FromStr};
 
@@ -22,7 +23,6 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::{credential::Credential, issuer::Issuer};
 use crate::tokens;
 
-const PATH: &str = "/app-hosts";
 /// The prefix that distinguishes app hosts from SPIFFE IDs in the revocations.
 pub(crate) const SUBJECT_PREFIX: &str = "host:";
 

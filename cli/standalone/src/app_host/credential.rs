@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use trilby_identity_core::TrustDomain;
 
 use super::{
-    PATH, Response, Servers, TokenRequest,
-    issuer::{self, encode},
+    Response, Servers, TokenRequest,
+    wire::{self, PATH, encode},
 };
 use crate::{exchange::Token, peers::address, private};
 
@@ -50,7 +50,7 @@ impl Credential {
 
     /// Returns true if this data directory has the keys of the control plane that issued the credential.
     pub(crate) fn has_issuer_keys(&self, data: &Path) -> bool {
-        issuer::secret(data, &self.grant).is_ok_and(|secret| secret.encode() == self.secret)
+        wire::secret(data, &self.grant).is_ok_and(|secret| secret.encode() == self.secret)
     }
 
     /// Asks all servers, and returns the first response that accepts the request.

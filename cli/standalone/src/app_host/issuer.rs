@@ -1,9 +1,6 @@
 //! The server's side: grants permits, and issues tokens to app hosts.
 
-use std::{
-    net::SocketAddr,
-    path::{Path, PathBuf},
-};
+use std::{net::SocketAddr, path::PathBuf};
 
 use anyhow::{Result, ensure};
 use axum::{
@@ -11,15 +8,16 @@ use axum::{
     extract::{self, ConnectInfo},
     routing::get,
 };
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use serde::{Serialize, de::DeserializeOwned};
 use trilby_config::GoDuration;
 use trilby_sentry_core::validator::jwks::Revocations;
 
-use super::{Credential, Grant, PATH, Response, Servers, TokenRequest, subject};
+use super::{
+    Credential, Grant, Response, Servers, TokenRequest, subject,
+    wire::{PATH, decode, encode, secret},
+};
 use crate::{
     command_lines::trust_anchors,
-    exchange::{self, Token},
+    exchange,
     tokens::{self, Tokens},
 };
 
@@ -28,20 +26,6 @@ use crate::{
 pub(crate) struct Issuer {
     pub(crate) data: PathBuf,
     pub(crate) servers: Servers,
-}
-
-/// Encodes a value as a segment of a URL's path.
-pub(super) fn encode(value: &impl Serialize) -> Result<String> {
-    Ok(URL_SAFE_NO_PAD.encode(serde_json::to_vec(value)?))
-}
-
-/// Returns the secret that the server with this data directory expects for an encoded grant.
-pub(super) fn secret(data: &Path, grant: &str) -> Result<Token> {
-    Ok(tokens::shared_secret(data)?.derive(PATH).derive(grant))
-}
-
-fn decode<T: DeserializeOwned>(segment: &str) -> Result<T> {
-    Ok(serde_json::from_slice(&URL_SAFE_NO_PAD.decode(segment)?)?)
 }
 
 // === impl Issuer ===

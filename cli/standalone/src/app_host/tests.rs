@@ -2,7 +2,7 @@ use std::fs;
 
 use trilby_config::GoDuration;
 
-use super::{issuer::encode, *};
+use super::{wire::encode, *};
 use crate::{testing::Server, tokens::Tokens};
 
 impl Server {
