@@ -52,7 +52,7 @@ fn reports_component_that_sidecars_failed_to_load() {
 fn names_only_the_workflows_that_have_stalled() {
     with_apps(|_, apps| {
         broker(apps);
-        for (name, mode) in [("beside", None), ("bound", SHARED)] {
+        for (name, mode) in [("beside", Some("sidecar")), ("bound", SHARED)] {
             let app = TestApp {
                 workflows: true,
                 ..TestApp::new(name, mode)
@@ -60,11 +60,7 @@ fn names_only_the_workflows_that_have_stalled() {
             app.up(apps).unwrap();
             // In this order, the others are as old as the stalled workflow.
             for (workflow, seconds) in [("trip", 0), ("trip", 3600), ("stall", 0)] {
-                let id = format!("{workflow}-{seconds}");
-                let url = format!("{DAPR}/workflows/dapr/{workflow}/start?instanceID={id}");
-                let body = seconds.to_string();
-                let load = json!({"urls": [url], "body": body, "rate": 1, "seconds": 1});
-                assert_eq!(load::run(apps, name, &load)["failed"], 0);
+                start_workflow(apps, name, workflow, seconds);
             }
         }
         let both_stalled = || {
@@ -77,6 +73,19 @@ fn names_only_the_workflows_that_have_stalled() {
             assert!(message.ends_with("(1): stall-0"), "{finding}");
         }
     });
+}
+
+/// Starts the instance `WORKFLOW-SECONDS`. A new sidecar is ready before its worker has connected.
+fn start_workflow(apps: &Apps<'_>, app: &str, workflow: &str, seconds: u32) {
+    let id = format!("{workflow}-{seconds}");
+    let start = format!("{DAPR}/workflows/dapr/{workflow}/start?instanceID={id}");
+    let load = json!({"urls": [start], "body": seconds.to_string(), "rate": 1, "seconds": 1});
+    let exists = || {
+        load::run(apps, app, &load);
+        let status = load::call(apps, app, &[format!("{DAPR}/workflows/dapr/{id}")], 1, 1);
+        Ok((status["failed"] == 0).then_some(()))
+    };
+    until("the workflow exists", TIMEOUT, exists).unwrap();
 }
 
 fn install_console(install: &Install<'_>) {
