@@ -5,7 +5,7 @@ use std::{path::Path, process::Command};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use trilby_test_postgres as postgres;
-use trilby_test_tools::{Group, Progress, Tools, debian};
+use trilby_test_tools::{Group, Progress, Tools, debian, runtimes};
 
 use crate::build::{self, Profile};
 
@@ -35,10 +35,10 @@ pub(crate) fn run(workspace: &Path, chaos: &Chaos) -> Result<()> {
         let packages = [
             ("/usr/sbin/ip", "iproute2"),
             ("/usr/sbin/mkfs.ext4", "e2fsprogs"),
-            ("/usr/bin/python3", "python3"),
             ("/usr/bin/strace", "strace"),
         ];
         debian::ensure(&packages, Progress)?;
+        runtimes::python()?;
     }
     if chaos.options.iter().any(|option| option == "--postgres") {
         // The test has no access to the network.

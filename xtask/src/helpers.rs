@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail};
 use trilby_test_process::output;
-use trilby_test_tools::{Progress, debian, from_conda_forge, go_command};
+use trilby_test_tools::{Progress, from_conda_forge, go_command, runtimes};
 
 /// A tool at a pinned version.
 pub(crate) struct Helper {
@@ -51,7 +51,7 @@ pub(crate) const COSIGN: Helper = Helper {
 pub(crate) const MARKDOWNLINT: Helper = Helper {
     name: "markdownlint-cli2",
     conda_forge: None,
-    // The last version that runs on Node.js 18, which Debian 12 has.
+    // The latest version rejects the style of the tables, and lines that end just after column 100.
     fallback: Package::Npm("markdownlint-cli2@0.17.2"),
 };
 
@@ -139,13 +139,9 @@ impl Package {
     }
 }
 
-/// Returns the command that installs npm packages into `root`. Installs npm if it is missing.
+/// Returns the command that installs npm packages into `root`.
 pub(crate) fn npm_installer(root: &Path, packages: &[&str]) -> Result<Command> {
-    debian::ensure(
-        &[("/usr/bin/node", "nodejs"), ("/usr/bin/npm", "npm")],
-        Progress,
-    )?;
-    let mut npm = Command::new("npm");
+    let mut npm = runtimes::npm()?;
     npm.args(["install", "--global", "--ignore-scripts", "--no-audit"]);
     npm.args(packages).arg("--prefix").arg(root);
     Ok(npm)

@@ -29,7 +29,7 @@ public class Main {
   static final BlockingQueue<String> events = new LinkedBlockingQueue<>();
   static final AtomicInteger runs = new AtomicInteger();
 
-  public static void main(String[] args) throws Exception {
+  static void main(String[] args) throws Exception {
     new WorkflowRuntimeBuilder().registerWorkflow(Doubling.class).registerActivity(Twice.class)
         .registerWorkflow(Counting.class).registerActivity(Count.class).build().start(false);
     new DaprClientBuilder().buildPreviewClient().subscribeToEvents("broker", "java", new Listener(), TypeRef.STRING);
@@ -39,14 +39,14 @@ public class Main {
     attempt("invocation", Main::invocation);
     attempt("workflow", Main::workflow);
     attempt("fan_out", Main::fanOut);
-    System.out.println("waiting");
+    IO.println("waiting");
     while (!Files.exists(Path.of(args[0]))) {
       Thread.sleep(200);
     }
     Thread.sleep(10_000);
     attempt("subscription after a broken stream", Main::subscription);
     attempt("workflow after a broken stream", Main::workflow);
-    System.out.println("done");
+    IO.println("done");
     System.exit(0);
   }
 
@@ -95,9 +95,9 @@ public class Main {
 
   static void attempt(String name, Callable<Boolean> feature) {
     try {
-      System.out.println(name + (feature.call() ? ": ok" : ": failed: wrong or missing result"));
+      IO.println(name + (feature.call() ? ": ok" : ": failed: wrong or missing result"));
     } catch (Exception error) {
-      System.out.println(name + ": failed: " + error);
+      IO.println(name + ": failed: " + error);
     }
   }
 
@@ -138,7 +138,7 @@ public class Main {
     }
 
     public void onError(RuntimeException error) {
-      System.out.println("the subscription reported " + error);
+      IO.println("the subscription reported " + error);
     }
   }
 }

@@ -10,10 +10,12 @@
 const { createServer } = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
 
+// Outside Kubernetes, no Service spreads the requests, so each one goes to a random address.
+const STOREFRONTS = (process.env.STOREFRONTS ?? "storefront").split(",");
 const VIEWS_PER_SECOND = 8;
 const ORDERS_PER_SECOND = 1;
 const COUPONS_PER_SECOND = 1;
-const MAX_COUPON_SECONDS = 120;
+const MAX_COUPON_SECONDS = Number(process.env.MAX_COUPON_SECONDS ?? 120);
 const STOCK = 100;
 const RESTOCK_MILLIS = 2000;
 const PRODUCTS = {
@@ -31,7 +33,8 @@ let pending = 0;
 let longestPause = 0;
 
 async function send(method, path, body, expectedStatus) {
-  const response = await fetch(`http://storefront${path}`, {
+  const storefront = STOREFRONTS[Math.floor(Math.random() * STOREFRONTS.length)];
+  const response = await fetch(`http://${storefront}${path}`, {
     method,
     // Like an ingress controller, the client keeps no connection to a pod that has left the Service.
     headers: { "content-type": "application/json", connection: "close" },

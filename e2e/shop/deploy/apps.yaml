@@ -17,7 +17,7 @@ spec:
       - name: app
         image: shop/storefront
         workingDir: /shop/storefront
-        command: [/usr/bin/node, main.js]
+        command: ["${NODE}", main.js]
         ports:
         - containerPort: 3000
         readinessProbe:

@@ -12,6 +12,6 @@ spec:
       containers:
       - name: app
         image: shop/customers
-        command: [/usr/bin/node, /shop/customers/main.js]
+        command: ["${NODE}", /shop/customers/main.js]
         readinessProbe:
           tcpSocket: {port: 3000}

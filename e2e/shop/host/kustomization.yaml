@@ -1,5 +1,6 @@
 # Adapts the shop to the local cluster, which has no container engine to build images with. Each
 # container starts from an empty image, and mounts the host's programs and the installed shop.
+# `e2e/tests/src/shop.rs` also mounts Python and Node.js if they are installed outside /usr.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

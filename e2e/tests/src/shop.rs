@@ -2,19 +2,21 @@
 
 mod customers;
 
-use std::{path::Path, process::Command};
+use std::{collections::BTreeSet, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use trilby_config::yaml;
 use trilby_test_process::output;
-use trilby_test_tools::{Progress, debian};
+use trilby_test_tools::{Progress, debian, runtimes};
 
 use crate::{Apps, Kube, modes::replacing_pods};
 pub use customers::{Counts, Customers, Failure};
 
 /// The names of the apps, which are also the names of their Deployments.
 pub const APPS: [&str; 3] = ["storefront", "orders", "catalog"];
+/// The folder of the workspace in which [`build`] installs the shop.
+pub const FOLDER: &str = ".cache/shop";
 
 /// The Kubernetes objects of an installed shop.
 #[derive(Debug)]
@@ -22,18 +24,21 @@ pub struct Shop {
     objects: Vec<Value>,
 }
 
-/// Installs the tools that build apps with the Python, JavaScript and Java SDKs.
+/// Installs the stores, and builds the apps in [`FOLDER`]. `variant` is `deploy` or `kafka`.
 ///
 /// # Errors
-/// Fails if a Debian package cannot be installed.
-pub fn install_sdk_toolchains() -> Result<()> {
-    let packages = [
-        ("/usr/bin/npm", "npm"),
-        ("/usr/bin/mvn", "maven"),
-        ("/usr/bin/javac", "default-jdk-headless"),
-        ("/usr/share/doc/python3-venv", "python3-venv"),
+/// Fails if a download or the build of an app fails.
+pub fn build(workspace: &Path, variant: &str) -> Result<()> {
+    let python = runtimes::python()?;
+    runtimes::check_java()?;
+    let stores = [
+        ("/usr/lib/postgresql", "postgresql"),
+        ("/usr/bin/redis-server", "redis-server"),
     ];
-    debian::ensure(&packages, Progress)
+    debian::ensure(&stores, Progress)?;
+    let mut install = Command::new(workspace.join("e2e/shop/install.sh"));
+    install.arg(workspace.join(FOLDER)).arg(variant);
+    output(install.env("PYTHON", python)).map(drop)
 }
 
 /// Moves running apps to another `trilby.dev/mode` at the same time, and waits until their previous
@@ -73,6 +78,26 @@ fn roll_out(kube: &Kube, label: &str, names: &[&str], command: &[&str]) -> Resul
     })
 }
 
+/// Mounts the installation `PREFIX` of each `PREFIX/bin/PROGRAM` at its path on the host. The pods
+/// already have the host's `/usr`.
+fn mount_runtimes(deployment: &mut Value, programs: &[&Path]) {
+    let prefixes: BTreeSet<_> = programs
+        .iter()
+        .filter_map(|program| program.ancestors().nth(2))
+        .filter(|prefix| !prefix.starts_with("/usr"))
+        .collect();
+    let pod = &mut deployment["spec"]["template"]["spec"];
+    for (index, prefix) in prefixes.into_iter().enumerate() {
+        let name = format!("runtime-{index}");
+        if let Some(volumes) = pod["volumes"].as_array_mut() {
+            volumes.push(json!({"name": name, "hostPath": {"path": prefix}}));
+        }
+        if let Some(mounts) = pod["containers"][0]["volumeMounts"].as_array_mut() {
+            mounts.push(json!({"name": name, "mountPath": prefix, "readOnly": true}));
+        }
+    }
+}
+
 // === impl Shop ===
 
 impl Shop {
@@ -94,22 +119,15 @@ impl Shop {
     }
 
     fn install_variant(workspace: &Path, kube: &Kube, variant: &str) -> Result<Self> {
-        install_sdk_toolchains()?;
-        let stores = [
-            ("/usr/lib/postgresql", "postgresql"),
-            ("/usr/bin/redis-server", "redis-server"),
-        ];
-        debian::ensure(&stores, Progress)?;
-        let folder = workspace.join(".cache/shop");
-        output(
-            Command::new(workspace.join("e2e/shop/install.sh"))
-                .arg(&folder)
-                .arg(variant),
-        )?;
+        let (python, node) = (runtimes::python()?, runtimes::node()?);
+        build(workspace, variant)?;
+        let folder = workspace.join(FOLDER);
         let text = output(kube.kubectl(&["kustomize"]).arg(folder.join(variant)))?;
         let folder = folder.to_str().context("the path is not valid UTF-8")?;
+        let text = text.replace("${NODE}", &node.to_string_lossy());
         let objects = yaml::documents(&text.replace("${SHOP}", folder))?;
-        Ok(Self { objects })
+        let shop = Self { objects };
+        Ok(shop.with_deployments(|deployment| mount_runtimes(deployment, &[&python, &node])))
     }
 
     /// Returns a copy of the shop, in which `edit` has changed each Deployment.

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use trilby_test_postgres as postgres;
 use trilby_test_process::summary;
-use trilby_test_tools::python;
+use trilby_test_tools::{python, runtimes};
 
 use crate::{build::Profile, helpers::run_command, nextest, parity, test::Scope};
 
@@ -18,6 +18,8 @@ const FILTER: &str = "package(trilby-scheduler) & test(/(?i)postgres/)";
 pub(super) fn test_patroni(workspace: &Path) -> Result<()> {
     // The test has no access to the network.
     postgres::ensure(workspace)?;
+    // Patroni runs as an unprivileged account.
+    runtimes::check_public(&runtimes::python()?)?;
     let python = python::ensure(workspace, "patroni", "e2e/parity/patroni/requirements.txt")?;
     let environment = python.ancestors().nth(2);
     let environment = environment.context("failed to find the virtual environment of Patroni")?;

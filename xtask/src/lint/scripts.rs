@@ -1,13 +1,14 @@
-//! Checks Python, JavaScript and shell files with their usual linters.
+//! Checks the files in languages other than Rust with their usual linters.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
 use anyhow::Result;
-use trilby_test_tools::{Progress, python};
+use trilby_test_tools::{Progress, go_command, python, runtimes};
 
 use crate::{
     docs::source_files,
@@ -16,14 +17,15 @@ use crate::{
 
 /// The files that are not checked. A list works in a shallow clone, which has no older commit.
 const EXEMPT: &str = include_str!("../../lint/exempt.txt");
-/// `eslint` 9 is the last version that runs on Node.js 18, which Debian 12 has.
-const ESLINT: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@16.5.0"];
+const ESLINT: [&str; 3] = ["eslint@10.17.0", "@eslint/js@10.0.1", "globals@17.16.0"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Language {
     Python,
     JavaScript,
     Shell,
+    Go,
+    Java,
 }
 
 /// Runs the linters of each language, even if one fails. Installs only those that have a file to check.
@@ -35,7 +37,7 @@ pub(super) fn check(workspace: &Path) -> Result<()> {
         Some((Language::of(&file, &text)?, file))
     });
     let scripts: Vec<_> = scripts.collect();
-    let results = [Language::Python, Language::JavaScript, Language::Shell].map(|language| {
+    let results = Language::ALL.map(|language| {
         let own = scripts.iter().filter(|(found, _)| *found == language);
         let files: Vec<_> = own.map(|(_, file)| file.as_path()).collect();
         match language {
@@ -43,6 +45,8 @@ pub(super) fn check(workspace: &Path) -> Result<()> {
             Language::Python => check_python(workspace, &files),
             Language::JavaScript => check_javascript(workspace, &files),
             Language::Shell => check_shell(workspace, &files),
+            Language::Go => check_go(workspace, &files),
+            Language::Java => check_java(workspace, &files),
         }
     });
     results.into_iter().collect()
@@ -86,6 +90,39 @@ fn check_javascript(workspace: &Path, files: &[&Path]) -> Result<()> {
     run_command(eslint.args(files), "fix the findings of ESLint above")
 }
 
+fn check_go(workspace: &Path, files: &[&Path]) -> Result<()> {
+    for module in projects(workspace, files, "go.mod") {
+        let mut go = go_command(workspace)?;
+        // The module may need a newer toolchain than the pinned one.
+        go.env("GOTOOLCHAIN", "auto").current_dir(module);
+        run_command(
+            go.args(["vet", "./..."]),
+            "fix the findings of go vet above",
+        )?;
+    }
+    Ok(())
+}
+
+/// Each project turns on the compiler's lints, and fails on a warning.
+fn check_java(workspace: &Path, files: &[&Path]) -> Result<()> {
+    runtimes::check_java()?;
+    for project in projects(workspace, files, "pom.xml") {
+        let mut maven = Command::new("mvn");
+        maven.current_dir(project).args(["--quiet", "compile"]);
+        run_command(&mut maven, "fix the findings of javac above")?;
+    }
+    Ok(())
+}
+
+/// Returns the nearest directory above each file that contains `manifest`.
+fn projects(workspace: &Path, files: &[&Path], manifest: &str) -> BTreeSet<PathBuf> {
+    let project = |file: &&Path| {
+        let mut folders = file.ancestors().map(|folder| workspace.join(folder));
+        folders.find(|folder| folder.join(manifest).is_file())
+    };
+    files.iter().filter_map(project).collect()
+}
+
 fn install_eslint(workspace: &Path) -> Result<PathBuf> {
     let root = workspace.join(".cache/helpers").join(ESLINT[0]);
     if !root.join("bin/eslint").is_file() {
@@ -107,6 +144,14 @@ fn from_pypi(workspace: &Path, program: &str) -> Result<Command> {
 // === impl Language ===
 
 impl Language {
+    const ALL: [Self; 5] = [
+        Self::Python,
+        Self::JavaScript,
+        Self::Shell,
+        Self::Go,
+        Self::Java,
+    ];
+
     /// Recognizes a script by its extension, or else by the interpreter in its first line. Minified
     /// files come from other projects.
     fn of(file: &Path, text: &str) -> Option<Self> {
@@ -117,6 +162,8 @@ impl Language {
             "py" | "python" | "python3" => Some(Self::Python),
             "js" | "cjs" | "mjs" | "node" => Some(Self::JavaScript),
             "sh" | "bash" => Some(Self::Shell),
+            "go" => Some(Self::Go),
+            "java" => Some(Self::Java),
             _ => None,
         };
         if let Some(extension) = file.extension() {

@@ -6,6 +6,7 @@
 const { generateKeyPairSync } = require("node:crypto");
 const { readFileSync, writeFileSync } = require("node:fs");
 const { createServer } = require("node:https");
+const { default: Provider } = require("oidc-provider");
 
 const [issuer, proxy] = process.argv.slice(2);
 const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
@@ -18,20 +19,18 @@ const claimsOf = (name) => ({
   groups: name === "ann" ? ["web"] : [],
 });
 
-import("oidc-provider").then(({ default: Provider }) => {
-  const provider = new Provider(issuer, {
-    clients: [{
-      client_id: "console",
-      client_secret: readFileSync("client-secret", "utf8"),
-      redirect_uris: [`${proxy}/oauth2/callback`],
-    }],
-    jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), kid: "key" }] },
-    pkce: { required: () => true },
-    claims: { email: ["email", "email_verified"], groups: ["groups"] },
-    // The API server reads the claims from the ID token, and not from the UserInfo endpoint.
-    conformIdTokenClaims: false,
-    findAccount: (_, name) => ({ accountId: name, claims: () => claimsOf(name) }),
-  });
-  const tls = { cert: readFileSync("tls.crt"), key: readFileSync("tls.key") };
-  createServer(tls, provider.callback()).listen(new URL(issuer).port, "127.0.0.1");
+const provider = new Provider(issuer, {
+  clients: [{
+    client_id: "console",
+    client_secret: readFileSync("client-secret", "utf8"),
+    redirect_uris: [`${proxy}/oauth2/callback`],
+  }],
+  jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), kid: "key" }] },
+  pkce: { required: () => true },
+  claims: { email: ["email", "email_verified"], groups: ["groups"] },
+  // The API server reads the claims from the ID token, and not from the UserInfo endpoint.
+  conformIdTokenClaims: false,
+  findAccount: (_, name) => ({ accountId: name, claims: () => claimsOf(name) }),
 });
+const tls = { cert: readFileSync("tls.crt"), key: readFileSync("tls.key") };
+createServer(tls, provider.callback()).listen(new URL(issuer).port, "127.0.0.1");

@@ -1,7 +1,6 @@
 //! Installs a headless browser and browser automation tools for the console's tests.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result};
 use trilby_packaging::{
@@ -10,25 +9,24 @@ use trilby_packaging::{
     progress::Progress,
 };
 
-use crate::Tools;
+use crate::{Tools, runtimes};
 
 /// The version of oauth2-proxy in the console's guide.
 pub const OAUTH2_PROXY_VERSION: &str = "7.15.1";
 
 /// Debian packages for the browser tests. The list includes nginx, because many clusters run nginx
 /// in front of web UIs.
-const PACKAGES: [Requirement; 4] = [
+const PACKAGES: [Requirement; 2] = [
     ("/usr/bin/chromium", "chromium"),
-    ("/usr/bin/node", "nodejs"),
-    ("/usr/bin/npm", "npm"),
     ("/usr/sbin/nginx", "nginx"),
 ];
 
 /// Installs the browser from Debian, and the npm packages that the console's tests need.
 ///
 /// # Errors
-/// Fails if a package cannot be installed.
+/// Fails if Node.js is missing or too old, or if a package cannot be installed.
 pub fn ensure(workspace: &Path, progress: Progress) -> Result<()> {
+    let mut npm = runtimes::npm()?;
     debian::ensure(&PACKAGES, progress)?;
     let folder = workspace.join("cli/console/tests/browser");
     let modified = |file: &str| folder.join(file).metadata()?.modified();
@@ -43,7 +41,6 @@ pub fn ensure(workspace: &Path, progress: Progress) -> Result<()> {
         return Ok(());
     }
     progress.step("install npm packages for the console's tests", || {
-        let mut npm = Command::new("npm");
         npm.current_dir(&folder);
         output(npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])).map(drop)
     })

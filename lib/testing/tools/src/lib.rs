@@ -1,7 +1,8 @@
 //! Installs the external programs that tests need, and runs a real API server without a cluster.
 //!
 //! The programs come from official releases, conda-forge, Debian packages or the Go modules in this
-//! crate's `pins` directory. They are installed in the checkout's `.cache` directory.
+//! crate's `pins` directory. They are installed in the checkout's `.cache` directory. The host
+//! provides the language [`runtimes`].
 
 mod api_server;
 pub mod browser;
@@ -10,6 +11,7 @@ mod checkout;
 mod module;
 pub mod prometheus;
 pub mod python;
+pub mod runtimes;
 pub mod services;
 mod toolchain;
 mod tools;

@@ -7,28 +7,30 @@ use std::{
 };
 
 use anyhow::Result;
-use trilby_packaging::{command::output, debian, progress::Progress};
+use trilby_packaging::{command::output, progress::Progress};
 
-/// The interpreter on the `PATH` may be in a home directory, where other accounts cannot run it.
-const DEBIAN_PYTHON: &str = "/usr/bin/python3";
+use crate::runtimes;
 
 /// Creates the virtual environment `.cache/venvs/NAME` with the packages of a requirements file,
 /// unless it is up to date. Returns the path of its interpreter.
 ///
 /// # Errors
-/// Fails if Python or a package cannot be installed.
+/// Fails if Python is missing or too old, or if a package cannot be installed.
 pub fn ensure(workspace: &Path, name: &str, requirements: &str) -> Result<PathBuf> {
     let folder = workspace.join(".cache/venvs").join(name);
     let python = folder.join("bin/python");
     let requirements = workspace.join(requirements);
     let installed = folder.join("requirements.txt");
-    if fs::read(&installed).ok() == Some(fs::read(&requirements)?) {
+    let interpreter = runtimes::python()?;
+    // An environment works only with the interpreter that created it.
+    let packages = fs::read_to_string(&requirements)?;
+    let wanted = format!("# {}\n{packages}", interpreter.display());
+    if fs::read_to_string(&installed).is_ok_and(|found| found == wanted) {
         return Ok(python);
     }
-    debian::ensure(&[("/usr/share/doc/python3-venv", "python3-venv")], Progress)?;
     Progress.step(&format!("install the Python packages of {name}"), || {
         output(
-            Command::new(DEBIAN_PYTHON)
+            Command::new(&interpreter)
                 .args(["-m", "venv", "--clear"])
                 .arg(&folder),
         )?;
@@ -38,6 +40,6 @@ pub fn ensure(workspace: &Path, name: &str, requirements: &str) -> Result<PathBu
                 .arg(&requirements),
         )
     })?;
-    fs::copy(requirements, installed)?;
+    fs::write(installed, wanted)?;
     Ok(python)
 }

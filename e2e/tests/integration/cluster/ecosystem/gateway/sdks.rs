@@ -17,6 +17,7 @@ use std::{
 use serde_json::json;
 use trilby_e2e::{Apps, hosted::Background, modes::rolled_out};
 use trilby_test_process::output;
+use trilby_test_tools::runtimes;
 
 use super::{Laptop, install::NAMESPACE, with_gateway};
 use crate::cluster::{keys::create_key, shared::instance, stage::workspace};
@@ -153,12 +154,15 @@ fn java_trust_store(laptop: &Laptop) -> String {
 
 /// Copies the programs to the cache, installs their dependencies, and returns their directory.
 fn install() -> PathBuf {
-    trilby_e2e::shop::install_sdk_toolchains().unwrap();
+    runtimes::python().unwrap();
+    runtimes::node().unwrap();
+    runtimes::check_java().unwrap();
     let script = "set -e
         mkdir -p .cache/sdks && cp -r e2e/sdks/. .cache/sdks && cd .cache/sdks
-        python3 -m venv python/venv && python/venv/bin/pip install -q -r python/requirements.txt
+        python3 -m venv --clear python/venv
+        python/venv/bin/pip install -q -r python/requirements.txt
         (cd javascript && npm install --ignore-scripts --no-audit)
-        (cd java && mvn -q dependency:copy-dependencies)";
+        (cd java && mvn -q validate dependency:copy-dependencies)";
     output(
         Command::new("sh")
             .args(["-c", script])

@@ -5,6 +5,7 @@ import io.dapr.actors.client.ActorProxyBuilder;
 import io.dapr.actors.runtime.ActorRuntime;
 import io.dapr.client.DaprClient;
 import io.dapr.client.DaprClientBuilder;
+import jakarta.servlet.Filter;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.annotation.Bean;
@@ -12,9 +13,18 @@ import org.springframework.context.annotation.Bean;
 /** Serves the products, and hosts the actors that track their stock. */
 @SpringBootApplication
 public class Catalog {
-  public static void main(String[] args) {
+  static void main(String[] args) {
     ActorRuntime.getInstance().registerActor(StockActor.class);
     SpringApplication.run(Catalog.class, args);
+  }
+
+  /** Sends each response in chunks, so that the tests also cover bodies of unknown length. */
+  @Bean
+  Filter chunking() {
+    return (request, response, chain) -> {
+      chain.doFilter(request, response);
+      response.flushBuffer();
+    };
   }
 
   @Bean

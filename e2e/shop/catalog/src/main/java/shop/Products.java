@@ -14,7 +14,7 @@ import org.springframework.web.bind.annotation.ResponseStatus;
 import org.springframework.web.bind.annotation.RestController;
 import org.springframework.web.server.ResponseStatusException;
 
-/** The REST API of the catalog. Spring sends its JSON responses in chunks. */
+/** The REST API of the catalog. */
 @RestController
 @RequestMapping("/products/{id}")
 class Products {
