@@ -50,7 +50,7 @@ jobs:
     # Debian 12 has the oldest glibc that a release supports. The local cluster needs root, the
     # host's cgroups and the host's kernel modules.
     container:
-      image: rust:1.95-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1
+      image: rust:1.100-bookworm
       options: --privileged --cgroupns=host --init
       volumes:
         - /lib/modules:/lib/modules:ro
@@ -109,7 +109,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     # Linux builds use the image of test.yml, which has the oldest supported glibc.
-    container: ${{ startsWith(matrix.platform, 'linux') && 'rust:1.95-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1' || '' }}
+    container: ${{ startsWith(matrix.platform, 'linux') && 'rust:1.100-bookworm' || '' }}
     env:
       PLATFORM: ${{ matrix.platform }}
       # The Windows runner has no NASM, which aws-lc needs for its assembly code.

@@ -43,7 +43,7 @@ jobs:
       SUITE: ${{ matrix.suite }}
     # The local cluster needs root, the host's cgroups and the host's kernel modules.
     container:
-      image: rust:1.95-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1
+      image: rust:1.100-bookworm
       options: --privileged --cgroupns=host --init
       volumes:
         - /lib/modules:/lib/modules:ro

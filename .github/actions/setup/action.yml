@@ -1,5 +1,5 @@
 name: Set up the test container
-description: Installs Go and micromamba, and restores the caches.
+description: Installs Go, micromamba, Python, Node.js, a JDK and Maven, and restores the caches.
 
 inputs:
   cache-key:
@@ -30,6 +30,14 @@ runs:
     - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       with:
         init-shell: none
+    # The shop needs `jlink`, which does not work in the JDK of conda-forge.
+    - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
+      with:
+        distribution: temurin
+        java-version: "25"
+    - name: Install Python, Node.js and Maven
+      shell: bash
+      run: .github/scripts/install-runtimes.sh /usr/local
     - uses: Swatinem/rust-cache@779680da715d629ac1d338a641029a2f4372abb5 # v2.8.2
       if: inputs.cache-key != ''
       with:
