@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use trilby_model::Kind;
+
 use crate::resource::Resource;
 
 /// The state of a resource before and after a change.
@@ -106,6 +108,15 @@ impl Change {
             (Some(old), Some(new)) => restarts(new) && !old.is_equivalent_to(new),
             _ => self.resource().is_some_and(restarts),
         }
+    }
+
+    /// Returns true if the change can make a sidecar exit, so that one sidecar should try it first.
+    ///
+    /// A deletion counts only if it restarts the sidecar. The restarted sidecar exits if it needs
+    /// the deleted resource.
+    pub fn needs_canary(&self) -> bool {
+        let loaded = self.new.as_ref().map(|new| new.kind());
+        loaded == Some(Kind::Component) || self.restarts_sidecars()
     }
 
     /// Returns true if a Secret value changed after the last write of the resource.

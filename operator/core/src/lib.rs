@@ -7,6 +7,7 @@
 //!            |
 //!            +-> list(namespace) --------------------------------> response
 //!
+//! Change, results of checks -> Gate -> Verdict (send or hold)
 //! resource, secrets, app IDs -> StatusInputs -> StatusPlan (conditions, Events)
 //! workload -> Template -> TemplateProblem -> Events
 //!
@@ -21,6 +22,7 @@ pub mod canary;
 pub mod change;
 pub mod change_queue;
 pub mod denials;
+pub mod gate;
 mod guards;
 pub mod index;
 pub mod loaded_guards;

@@ -16,6 +16,7 @@ use trilby_model::Kind;
 use trilby_operator_core::{
     canary::{LOAD_TIME, ROLLOUT_TIME},
     change::{Change, EventType},
+    gate::{Check, Gate, Verdict},
     loaded_guards::force_restart,
     resource::Resource,
     status::{had_secrets, has_secrets},
@@ -296,63 +297,70 @@ impl Subscriber {
         self.api.guards.lock().outdated_since(self.address)
     }
 
-    /// Returns true if the change can be sent now.
-    ///
-    /// If a change can crash or restart the sidecar, the change may have to wait for the app's
-    /// other replicas. In that case, this method sleeps for one poll interval before it returns.
+    /// Runs the checks that the [`Gate`] asks for, and returns true if the change can be sent now.
+    /// If the change is held, this method sleeps for one poll interval before it returns.
     async fn may_send(&self, change: &Change, event: EventType) -> bool {
-        let is_harmless = !change.restarts_sidecars() || self.keeps_components().await;
-        if !is_harmless {
-            self.log_delay(
-                change,
-                "after a restart, a Component would lack its Secret, or the app its protection",
-            );
+        let mut gate = Gate::new(change, event);
+        while let Some(check) = gate.next_check() {
+            if !self.passes(check, change).await {
+                gate.fail(check);
+            }
         }
-        if change.is_rotation()
-            && self.guard_change(change).is_none()
-            && let Some((obstacle, reason)) = Box::pin(self.obstacle_to_rotation(change)).await
-        {
-            self.log_delay(change, reason);
-            Box::pin(self.report_obstacle(&obstacle, reason)).await;
-            self.unless_stopping(sleep(RESTART_POLL_INTERVAL)).await;
-            return false;
-        }
-        let may_load = async || self.unless_stopping(self.may_load(change)).await == Some(true);
-        if is_harmless && may_load().await && self.may_restart(change).await {
+        let verdict = gate.verdict();
+        if verdict == Verdict::Send {
             return true;
         }
-        let waiting = self.unless_stopping(sleep(RESTART_POLL_INTERVAL));
-        let is_stopping = waiting.await.is_none();
-        // On shutdown, the next operator replays recent rotations, and recent writes that the
-        // sidecar can recognize as duplicates. Deletions and all other changes must be sent now.
-        let is_recognized = change.new.as_ref().is_some_and(|new| new.is_recognized());
-        let is_last_chance =
-            event == EventType::Deleted || !(is_recognized || change.is_rotation());
-        is_harmless && is_stopping && is_last_chance
+        let waited = self.unless_stopping(sleep(RESTART_POLL_INTERVAL)).await;
+        waited.is_none() && verdict == Verdict::HoldUntilShutdown
+    }
+
+    async fn passes(&self, check: Check, change: &Change) -> bool {
+        match check {
+            Check::SafeRestart => self.keeps_components(change).await,
+            Check::SafeRotation => self.may_rotate(change).await,
+            Check::Canary => self.unless_stopping(self.may_load(change)).await == Some(true),
+            Check::RestartTurn => self.may_restart(change).await,
+        }
     }
 
     /// Returns true if the sidecar would still have all its Components after a restart. This method
     /// first waits for any Component that the sidecar may be loading, because daprd exits if a
     /// restart interrupts the loading.
-    async fn keeps_components(&self) -> bool {
+    async fn keeps_components(&self, change: &Change) -> bool {
         if let Some(left) = self.component_rollout() {
             self.unless_stopping(sleep(left)).await;
         }
-        !Box::pin(self.lacks_secret()).await && !Box::pin(self.api.is_refused(&self.app)).await
+        if Box::pin(self.lacks_secret()).await || Box::pin(self.api.is_refused(&self.app)).await {
+            self.log_delay(
+                change,
+                "after a restart, a Component would lack its Secret, or the app its protection",
+            );
+            return false;
+        }
+        true
+    }
+
+    /// Returns true if a rotation may restart the sidecar. Otherwise, reports the obstacle. The
+    /// restart for a changed guard has no such obstacles.
+    async fn may_rotate(&self, change: &Change) -> bool {
+        if self.guard_change(change).is_none()
+            && let Some((obstacle, reason)) = Box::pin(self.obstacle_to_rotation(change)).await
+        {
+            self.log_delay(change, reason);
+            Box::pin(self.report_obstacle(&obstacle, reason)).await;
+            return false;
+        }
+        true
     }
 
     /// Returns true if the canary rollout allows this sidecar to load the change. Returns false if
     /// the change has made any sidecar of the app fail. Also returns false if the change needs a
     /// canary and the canary has not loaded it yet.
-    ///
-    /// A deletion is checked only if it restarts the sidecar. The restarted sidecar exits if it
-    /// needs the deleted resource.
     async fn may_load(&self, change: &Change) -> bool {
         let (Some(canaries), Some(resource)) = (&self.api.canaries, change.resource()) else {
             return true;
         };
-        let loads_component = change.new.is_some() && resource.kind() == Kind::Component;
-        if !loads_component && !change.restarts_sidecars() {
+        if !change.needs_canary() {
             return true;
         }
         // A sidecar that has exited since a guard changed holds back the restart for that guard.
@@ -365,7 +373,6 @@ impl Subscriber {
 
     async fn may_restart(&self, change: &Change) -> bool {
         if let Some(replica) = &self.replica
-            && change.restarts_sidecars()
             && !(self.has_restart_turn(replica).await && replica.may_restart(change.may_be_known))
         {
             self.log_delay(change, "the sidecars of the app restart one at a time");
