@@ -46,13 +46,13 @@ impl Components {
     }
 
     async fn verify_controller(&self, pod: &Candidate) -> Result<(), OwnerError> {
-        let (path, claimed) = claimed_controller(pod.namespace(), pod.controller())?;
-        let error = match self.kubernetes.uid(&path).await {
-            Ok(uid) if uid == claimed => return Ok(()),
+        let (workload, claimed) = claimed_controller(pod.namespace(), pod.controller())?;
+        let error = match self.kubernetes.workload(&workload).await {
+            Ok(object) if object["metadata"]["uid"] == claimed => return Ok(()),
             Ok(_) => "the object has another UID".to_owned(),
             Err(error) => chain(&error),
         };
-        tracing::warn!(path, error, "failed to verify the pod's controller");
+        tracing::warn!(%workload, error, "failed to verify the pod's controller");
         Err(OwnerError::Unverified)
     }
 

@@ -1,19 +1,23 @@
 //! The injector's Kubernetes API calls. Responses are parsed leniently: only the fields that the
 //! injector needs are read.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
-use futures::Stream;
-use http::{Request, header::CONTENT_TYPE};
-use k8s_openapi::api::core::v1::{Event as CoreEvent, LimitRange};
+use futures::{Stream, TryStreamExt};
+use k8s_openapi::api::{
+    apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet},
+    batch::v1::Job,
+    core::v1::{Event as CoreEvent, LimitRange, ReplicationController, Service, ServiceAccount},
+};
 use kube::{
-    Api, Client,
-    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
+    Api, Client, Resource, ResourceExt,
+    api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams},
+    core::Request,
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use tokio::time::Instant;
-use trilby_injector_core::{Account, RETRIED_AT};
+use tokio::time::{Instant, timeout};
+use trilby_injector_core::{Account, RETRIED_AT, Workload, WorkloadKind};
 use trilby_k8s::{Event, Object, is_inaccessible, scoped_api, watch_optional};
 use trilby_model::{Kind, NamespacedName};
 use trilby_runtime::{Backoff, chain};
@@ -29,8 +33,6 @@ pub(crate) const PROBE_PATH: &str = "/reachable";
 /// Timeout of one API call. The timeout is short because an admission review must finish within ten
 /// seconds.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of objects per page of a list request.
-const PAGE_SIZE: usize = 500;
 /// Initial and maximum delay before a failed call is repeated during startup.
 const RETRY_INTERVALS: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5)];
 /// How long a call is repeated during startup while it is forbidden. An API server returns 403
@@ -59,46 +61,8 @@ pub struct CallError {
 enum CallCause {
     #[error("{0}")]
     Api(Box<kube::Error>),
-    #[error("the request is malformed")]
-    Request(#[source] http::Error),
     #[error("no response within {} seconds", TIMEOUT.as_secs())]
     Timeout,
-}
-
-/// One page of a list response.
-#[derive(Deserialize)]
-struct List<T> {
-    #[serde(default)]
-    metadata: ListMetadata,
-    items: Option<Vec<T>>,
-}
-
-#[derive(Default, Deserialize)]
-struct ListMetadata {
-    #[serde(default, rename = "continue")]
-    next: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct ServiceAccount {
-    #[serde(default)]
-    metadata: AccountMetadata,
-}
-
-#[derive(Default, Deserialize)]
-struct AccountMetadata {
-    #[serde(default)]
-    namespace: String,
-    #[serde(default)]
-    name: String,
-    #[serde(default)]
-    uid: String,
-}
-
-/// An object of which only the UID is needed.
-#[derive(Deserialize)]
-struct Identified {
-    metadata: AccountMetadata,
 }
 
 /// The fields of a Configuration that determine whether sidecars use mTLS.
@@ -130,22 +94,18 @@ impl Kubernetes {
     /// # Errors
     /// Returns an error if an API call fails or times out.
     pub async fn service_accounts(&self) -> Result<Vec<Account>, CallError> {
+        let api = Api::<trilby_k8s::Metadata<ServiceAccount>>::all(self.0.clone());
+        let mut listed = pin!(trilby_k8s::list(api, ListParams::default()));
         let mut accounts = Vec::new();
-        let mut token = String::new();
-        loop {
-            let path = format!("/api/v1/serviceaccounts?limit={PAGE_SIZE}&continue={token}");
-            let page: List<ServiceAccount> = self.get("list service accounts", &path).await?;
-            accounts.extend(
-                page.items
-                    .unwrap_or_default()
-                    .into_iter()
-                    .map(Account::from),
-            );
-            token = page.metadata.next.unwrap_or_default();
-            if token.is_empty() {
-                return Ok(accounts);
-            }
+        // The timeout applies to each page, because a large cluster has many.
+        while let Some(account) = call_api("list service accounts", listed.try_next()).await? {
+            accounts.push(Account {
+                namespace: account.namespace().unwrap_or_default(),
+                name: account.name_any(),
+                uid: account.uid().unwrap_or_default(),
+            });
         }
+        Ok(accounts)
     }
 
     /// Lists the Events with the given reason in `namespace`, or in all namespaces.
@@ -160,19 +120,24 @@ impl Kubernetes {
 
     /// Makes the API server call the injector's Service in `namespace`.
     pub(crate) async fn probe_webhook(&self, namespace: &str) -> Result<(), CallError> {
-        let path = format!("/api/v1/namespaces/{namespace}/services/{SERVICE}/proxy{PROBE_PATH}");
-        let request = Request::get(path).body(Vec::new());
-        self.text("call the injector", request).await.map(drop)
+        // `Api` would parse the response, which is not JSON.
+        let services = Request::new(Service::url_path(&(), Some(namespace)));
+        let probe = async {
+            let request = services.get_subresource(&format!("proxy{PROBE_PATH}"), SERVICE);
+            let request = request.map_err(kube::Error::BuildRequest)?;
+            self.0.request_text(request).await
+        };
+        call_api("call the injector", probe).await.map(drop)
     }
 
-    /// Updates an annotation through the `status` subresource at `path`, which cannot change the
-    /// workload's spec. A condition would break scripts that read the first condition of a Job.
-    pub(crate) async fn mark_retried(&self, path: &str) -> Result<(), CallError> {
+    /// Updates an annotation through the `status` subresource, which cannot change the workload's
+    /// spec. A condition would break scripts that read the first condition of a Job.
+    pub(crate) async fn mark_retried(&self, workload: &Workload) -> Result<(), CallError> {
         let now = trilby_runtime::now().to_string();
-        let body = json!({"metadata": {"annotations": {RETRIED_AT: now}}});
-        let request = Request::patch(path).header(CONTENT_TYPE, "application/merge-patch+json");
-        let request = request.body(body.to_string().into_bytes());
-        self.text("annotate the workload", request).await.map(drop)
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {RETRIED_AT: now}}}));
+        let (api, params) = (self.api_of(workload), PatchParams::default());
+        let patching = api.patch_status(workload.name(), &params, &patch);
+        call_api("annotate the workload", patching).await.map(drop)
     }
 
     /// Watches the metadata of all namespaces. The stream never ends. It yields `None` if the
@@ -228,17 +193,34 @@ impl Kubernetes {
         watch_optional(api, kind_name, params, is_inaccessible, reduce)
     }
 
-    /// Returns the UID of the workload at `path`.
-    pub(crate) async fn uid(&self, path: &str) -> Result<String, CallError> {
-        let workload: Identified = self.get("get the workload", path).await?;
-        Ok(workload.metadata.uid)
+    /// Reads a workload.
+    pub(crate) async fn workload(&self, workload: &Workload) -> Result<Value, CallError> {
+        let api = self.api_of(workload);
+        let object = call_api("get the workload", api.get(workload.name())).await?;
+        Ok(object.content)
+    }
+
+    /// Reads a workload through its `status` subresource, which has its own permission.
+    pub(crate) async fn workload_status(&self, workload: &Workload) -> Result<Value, CallError> {
+        let api = self.api_of(workload);
+        let object = call_api("get the workload", api.get_status(workload.name())).await?;
+        Ok(object.content)
+    }
+
+    /// Reads a Deployment.
+    pub(crate) async fn deployment(&self, name: &NamespacedName) -> Result<Value, CallError> {
+        let api = self.api(&name.namespace, &ApiResource::erase::<Deployment>(&()));
+        let object = call_api("get the workload", api.get(&name.name)).await?;
+        Ok(object.content)
     }
 
     /// Lists the Components in `namespace`, which must be a valid name.
     pub(crate) async fn components(&self, namespace: &str) -> Result<Vec<Component>, CallError> {
-        let path = format!("/apis/dapr.io/v1alpha1/namespaces/{namespace}/components");
-        let list: List<Component> = self.get("list Components", &path).await?;
-        Ok(list.items.unwrap_or_default())
+        let action = "list Components";
+        let api = self.api(namespace, &Kind::Component.resource_type().into());
+        let list = call_api(action, api.list(&ListParams::default())).await?;
+        let objects = list.items.into_iter();
+        objects.map(|object| parse(action, object)).collect()
     }
 
     /// Returns true if mTLS is enabled in the control plane's Configuration. Also returns true if
@@ -247,13 +229,12 @@ impl Kubernetes {
     /// # Errors
     /// Returns an error if the API call fails or times out.
     pub async fn mtls(&self, namespace: &str) -> Result<bool, CallError> {
-        let path =
-            format!("/apis/dapr.io/v1alpha1/namespaces/{namespace}/configurations/{CONFIGURATION}");
-        let configuration: Configuration =
-            match self.get("get Configuration daprsystem", &path).await {
-                Err(error) if error.is_not_found() => Configuration::default(),
-                read => read?,
-            };
+        let action = "get Configuration daprsystem";
+        let api = self.api(namespace, &Kind::Configuration.resource_type().into());
+        let configuration: Configuration = match call_api(action, api.get(CONFIGURATION)).await {
+            Err(error) if error.is_not_found() => Configuration::default(),
+            read => parse(action, read?)?,
+        };
         let mtls = configuration.spec.and_then(|spec| spec.mtls);
         Ok(mtls.and_then(|mtls| mtls.enabled).unwrap_or(true))
     }
@@ -264,39 +245,49 @@ impl Kubernetes {
         &self,
         namespace: &str,
     ) -> impl Stream<Item = Option<Event<DynamicObject>>> + Send + use<> {
-        let kind = GroupVersionKind::gvk("dapr.io", "v1alpha1", "Configuration");
-        let kind = ApiResource::from_gvk(&kind);
+        let kind: ApiResource = Kind::Configuration.resource_type().into();
         let api = Api::namespaced_with(self.0.clone(), namespace, &kind);
         let name = format!("metadata.name={CONFIGURATION}");
         let params = ListParams::default().fields(&name);
         watch_optional(api, "Configuration", params, is_inaccessible, Some)
     }
 
-    pub(crate) async fn get<T: DeserializeOwned>(
-        &self,
-        action: &'static str,
-        path: &str,
-    ) -> Result<T, CallError> {
-        let text = self
-            .text(action, Request::get(path).body(Vec::new()))
-            .await?;
-        serde_json::from_str(&text).map_err(|error| CallError {
-            action,
-            source: CallCause::Api(Box::new(kube::Error::SerdeError(error))),
-        })
+    fn api_of(&self, workload: &Workload) -> Api<Object> {
+        let kind = match workload.kind() {
+            WorkloadKind::ReplicaSet => ApiResource::erase::<ReplicaSet>(&()),
+            WorkloadKind::ReplicationController => ApiResource::erase::<ReplicationController>(&()),
+            WorkloadKind::StatefulSet => ApiResource::erase::<StatefulSet>(&()),
+            WorkloadKind::DaemonSet => ApiResource::erase::<DaemonSet>(&()),
+            WorkloadKind::Job => ApiResource::erase::<Job>(&()),
+        };
+        self.api(workload.namespace(), &kind)
     }
 
-    async fn text(
-        &self,
-        action: &'static str,
-        request: http::Result<Request<Vec<u8>>>,
-    ) -> Result<String, CallError> {
-        let failed = |source| CallError { action, source };
-        let request = request.map_err(|error| failed(CallCause::Request(error)))?;
-        let response = tokio::time::timeout(TIMEOUT, self.0.request_text(request)).await;
-        let response = response.map_err(|_| failed(CallCause::Timeout))?;
-        response.map_err(|error| failed(CallCause::Api(Box::new(error))))
+    fn api(&self, namespace: &str, kind: &ApiResource) -> Api<Object> {
+        Api::namespaced_with(self.0.clone(), namespace, kind)
     }
+}
+
+/// Waits for the response to one request, for at most [`TIMEOUT`].
+async fn call_api<T>(
+    action: &'static str,
+    request: impl Future<Output = kube::Result<T>>,
+) -> Result<T, CallError> {
+    let source = match timeout(TIMEOUT, request).await {
+        Ok(Ok(response)) => return Ok(response),
+        Ok(Err(error)) => CallCause::Api(Box::new(error)),
+        Err(_) => CallCause::Timeout,
+    };
+    Err(CallError { action, source })
+}
+
+/// Reads the fields of `T` from an object. A typed `Api` would log the whole response if this fails,
+/// and a Component can contain credentials.
+fn parse<T: DeserializeOwned>(action: &'static str, object: Object) -> Result<T, CallError> {
+    serde_json::from_value(object.content).map_err(|error| CallError {
+        action,
+        source: CallCause::Api(Box::new(kube::Error::SerdeError(error))),
+    })
 }
 
 /// Repeats `call` while it fails because of the API server's state. Startup uses this function, so
@@ -334,8 +325,11 @@ impl CallError {
     fn is_transient(&self) -> bool {
         match (&self.source, self.status()) {
             (_, Some(code)) => matches!(code, 401 | 408 | 429 | 500..),
-            (CallCause::Api(error), None) => !matches!(**error, kube::Error::SerdeError(_)),
-            (cause, None) => matches!(cause, CallCause::Timeout),
+            (CallCause::Api(error), None) => !matches!(
+                **error,
+                kube::Error::SerdeError(_) | kube::Error::BuildRequest(_)
+            ),
+            (CallCause::Timeout, None) => true,
         }
     }
 
@@ -355,21 +349,6 @@ impl CallError {
         match &**error {
             kube::Error::Api(status) => Some(status.code),
             _ => None,
-        }
-    }
-}
-
-impl From<ServiceAccount> for Account {
-    fn from(ServiceAccount { metadata }: ServiceAccount) -> Self {
-        let AccountMetadata {
-            namespace,
-            name,
-            uid,
-        } = metadata;
-        Self {
-            namespace,
-            name,
-            uid,
         }
     }
 }

@@ -99,26 +99,26 @@ impl Retries {
     }
 
     /// Returns true if the workload may still lack pods.
-    async fn retry(&self, workload: Suspect, evidence: Evidence) -> bool {
-        match self.try_retry(&workload, evidence).await {
+    async fn retry(&self, suspect: Suspect, evidence: Evidence) -> bool {
+        match self.try_retry(&suspect, evidence).await {
             Ok(lacks_pods) => lacks_pods,
             Err(error) if error.is_not_found() => false,
             Err(error) => {
                 let error = chain(&error);
-                let path = workload.status_path();
-                tracing::warn!(error, path, "failed to end the back-off of a workload");
+                let workload = suspect.workload();
+                tracing::warn!(error, %workload, "failed to end the back-off of a workload");
                 true
             }
         }
     }
 
-    async fn try_retry(&self, workload: &Suspect, evidence: Evidence) -> Result<bool, CallError> {
-        let path = workload.status_path();
-        let object = self.kubernetes.get("get the workload", &path).await?;
-        let needs_retry = workload.needs_retry(evidence, &object);
+    async fn try_retry(&self, suspect: &Suspect, evidence: Evidence) -> Result<bool, CallError> {
+        let workload = suspect.workload();
+        let object = self.kubernetes.workload_status(workload).await?;
+        let needs_retry = suspect.needs_retry(evidence, &object);
         if needs_retry {
-            self.kubernetes.mark_retried(&path).await?;
-            tracing::info!(path, "asked a controller to retry pod creation");
+            self.kubernetes.mark_retried(workload).await?;
+            tracing::info!(%workload, "asked a controller to retry pod creation");
         }
         Ok(needs_retry)
     }

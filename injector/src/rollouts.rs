@@ -1,6 +1,6 @@
 //! Looks up the `ReplicaSet` and the Deployment of a pod that requests a shared instance.
 
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 use serde_json::Value;
 use tokio::time::timeout;
@@ -8,7 +8,7 @@ use trilby_injector_core::{claimed_controller, rollout};
 use trilby_runtime::chain;
 use trilby_sidecar::Owner;
 
-use crate::Kubernetes;
+use crate::{Kubernetes, kubernetes::CallError};
 
 /// Timeout of a lookup. A slow API server must not keep a pod from being admitted.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,7 +39,8 @@ impl Rollouts {
     pub(crate) async fn can_reject(&self, namespace: &str, controller: Option<&Owner>) -> bool {
         let decide = async {
             let replica_set = self.replica_set(namespace, controller).await?;
-            let deployment = self.get(&rollout::deployment_path(&replica_set)?).await?;
+            let name = rollout::deployment_of(&replica_set)?;
+            let deployment = look_up(&name, self.0.deployment(&name)).await?;
             Some(rollout::can_reject_pods(&replica_set, &deployment))
         };
         decide.await == Some(true)
@@ -48,18 +49,22 @@ impl Rollouts {
     /// Checks the UID, so that a forged request learns nothing about a workload.
     async fn replica_set(&self, namespace: &str, controller: Option<&Owner>) -> Option<Value> {
         let controller = controller.filter(|owner| owner.kind == "ReplicaSet");
-        let (path, uid) = claimed_controller(namespace, controller).ok()?;
-        let replica_set = self.get(&path).await?;
+        let (workload, uid) = claimed_controller(namespace, controller).ok()?;
+        let replica_set = look_up(&workload, self.0.workload(&workload)).await?;
         (replica_set["metadata"]["uid"] == uid).then_some(replica_set)
     }
+}
 
-    async fn get(&self, path: &str) -> Option<Value> {
-        let error = match timeout(TIMEOUT, self.0.get("get the workload", path)).await {
-            Ok(Ok(workload)) => return Some(workload),
-            Ok(Err(error)) => chain(&error),
-            Err(error) => chain(&error),
-        };
-        tracing::warn!(path, error, "failed to inspect the pod's workload");
-        None
-    }
+/// Returns the result of `request`, or logs why it has none.
+async fn look_up(
+    workload: &impl Display,
+    request: impl Future<Output = Result<Value, CallError>>,
+) -> Option<Value> {
+    let error = match timeout(TIMEOUT, request).await {
+        Ok(Ok(object)) => return Some(object),
+        Ok(Err(error)) => chain(&error),
+        Err(error) => chain(&error),
+    };
+    tracing::warn!(%workload, error, "failed to inspect the pod's workload");
+    None
 }

@@ -19,4 +19,4 @@ pub use glob::{Glob, GlobError};
 pub use retries::{Evidence, RETRIED_AT, RetrySchedule, Suspect, Suspects};
 pub use review::{GroupVersionKind, Request, Response, Review, ReviewError, UserInfo};
 pub use summary::PodSummary;
-pub use workload::claimed_controller;
+pub use workload::{Kind as WorkloadKind, Workload, claimed_controller};

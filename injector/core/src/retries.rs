@@ -154,9 +154,9 @@ impl Suspect {
         workload.map(Self)
     }
 
-    /// Returns the API path of the workload's `status` subresource.
-    pub fn status_path(&self) -> String {
-        format!("{}/status", self.0.path())
+    /// Returns the workload to inspect.
+    pub const fn workload(&self) -> &Workload {
+        &self.0
     }
 
     /// Returns true if the controller may be backing off because of the injector. `object` is the

@@ -3,6 +3,7 @@
 
 use serde::Deserialize;
 use serde_json::Value;
+use trilby_model::NamespacedName;
 use trilby_sidecar::Owner;
 
 const REVISION: &str = "deployment.kubernetes.io/revision";
@@ -14,16 +15,15 @@ pub fn replaces_in_place(replica_set: &Value) -> bool {
     desired.is_string() && *desired == annotations["deployment.kubernetes.io/max-replicas"]
 }
 
-/// Returns the API path of the Deployment that controls `replica_set`.
-pub fn deployment_path(replica_set: &Value) -> Option<String> {
+/// Returns the name of the Deployment that controls `replica_set`.
+pub fn deployment_of(replica_set: &Value) -> Option<NamespacedName> {
     let metadata = &replica_set["metadata"];
     let owners = Vec::<Owner>::deserialize(&metadata["ownerReferences"]).ok()?;
     let is_deployment =
         |owner: &&Owner| owner.api_version == "apps/v1" && owner.kind == "Deployment";
     let name = &owners.iter().find(is_deployment)?.name;
     let namespace = metadata["namespace"].as_str()?;
-    trilby_config::name::is_subdomain(name)
-        .then(|| format!("/apis/apps/v1/namespaces/{namespace}/deployments/{name}"))
+    trilby_config::name::is_subdomain(name).then(|| NamespacedName::new(namespace, name))
 }
 
 /// Returns true if rejecting a pod of `replica_set` only keeps that `ReplicaSet` from starting: the

@@ -3,38 +3,45 @@
 //! The webhook cannot authenticate its caller. The UID of a pod's controller serves as the proof,
 //! because only a client with access to the namespace can know it.
 
+use std::fmt;
+
 use trilby_config::name::{is_label, is_subdomain};
 use trilby_model::ObjectKey;
 use trilby_sidecar::{Owner, OwnerError};
 
 /// A workload whose namespace and name are safe to use in a URL.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Workload(pub(crate) ObjectKey<Kind>);
+pub struct Workload(pub(crate) ObjectKey<Kind>);
 
-/// Deployments and `CronJob`s create pods through a `ReplicaSet` or a Job.
+/// The kind of a [`Workload`]. Deployments and `CronJob`s create pods through a `ReplicaSet` or a Job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub enum Kind {
+    /// A `ReplicaSet` of `apps/v1`.
     ReplicaSet,
+    /// A `ReplicationController` of `v1`.
     ReplicationController,
+    /// A StatefulSet of `apps/v1`.
     StatefulSet,
+    /// A DaemonSet of `apps/v1`.
     DaemonSet,
+    /// A Job of `batch/v1`.
     Job,
 }
 
-/// Returns the API path of a pod's controller, and the UID that the object there must have.
+/// Returns the controller that a pod names, and the UID that this workload must have.
 ///
 /// # Errors
 /// Fails if the namespace is invalid, or the pod has no controller of a built-in kind.
 pub fn claimed_controller<'a>(
     namespace: &str,
     controller: Option<&'a Owner>,
-) -> Result<(String, &'a str), OwnerError> {
+) -> Result<(Workload, &'a str), OwnerError> {
     if !is_label(namespace) {
         return Err(OwnerError::Namespace);
     }
     let owner = controller.ok_or(OwnerError::Missing)?;
     let workload = Workload::new(&owner.api_version, &owner.kind, namespace, &owner.name);
-    Ok((workload.ok_or(OwnerError::Missing)?.path(), &owner.uid))
+    Ok((workload.ok_or(OwnerError::Missing)?, &owner.uid))
 }
 
 // === impl Workload ===
@@ -54,23 +61,24 @@ impl Workload {
         is_valid.then(|| Self(ObjectKey::typed(kind, namespace, name)))
     }
 
-    pub(crate) const fn kind(&self) -> Kind {
+    /// Returns the workload's kind.
+    pub const fn kind(&self) -> Kind {
         self.0.kind
     }
 
-    pub(crate) fn path(&self) -> String {
-        let ObjectKey {
-            kind,
-            namespace,
-            name,
-        } = &self.0;
-        let (group, resource) = match kind {
-            Kind::ReplicaSet => ("apis/apps", "replicasets"),
-            Kind::ReplicationController => ("api", "replicationcontrollers"),
-            Kind::StatefulSet => ("apis/apps", "statefulsets"),
-            Kind::DaemonSet => ("apis/apps", "daemonsets"),
-            Kind::Job => ("apis/batch", "jobs"),
-        };
-        format!("/{group}/v1/namespaces/{namespace}/{resource}/{name}")
+    /// Returns the workload's namespace.
+    pub fn namespace(&self) -> &str {
+        &self.0.namespace
+    }
+
+    /// Returns the workload's name.
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+}
+
+impl fmt::Display for Workload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} {}/{}", self.kind(), self.namespace(), self.name())
     }
 }

@@ -98,10 +98,10 @@ async fn lists_service_accounts_by_page() {
     let api = kubernetes(|call: Call| {
         let account = |name: &str| json!({"metadata": {"namespace": "ns", "name": name, "uid": format!("uid-{name}")}});
         match call.line.as_str() {
-            "GET /api/v1/serviceaccounts?limit=500&continue=" => {
+            "GET /api/v1/serviceaccounts?&limit=500" => {
                 Some(json!({"metadata": {"continue": "more"}, "items": [account("a")]}))
             }
-            "GET /api/v1/serviceaccounts?limit=500&continue=more" => {
+            "GET /api/v1/serviceaccounts?&limit=500&continue=more" => {
                 Some(json!({"metadata": {}, "items": [account("b")]}))
             }
             _ => None,

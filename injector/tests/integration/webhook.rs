@@ -181,7 +181,7 @@ fn router_with_component(is_listable: impl Fn() -> bool + Send + Sync + 'static)
         "GET /apis/apps/v1/namespaces/default/replicasets/shop" => {
             Some(json!({"metadata": {"uid": "uid-1"}}))
         }
-        "GET /apis/dapr.io/v1alpha1/namespaces/default/components" if is_listable() => {
+        "GET /apis/dapr.io/v1alpha1/namespaces/default/components?" if is_listable() => {
             Some(json!({"items": [{"metadata": {"name": "c",
                 "annotations": {"dapr.io/component-container": "{\"image\": \"private\"}"}}}]}))
         }
