@@ -67,7 +67,7 @@ impl Cluster {
     }
 
     /// Starts the cluster, or reuses a healthy one with the same `spec`. Any other running cluster is
-    /// stopped first, even if it belongs to another checkout.
+    /// stopped first, even if it belongs to another checkout, with a note that gives the reason.
     ///
     /// # Errors
     /// Fails if a prerequisite is missing or a component does not become ready. The error names the
@@ -82,9 +82,14 @@ impl Cluster {
         let _lock = Lock::start_or_stop()?;
         let programs = Programs::install(&self.paths, spec, progress)?;
         let tools_stamp = programs.tools.stamp(Group::Kubernetes)?;
-        if self.healthy(spec, &tools_stamp) {
-            progress.note("the local cluster is already running");
-            return Ok(());
+        if let Some(running) = Started::read() {
+            let Some(obstacle) = self.obstacle_to_reuse(&running, spec, &tools_stamp) else {
+                progress.note("the local cluster is already running");
+                return Ok(());
+            };
+            progress.note(&format!(
+                "replacing the running local cluster and deleting its workloads, because {obstacle}"
+            ));
         }
         stop(&self.folder(), progress)?;
         needs::check_network()?;
@@ -172,14 +177,20 @@ impl Cluster {
         Ok(started)
     }
 
-    fn healthy(&self, spec: Spec, tools: &str) -> bool {
-        let reusable = |started: &Started| {
-            started.complete
-                && started.spec == spec
-                && started.folder == self.folder()
-                && started.tools == tools
+    /// Returns the reason why the running cluster cannot serve as the cluster of `spec`.
+    fn obstacle_to_reuse(&self, running: &Started, spec: Spec, tools: &str) -> Option<String> {
+        let obstacle: &str = if running.folder != self.folder() {
+            &format!("it belongs to the checkout of {}", running.folder.display())
+        } else if running.spec != spec {
+            "it has other nodes, another Kubernetes version or another firewall setting"
+        } else if running.tools != tools {
+            "its Kubernetes programs are outdated"
+        } else if !running.complete || !self.status().is_healthy() {
+            "it is not healthy"
+        } else {
+            return None;
         };
-        Started::read().is_some_and(|started| reusable(&started) && self.status().is_healthy())
+        Some(obstacle.to_owned())
     }
 
     fn nodes<'a>(&'a self, programs: &'a Programs) -> Vec<Node<'a>> {
