@@ -2,12 +2,12 @@
 
 use std::{path::Path, time::Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::{Args, builder::NonEmptyStringValueParser};
 use trilby_cluster::{Cluster, Lock, Spec, images};
 use trilby_e2e::{
     Apps, Images, Install, Kube, hosted, rollout,
-    steps::{SHARED_STEPS, SLOW_STEPS, STEPS, compare_models},
+    steps::{SHARED_STEPS, SLOW_STEPS, STEPS, change_model},
 };
 use trilby_packaging::image::PROGRAMS;
 use trilby_test_tools::{Group, Progress, Tools};
@@ -50,6 +50,8 @@ const CORE_PROGRAMS: [&str; 8] = [
     "proxy",
     "testapp",
 ];
+/// Number of pods of the app that moves to a shared instance.
+const MOVED_PODS: u8 = 10;
 /// Sidecar image for clusters that pull their images.
 const PUBLISHED_DAPRD: &str = "ghcr.io/dapr/daprd:1.18.12";
 
@@ -150,10 +152,10 @@ impl Environment<'_> {
             self.kube.control_plane().pod_table(),
             self.kube.pod_table()
         );
-        let models = Progress.step("compare the deployment models", || {
-            compare_models(&self.apps())
-        })?;
-        println!("\nDeployment models, with one pod of the same app\n\n{models}");
+        println!("From sidecars to a shared instance (about two minutes)\n");
+        let memory = change_model(&self.apps(), MOVED_PODS, print_success)
+            .context("failed to move an app to a shared instance")?;
+        println!("\n{memory}\n{ABOUT_MEMORY}");
         println!("Next steps\n\n{next}");
         ensure!(
             failed == 0,
@@ -167,7 +169,7 @@ impl Environment<'_> {
         let apps = self.apps();
         let mut failed = 0;
         let mut report = |title: &str, result: Result<String>| match result {
-            Ok(evidence) => println!("  ok      {title:<38}  {evidence}"),
+            Ok(evidence) => print_success(title, &evidence),
             Err(error) => {
                 failed += 1;
                 println!("  FAILED  {title:<38}  {error:#}");
@@ -213,6 +215,14 @@ impl Environment<'_> {
     }
 }
 
+fn print_success(title: &str, evidence: &str) {
+    println!("  ok      {title:<38}  {evidence}");
+}
+
+const ABOUT_MEMORY: &str = "
+  The memory is that of daprd, the proxies and the relays, without their code, which the processes
+  of a node share. docs/benchmarks.md has the total memory and the latencies of release builds.
+";
 const NEXT_WITHOUT_CLI: &str = "
   cargo xtask demo --all                               add the CLI, its console and the optional features";
 const NEXT_WITH_CLI: &str = "

@@ -46,7 +46,7 @@ use std::{
 use anyhow::{Context, Result};
 use trilby_e2e::{
     Apps, CONTROL_PLANE, Install, Kube, SERVICES, disks, hosted, pod,
-    steps::{SHARED_STEPS, SLOW_STEPS, STEPS, compare_models},
+    steps::{SHARED_STEPS, SLOW_STEPS, STEPS, change_model},
 };
 use trilby_test_process::{output, until};
 
@@ -72,7 +72,9 @@ fn all_demo_steps_with_shared_instances_pass() {
             let proof = step(apps).unwrap_or_else(|error| panic!("{claim}: {error:#}"));
             println!("{claim}: {proof}");
         }
-        println!("{}", compare_models(apps).unwrap());
+        // Four pods get two replicas, as the demo's ten do. More would starve the concurrent tests.
+        let report = |claim: &str, proof: &str| println!("{claim}: {proof}");
+        println!("{}", change_model(apps, 4, report).unwrap());
     });
 }
 

@@ -12,6 +12,7 @@ pub mod hosted;
 mod install;
 mod kube;
 pub mod load;
+mod memory;
 pub mod modes;
 pub mod processes;
 pub mod recovery;

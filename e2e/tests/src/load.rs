@@ -22,8 +22,11 @@ pub const DAPR: &str = "/v1.0";
 /// # Errors
 /// Fails if the app has no ready pod, or the pod terminates before it responds.
 pub fn run(apps: &Apps<'_>, app: &str, load: &Value) -> Result<Value> {
-    let from = pod(apps.kube, app)?;
-    let outcome = apps.kube.call(&from, "load", Some(&load.to_string()))?;
+    run_in(apps, &pod(apps.kube, app)?, load)
+}
+
+fn run_in(apps: &Apps<'_>, pod: &str, load: &Value) -> Result<Value> {
+    let outcome = apps.kube.call(pod, "load", Some(&load.to_string()))?;
     serde_json::from_str(&outcome).context("failed to parse the load report")
 }
 
@@ -38,12 +41,50 @@ pub fn during<T: Send>(
     rate: u32,
     work: impl FnOnce() -> T + Send,
 ) -> Result<(Outcome, T)> {
-    let load = json!({"urls": urls, "rate": rate, "seconds": 2, "keep": true});
+    let load = short_load(urls, rate);
+    repeat_during(|| Ok(vec![run(apps, "front", &load)?]), work)
+}
+
+/// Like [`during`], but each of `pods` makes the calls.
+pub(crate) fn in_pods_during<T: Send>(
+    apps: &Apps<'_>,
+    pods: &[&str],
+    urls: &[String],
+    rate: u32,
+    work: impl FnOnce() -> T + Send,
+) -> Result<(Outcome, T)> {
+    let load = &short_load(urls, rate);
+    let round = || {
+        thread::scope(|scope| {
+            let runs: Vec<_> = pods
+                .iter()
+                .map(|pod| scope.spawn(move || run_in(apps, pod, load)))
+                .collect();
+            runs.into_iter()
+                .map(|run| run.join().unwrap_or_else(|panic| resume_unwind(panic)))
+                .collect::<Result<Vec<_>>>()
+        })
+    };
+    repeat_during(round, work)
+}
+
+fn short_load(urls: &[String], rate: u32) -> Value {
+    json!({"urls": urls, "rate": rate, "seconds": 2, "keep": true})
+}
+
+/// Repeats `round` until `work` returns, and adds up the reports of all rounds.
+fn repeat_during<T: Send>(
+    round: impl Fn() -> Result<Vec<Value>>,
+    work: impl FnOnce() -> T + Send,
+) -> Result<(Outcome, T)> {
     let mut outcome = Outcome::default();
     thread::scope(|scope| {
         let worker = scope.spawn(work);
         while !worker.is_finished() {
-            outcome.add(Instant::now(), &run(apps, "front", &load)?);
+            let started = Instant::now();
+            for report in round()? {
+                outcome.add(started, &report);
+            }
         }
         let result = worker.join().unwrap_or_else(|panic| resume_unwind(panic));
         Ok((outcome, result))

@@ -1,13 +1,13 @@
 //! A test app that can use either a sidecar or a shared instance (one daprd for several pods). The
 //! `trilby.dev/mode` annotation selects the mode.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use trilby_test_process::until;
 
-use crate::{Apps, Kube, pod};
+use crate::{Apps, Kube, memory, pod};
 
 const MANIFEST: &str = include_str!("../../manifests/moded-app.yaml");
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -161,24 +161,6 @@ impl<'a> TestApp<'a> {
         Ok(())
     }
 
-    /// Scales the app up from zero, and measures how long the new pod takes to serve a request. If
-    /// the app uses Dapr, the request goes through daprd. Before scaling up, this method waits for
-    /// any old pods to terminate.
-    pub(crate) fn cold_start(&self, apps: &Apps<'_>) -> Result<Duration> {
-        let selector = format!("app={}", self.name);
-        let none = || Ok(pods(apps.kube, &selector)?.is_empty().then_some(()));
-        until("all pods are gone", TIMEOUT, none)?;
-        let path = self.mode.map_or("hello", |_| "state/nothing");
-        let started = Instant::now();
-        self.scale(apps, 1)?;
-        let responds = || {
-            let name = first(apps.kube, &selector)?;
-            Ok(name.and_then(|name| apps.kube.call(&name, path, None).ok()))
-        };
-        until("the new pod responds", TIMEOUT, responds)?;
-        Ok(started.elapsed())
-    }
-
     /// Returns two resident memory totals, in bytes: one for the app's pods and one for the pods of
     /// its shared instance.
     ///
@@ -186,17 +168,10 @@ impl<'a> TestApp<'a> {
     /// Fails if the app has no ready pod or the kubelet's statistics cannot be read.
     pub fn memory(&self, apps: &Apps<'_>) -> Result<(u64, u64)> {
         let ready = || Ok(pod(apps.kube, self.name).ok());
-        let ready = until("the pod is ready", TIMEOUT, ready)?;
-        let node = apps.kube.json(&["get", "pod", &ready])?;
-        let node = node["spec"]["nodeName"]
-            .as_str()
-            .context("the pod is not assigned to a node")?
-            .to_owned();
-        let uri = format!("/api/v1/nodes/{node}/proxy/stats/summary");
-        let stats: Value = serde_json::from_str(&apps.kube.request(&uri, None)?)?;
+        until("the pod is ready", TIMEOUT, ready)?;
         let total = |selector: String| -> Result<u64> {
-            let pods = pods(apps.kube, &selector)?;
-            Ok(pods.iter().map(|name| resident(&stats, name)).sum())
+            let samples = memory::samples(apps.kube, &apps.kube.pods(&selector)?)?;
+            Ok(samples.iter().map(|sample| sample.bytes).sum())
         };
         Ok((
             total(format!("app={}", self.name))?,
@@ -263,17 +238,4 @@ fn pods(kube: &Kube, selector: &str) -> Result<Vec<String>> {
     let pods = kube.pods(selector)?;
     let name = |pod: &Value| pod["metadata"]["name"].as_str().map(str::to_owned);
     Ok(pods.iter().filter_map(name).collect())
-}
-
-fn first(kube: &Kube, selector: &str) -> Result<Option<String>> {
-    Ok(pods(kube, selector)?.pop())
-}
-
-/// Returns the resident memory of all containers of a pod, in bytes.
-fn resident(stats: &Value, pod: &str) -> u64 {
-    let pods = stats["pods"].as_array().into_iter().flatten();
-    let pods = pods.filter(|entry| entry["podRef"]["name"] == pod);
-    let containers = pods.filter_map(|pod| pod["containers"].as_array());
-    let resident = |container: &Value| container["memory"]["rssBytes"].as_u64();
-    containers.flatten().filter_map(resident).sum()
 }

@@ -2,7 +2,8 @@
 
 mod certificates;
 mod jobs;
-mod modes;
+mod model_change;
+mod shared_job;
 
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use crate::{
 
 pub use certificates::{certificate_chain, roots};
 pub use jobs::{jobs, post, wait_for_event, workflow};
-pub use modes::compare_models;
+pub use model_change::change_model;
 
 /// Timeout for operations that normally take a second or two.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,10 +47,7 @@ pub const STEPS: [Step; 14] = [
 ];
 
 /// The steps that follow [`STEPS`], and that need shared instances.
-pub const SHARED_STEPS: [Step; 2] = [
-    ("a Job runs without a sidecar", modes::job),
-    ("an app changes its model under traffic", modes::change),
-];
+pub const SHARED_STEPS: [Step; 1] = [("a Job runs without a sidecar", shared_job::job)];
 
 /// The steps that `cargo xtask demo --all` adds.
 pub const SLOW_STEPS: [Step; 1] = [("a workflow survives pod deletion", workflow)];
