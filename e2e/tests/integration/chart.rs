@@ -52,9 +52,16 @@ fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
+fn helm() -> Command {
+    let mut helm = Command::new(workspace().join(".cache/bin/helm"));
+    // Helm exits within seconds, so frequent garbage collection only costs time.
+    helm.env("GOGC", "400");
+    helm
+}
+
 /// Runs `helm template` on the control plane chart with these additional arguments.
 fn render(args: &[&str]) -> Result<String> {
-    let mut helm = Command::new(workspace().join(".cache/bin/helm"));
+    let mut helm = helm();
     helm.args(["template", "dapr"])
         .arg(workspace().join("charts/dapr"));
     helm.args(["--namespace", "dapr-system", "--kube-version", "1.36.0"]);
@@ -72,7 +79,7 @@ fn upgrade(api: &ApiServer, values: &[&str]) -> Result<String> {
 }
 
 fn upgrade_in(api: &ApiServer, namespace: &str, values: &[&str]) -> Result<String> {
-    let mut helm = Command::new(workspace().join(".cache/bin/helm"));
+    let mut helm = helm();
     helm.env("KUBECONFIG", api.kubeconfig());
     helm.args(["upgrade", "--install", "--reset-values", "dapr"]);
     helm.arg(workspace().join("charts/dapr"));

@@ -56,8 +56,19 @@ impl Cluster {
         let file = self.folder.path().join("object.json");
         fs::write(&file, object.to_string())?;
         let mut kubectl = self.api.kubectl();
+        // Less frequent garbage collection halves the startup time of kubectl.
+        kubectl.env("GOGC", "400");
         kubectl.args(["create", "--dry-run=server", "--validate=false", user]);
         output(kubectl.arg("--filename").arg(file))
+    }
+
+    /// Fails if any object is refused. One kubectl process sends all requests, because its start costs
+    /// more than a request.
+    fn create_all(&self, objects: &[Value], user: &str) -> Result<()> {
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        let created = self.create(&list, user)?;
+        assert_eq!(created.lines().count(), objects.len(), "{created}");
+        Ok(())
     }
 
     fn run_as(&self, user: &str, command: &str) -> Result<String> {
@@ -103,19 +114,22 @@ fn assert_refused(result: Result<String>, message: &str, attack: &str) {
 #[ignore = "needs Helm and kube-apiserver"]
 fn controller_can_create_only_the_objects_of_an_instance() {
     let cluster = Cluster::start(&[]);
-    for object in parsed(OWN_OBJECTS) {
-        let object = own(object["kind"].as_str().unwrap());
-        cluster.create(&object, CONTROLLER).unwrap();
-    }
-    let daemon_set = changed("Deployment", "/kind", json!("DaemonSet"));
-    cluster.create(&daemon_set, CONTROLLER).unwrap();
+    let objects = parsed(OWN_OBJECTS);
+    let kinds = objects
+        .iter()
+        .map(|object| object["kind"].as_str().unwrap());
+    let mut allowed: Vec<_> = kinds.map(own).collect();
+    allowed.push(changed("Deployment", "/kind", json!("DaemonSet")));
+    cluster.create_all(&allowed, CONTROLLER).unwrap();
     let attacks = serde_json::from_value::<Vec<(String, String, Value, String)>>;
+    let mut refused = Vec::new();
     for (kind, pointer, value, message) in attacks(parsed(ATTACKS).remove(0)).unwrap() {
         let attack = format!("{kind} {pointer}: {value}");
         let object = changed(&kind, &pointer, value);
         assert_refused(cluster.create(&object, CONTROLLER), &message, &attack);
-        cluster.create(&object, "--as=other").expect(&attack);
+        refused.push(object);
     }
+    cluster.create_all(&refused, "--as=other").unwrap();
 }
 
 #[test]

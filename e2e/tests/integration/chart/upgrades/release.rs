@@ -9,7 +9,7 @@ use trilby_e2e::Tutorial;
 use trilby_test_process::output;
 use trilby_test_tools::{ApiServer, DaprRelease};
 
-use crate::chart::workspace;
+use crate::chart::{helm, workspace};
 
 /// No controller removes finalizers, so the API server must add none.
 const API_FLAGS: [&str; 3] = [
@@ -114,7 +114,7 @@ impl Release {
     }
 
     fn helm(&self) -> Command {
-        let mut helm = Command::new(workspace().join(".cache/bin/helm"));
+        let mut helm = helm();
         helm.env("KUBECONFIG", self.api.kubeconfig());
         helm.arg("--namespace=dapr-system");
         helm
