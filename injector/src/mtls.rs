@@ -4,7 +4,7 @@
 //! It polls only after a failed read, and if it cannot watch. Dapr's chart grants `get` permission
 //! on the Configuration but not `watch`.
 
-use std::{convert::Infallible, pin::pin, time::Duration};
+use std::{pin::pin, time::Duration};
 
 use futures::StreamExt;
 use tokio::{sync::watch, time::sleep};
@@ -40,7 +40,7 @@ pub async fn follow(
     namespace: String,
     enabled: watch::Sender<bool>,
     stopping: CancellationToken,
-) -> Result<(), Infallible> {
+) -> Result<(), !> {
     let mut changes = pin!(kubernetes.configuration(&namespace));
     let mut is_watched = false;
     let mut is_current = false;

@@ -1,7 +1,7 @@
 //! A cache of the sidecar defaults from namespace annotations. A background watch keeps the cache
 //! up to date.
 
-use std::{collections::HashMap, convert::Infallible, pin::pin, sync::Arc};
+use std::{collections::HashMap, pin::pin, sync::Arc};
 
 use futures::{Stream, StreamExt};
 use k8s_openapi::api::core::v1::Namespace;
@@ -48,7 +48,7 @@ impl Namespaces {
         self,
         events: impl Stream<Item = Option<Event<Metadata>>>,
         stopping: CancellationToken,
-    ) -> Result<(), Infallible> {
+    ) -> Result<(), !> {
         let mut events = pin!(events.take_until(stopping.cancelled_owned()));
         while let Some(event) = events.next().await {
             match event {

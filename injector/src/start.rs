@@ -1,6 +1,6 @@
 //! Starts the webhook server and its background tasks.
 
-use std::{convert::Infallible, env, fs, net::SocketAddr, path::Path};
+use std::{env, fs, net::SocketAddr, path::Path};
 
 use axum::Router;
 use futures::StreamExt;
@@ -289,7 +289,7 @@ async fn serve(
             stopping.cancelled(),
         )
         .await;
-        Ok::<_, Infallible>(())
+        Ok::<_, !>(())
     });
     Ok(())
 }

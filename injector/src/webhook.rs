@@ -102,7 +102,6 @@ async fn mutate(
     }
 }
 
-#[expect(clippy::result_large_err, reason = "the error is the response itself")]
 fn json_body(headers: &HeaderMap, body: Result<Bytes, BytesRejection>) -> Result<Bytes, Response> {
     let body = body.map_err(IntoResponse::into_response)?;
     if body.is_empty() {
@@ -216,7 +215,7 @@ impl Webhook {
     /// parsed, the webhook admits it unchanged. `OpenFunction` is responsible for rejecting invalid
     /// Functions.
     fn take_over(&self, review: Review<'_>) -> Response {
-        let function = review.request.object.map(RawValue::get).unwrap_or_default();
+        let function = review.request.object.map_or_default(RawValue::get);
         let function: Value = serde_json::from_str(function).unwrap_or_else(|error| {
             tracing::debug!(%error, "failed to parse Function; admitting it unchanged");
             Value::Null

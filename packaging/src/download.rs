@@ -2,10 +2,8 @@
 
 use crate::command::output;
 use anyhow::{Result, bail, ensure};
-use sha2::digest::Output;
 use sha2::{Digest, Sha256, Sha512};
-use std::fs::File;
-use std::io;
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -45,9 +43,10 @@ pub fn fetch(url: &str, to: &Path, stall_timeout: Duration) -> Result<()> {
 /// Fails if the file has a different digest. A mismatch can indicate tampering, so callers must
 /// return the error instead of trying another source.
 pub fn verify(file: &Path, expected: &str) -> Result<()> {
+    let content = fs::read(file)?;
     let found = match expected.split_once(':') {
-        Some(("sha256", _)) => format!("sha256:{:x}", digest::<Sha256>(file)?),
-        Some(("sha512", _)) => format!("sha512:{:x}", digest::<Sha512>(file)?),
+        Some(("sha256", _)) => format!("sha256:{}", hex::encode(Sha256::digest(content))),
+        Some(("sha512", _)) => format!("sha512:{}", hex::encode(Sha512::digest(content))),
         _ => bail!("invalid digest {expected}"),
     };
     ensure!(
@@ -56,10 +55,4 @@ pub fn verify(file: &Path, expected: &str) -> Result<()> {
         file.display()
     );
     Ok(())
-}
-
-fn digest<D: Digest + io::Write>(file: &Path) -> Result<Output<D>> {
-    let mut hash = D::new();
-    io::copy(&mut File::open(file)?, &mut hash)?;
-    Ok(hash.finalize())
 }

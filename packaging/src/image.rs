@@ -77,7 +77,7 @@ impl Image {
     /// Returns the image ID in hex digits. The ID depends on the configuration and the layers, but
     /// not on the name.
     pub fn id(&self) -> String {
-        format!("{:x}", Sha256::digest(self.configuration()))
+        hex::encode(Sha256::digest(self.configuration()))
     }
 
     /// Returns the image's OCI manifest, as a registry serves it.
@@ -132,7 +132,7 @@ impl Image {
 
 /// Returns the digest by which a registry identifies `data`, in the form `sha256:HEX`.
 pub fn digest(data: &[u8]) -> String {
-    format!("sha256:{:x}", Sha256::digest(data))
+    format!("sha256:{}", hex::encode(Sha256::digest(data)))
 }
 
 /// Writes the images to a single archive. The archive is readable by `kind`, `k3d`, `minikube`,

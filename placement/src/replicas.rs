@@ -34,7 +34,7 @@ mod state_machine;
 mod timing;
 mod types;
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use openraft::{Config, ConfigError, Raft, SnapshotPolicy};
 use tokio::{
@@ -225,7 +225,7 @@ fn milliseconds(duration: Duration) -> u64 {
 
 /// Enables elections at `holdoff_end`, when the no-voting period after startup ends. Starts an
 /// election immediately if this replica has not heard from a leader by then.
-async fn enable_elections(raft: RaftNode, holdoff_end: Instant) -> Infallible {
+async fn enable_elections(raft: RaftNode, holdoff_end: Instant) -> ! {
     // Wait slightly longer, so that replicas that started a little later can also vote.
     sleep_until(holdoff_end + HEARTBEAT_INTERVAL).await;
     raft.runtime_config().elect(true);
@@ -236,7 +236,7 @@ async fn enable_elections(raft: RaftNode, holdoff_end: Instant) -> Infallible {
 }
 
 /// Fails the liveness check if openraft's main loop stops handling requests.
-async fn monitor_raft(raft: RaftNode, monitor: LoopMonitor) -> Infallible {
+async fn monitor_raft(raft: RaftNode, monitor: LoopMonitor) -> ! {
     loop {
         let iteration = monitor.iteration();
         // This fails only if the Raft node has stopped, which the leader loop reports.

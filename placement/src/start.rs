@@ -1,6 +1,6 @@
 //! Starts the components of the placement service in order.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -214,10 +214,7 @@ impl Placement {
 
 /// Closes all streams as soon as shutdown starts, so that sidecars reconnect without waiting for
 /// their connections to drain.
-async fn end_streams(
-    namespaces: Namespaces,
-    stopping: CancellationToken,
-) -> Result<(), Infallible> {
+async fn end_streams(namespaces: Namespaces, stopping: CancellationToken) -> Result<(), !> {
     stopping.cancelled().await;
     namespaces.stop(&stopped_by_signal());
     Ok(())
@@ -230,7 +227,7 @@ async fn linger(
     role: watch::Receiver<Role>,
     time: Duration,
     stopping: CancellationToken,
-) -> Result<(), Infallible> {
+) -> Result<(), !> {
     stopping.cancelled().await;
     if *role.borrow() == Role::Leader {
         tokio::time::sleep(time).await;
@@ -245,7 +242,7 @@ async fn publish_role(
     gauges: Gauges,
     leader_known: Target,
     stopping: CancellationToken,
-) -> Result<(), Infallible> {
+) -> Result<(), !> {
     loop {
         let current = *role.borrow_and_update();
         gauges.set_leader(current == Role::Leader);

@@ -6,9 +6,7 @@ pub(crate) mod listing;
 mod log;
 mod mailbox;
 
-use std::{
-    collections::HashMap, convert::Infallible, mem::ManuallyDrop, sync::Arc, time::Duration,
-};
+use std::{collections::HashMap, mem::ManuallyDrop, sync::Arc, time::Duration};
 
 use jiff::SignedDuration;
 use tokio::{
@@ -97,7 +95,7 @@ impl Dispatcher {
     }
 
     /// Handles events and delivers jobs when they are due.
-    pub(crate) async fn run(mut self) -> Infallible {
+    pub(crate) async fn run(mut self) -> ! {
         let mut batch = Vec::with_capacity(BATCH_SIZE);
         let mut next_count = Instant::now();
         let mut obstacles = log::Obstacles::default();

@@ -1,6 +1,6 @@
 //! Deletes the jobs of deleted namespaces.
 
-use std::{collections::BTreeSet, convert::Infallible, pin::pin, time::Duration};
+use std::{collections::BTreeSet, pin::pin, time::Duration};
 
 use anyhow::Result;
 use futures::StreamExt;
@@ -23,7 +23,7 @@ pub(crate) async fn follow(
     store: Store,
     synced: Target,
     pod_events: PodEvents,
-) -> Infallible {
+) -> ! {
     let name = |namespace: Namespace| Some(namespace.name_any());
     let api = Api::all(client);
     let mut events = pin!(watch_reduced(

@@ -2,7 +2,7 @@
 
 mod identity;
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
 use parking_lot::Mutex;
@@ -221,7 +221,7 @@ impl Scheduler {
         let store = store.clone();
         let stops = stops.clone();
         let delay = self.flags.process().shutdown_delay();
-        self.process.spawn::<Infallible>("membership", async move {
+        self.process.spawn::<!>("membership", async move {
             store.run(subscribers.clone(), stops.written).await;
             // In daprd, one call that cannot connect blocks all other calls for up to 30 s. Keep the
             // port open and redirect calls to other replicas until every sidecar has received the
@@ -303,7 +303,7 @@ impl Scheduler {
     fn write(&self, writer: Writer, progress: UnboundedReceiver<Write>, stops: &ShutdownTokens) {
         let stopping = self.process.stopping();
         let written = stops.written.clone();
-        self.process.spawn::<Infallible>("writer", async move {
+        self.process.spawn::<!>("writer", async move {
             let deadline = async {
                 stopping.cancelled().await;
                 sleep(FINAL_WRITES_TIMEOUT).await;
@@ -319,7 +319,7 @@ impl Scheduler {
     }
 
     /// Runs a task until the process stops.
-    fn spawn(&self, name: &'static str, task: impl Future<Output = Infallible> + Send + 'static) {
+    fn spawn(&self, name: &'static str, task: impl Future<Output = !> + Send + 'static) {
         self.process.spawn_until_stopping(name, async move {
             task.await;
         });

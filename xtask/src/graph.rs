@@ -1,5 +1,5 @@
 //! Checks the dependencies between crates, and between the modules of each
-//! crate (docs/concepts/architecture.md).
+//! crate (docs/reference/crates.md).
 
 mod crates;
 mod imports;
@@ -31,7 +31,7 @@ pub(crate) fn check(workspace: &Path) -> Result<()> {
     }
     ensure!(
         violations.is_empty(),
-        "the dependency graph violates its rules (docs/concepts/architecture.md):\n  {}",
+        "the dependency graph violates its rules (docs/reference/crates.md):\n  {}",
         violations.join("\n  ")
     );
     Ok(())

@@ -75,7 +75,7 @@ fn event(event: HistoryEvent) -> Option<Event> {
     let failed = |id: i32, details: Option<_>| {
         Some(Change::Ended(
             id.try_into().ok()?,
-            Err(details.map(error).unwrap_or_default()),
+            Err(details.map_or_default(error)),
         ))
     };
     let change = match event.event_type? {

@@ -1,7 +1,6 @@
 //! Passes the calls from tunnels to the process on this host.
 
 use std::{
-    convert::Infallible,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -92,7 +91,7 @@ impl LocalApp {
     }
 
     /// Reports the app as ready while its port accepts connections.
-    pub(crate) async fn probe(&self) -> Infallible {
+    pub(crate) async fn probe(&self) -> ! {
         let address = self.0.authority.as_str();
         let mut was_open = None;
         loop {
@@ -100,7 +99,7 @@ impl LocalApp {
             let is_open = matches!(connected, Ok(Ok(_)));
             drop(connected);
             if self.0.is_draining.load(Ordering::Relaxed) {
-                return std::future::pending().await;
+                std::future::pending::<!>().await;
             }
             self.set_ready(is_open);
             match (was_open.replace(is_open), is_open) {
@@ -123,7 +122,7 @@ impl LocalApp {
         let http2 = protocol != "http";
         let service = service_fn(move |request| {
             let app = app.clone();
-            async move { Ok::<_, Infallible>(app.call(request, http2).await) }
+            async move { Ok::<_, !>(app.call(request, http2).await) }
         });
         let mut builder = WINDOWS.server().http2_only();
         builder.http2().auto_date_header(false);

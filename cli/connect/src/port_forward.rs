@@ -1,6 +1,6 @@
 //! Reaches the pods of a shared instance through the Kubernetes API server.
 
-use std::{collections::BTreeSet, convert::Infallible, net::Ipv4Addr};
+use std::{collections::BTreeSet, net::Ipv4Addr};
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -81,9 +81,7 @@ impl PortForward {
 
     /// Opens a local port that leads to the Dapr API. Returns the variables that point to the port,
     /// and a future that serves it.
-    pub(crate) async fn listen(
-        &self,
-    ) -> Result<(Environment, impl Future<Output = Result<Infallible>>)> {
+    pub(crate) async fn listen(&self) -> Result<(Environment, impl Future<Output = Result<!>>)> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
         let listener = listener.context("failed to open a local port")?;
         let address = listener.local_addr()?;
@@ -99,7 +97,7 @@ impl PortForward {
         Ok((environment, self.serve(listener)))
     }
 
-    async fn serve(&self, listener: TcpListener) -> Result<Infallible> {
+    async fn serve(&self, listener: TcpListener) -> Result<!> {
         let mut connections = FuturesUnordered::new();
         loop {
             tokio::select! {

@@ -1,6 +1,6 @@
 //! Reaches an app's shared instance, either with an API key or with a kubeconfig.
 
-use std::{convert::Infallible, env, path::Path};
+use std::{env, path::Path};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::{FutureExt, future::BoxFuture};
@@ -73,9 +73,7 @@ impl Route {
 
     /// Returns the variables with which a process reaches the Dapr API, and a future that must run
     /// for as long as the process does.
-    pub(crate) async fn environment(
-        &self,
-    ) -> Result<(Environment, BoxFuture<'_, Result<Infallible>>)> {
+    pub(crate) async fn environment(&self) -> Result<(Environment, BoxFuture<'_, Result<!>>)> {
         match &self.0 {
             Kind::Key(key) => Ok((key.environment.clone(), std::future::pending().boxed())),
             Kind::PortForward(forward) => {

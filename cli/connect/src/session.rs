@@ -1,6 +1,6 @@
 //! Keeps one tunnel open to each pod of a shared instance.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::{
@@ -59,7 +59,7 @@ impl<'a> Session<'a> {
     /// # Errors
     /// Fails if the instance refuses the client for a reason that a retry cannot change, such as a
     /// revoked key.
-    pub async fn run(mut self) -> Result<Infallible> {
+    pub async fn run(mut self) -> Result<!> {
         let mut tunnels = FuturesUnordered::new();
         let mut opening = Fuse::terminated();
         let mut instance = self.instance.subscribe();

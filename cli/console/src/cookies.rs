@@ -1,7 +1,5 @@
 //! The session cookie of the login listener. The cookie is scoped to the console's base path.
 
-use std::convert::Infallible;
-
 use axum::extract::FromRequestParts;
 use axum::http::header::COOKIE;
 use axum::http::{HeaderMap, request::Parts};
@@ -43,9 +41,9 @@ fn cookie_name(base: &BasePath) -> &'static str {
 // === impl BasePath ===
 
 impl<S: Sync> FromRequestParts<S> for BasePath {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, !> {
         Ok(parts.extensions.get().cloned().unwrap_or_default())
     }
 }

@@ -1,6 +1,5 @@
 //! Limits on shared server resources. The limits prevent one caller from starving the others.
 
-use std::convert::Infallible;
 use std::hash::Hash;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -93,9 +92,9 @@ impl<K: Clone + Eq + Hash> FairLimiter<K> {
 // === impl ClientAddress ===
 
 impl<S: Sync> FromRequestParts<S> for ClientAddress {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, !> {
         let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
         let peer = peer.map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.ip());
         Ok(Self {

@@ -105,7 +105,5 @@ fn redirect_with_session(base: &BasePath, id: &str) -> Response {
 /// Returns the trimmed token in the login form, or an empty string if the field is missing.
 fn token(form: &[u8]) -> String {
     let found = form_urlencoded::parse(form).find(|(key, _)| key == "token");
-    found
-        .map(|(_, value)| value.trim().to_owned())
-        .unwrap_or_default()
+    found.map_or_default(|(_, value)| value.trim().to_owned())
 }

@@ -1,7 +1,5 @@
 //! Limits the memory of rendered pages that clients have not read yet.
 
-use std::convert::Infallible;
-
 use async_stream::stream;
 use axum::body::Body;
 use trilby_net::{Quota, Share};
@@ -34,7 +32,7 @@ impl UnreadPages {
         let share = self.charge(tenant, &page)?;
         // The server polls a body again only after it has flushed the previous chunk.
         Ok(Body::from_stream(stream! {
-            yield Ok::<_, Infallible>(page);
+            yield Ok::<_, !>(page);
             drop(share);
         }))
     }

@@ -1,6 +1,5 @@
 //! Streams live updates to an open page as server-sent events.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use async_stream::stream;
@@ -56,7 +55,7 @@ impl Updates {
     pub(crate) fn respond(self, first: Content) -> Response {
         let stopping = self.console.stopping.clone().cancelled_owned();
         let events = self.events(first).take_until(stopping);
-        let events = Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(KeepAlive::default());
+        let events = Sse::new(events.map(Ok::<_, !>)).keep_alive(KeepAlive::default());
         // Turn off nginx's response buffering, which would delay the events.
         ([("x-accel-buffering", "no")], events).into_response()
     }

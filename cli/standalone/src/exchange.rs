@@ -128,7 +128,7 @@ impl Token {
     /// Returns the token's public identifier, in hexadecimal.
     pub(crate) fn id(&self) -> String {
         let digest = Sha256::new().chain_update(ID_LABEL).chain_update(*self.0);
-        format!("{:x}", digest.finalize())
+        hex::encode(digest.finalize())
     }
 
     /// Encrypts `payload` for the client that sent `request`. Fails unless that client has this token.

@@ -51,7 +51,10 @@ impl PeerSettings {
             ("postgres-url-file", store.to_owned()),
             (
                 CA,
-                format!("sha256:{:.12x}", Sha256::digest(anchors.trim_ascii())),
+                format!(
+                    "sha256:{:.12}",
+                    hex::encode(Sha256::digest(anchors.trim_ascii()))
+                ),
             ),
         ];
         Ok(Self(

@@ -25,7 +25,6 @@ use dapr_durabletask_proto::{
 };
 use prost_types::Timestamp;
 use serde_json::json;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -70,7 +69,7 @@ pub(crate) fn sidecar(flags: &Flags) -> anyhow::Result<Sidecar> {
 }
 
 /// Processes work items from daprd forever, reconnecting after errors.
-pub(crate) async fn serve(app: Arc<App>, mut sidecar: Sidecar) -> Infallible {
+pub(crate) async fn serve(app: Arc<App>, mut sidecar: Sidecar) -> ! {
     loop {
         if let Err(status) = work(&app, &mut sidecar).await {
             println!("workflows: {}", status.message());

@@ -164,9 +164,7 @@ pub(crate) fn log_tail(name: &str) -> String {
     let running = records()
         .into_iter()
         .find(|record| record.name == name && record.alive());
-    running
-        .map(|record| format!("; {}", record.log_tail()))
-        .unwrap_or_default()
+    running.map_or_default(|record| format!("; {}", record.log_tail()))
 }
 
 fn records_folder() -> PathBuf {

@@ -3,7 +3,7 @@
 
 mod pauses;
 
-use std::{convert::Infallible, fs, path::Path, time::Duration};
+use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -92,7 +92,7 @@ impl Move {
     }
 
     /// Keeps submitting work that takes a few seconds, so that the move interrupts some of it.
-    async fn submit(self, run: &Run, kind: &str) -> Result<Infallible> {
+    async fn submit(self, run: &Run, kind: &str) -> Result<!> {
         let mut batch = json!({
             "count": 2, "steps": 3, "due_seconds": 1, "spread_seconds": 8, "named": true,
         });
@@ -105,7 +105,7 @@ impl Move {
         }
     }
 
-    async fn observe(self, run: &Run, pauses: &mut Pauses) -> Result<Infallible> {
+    async fn observe(self, run: &Run, pauses: &mut Pauses) -> Result<!> {
         loop {
             for kind in KINDS {
                 let journal = self.journal(run, kind)?;

@@ -78,7 +78,7 @@ impl Samples {
         let round = |value: f64| (value * 10.0).round() / 10.0;
         let format = |(before, after)| format!("{} → {}", round(before), round(after));
         let medians = self.largest(service, resource).medians();
-        medians.map(format).unwrap_or_default()
+        medians.map_or_default(format)
     }
 
     /// Describes each leak and each container that has exited.

@@ -8,7 +8,7 @@ mod client;
 mod direct;
 mod history;
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use anyhow::Result;
 use tokio::time::sleep;
@@ -51,7 +51,7 @@ pub async fn on_testbed<T>(
     result
 }
 
-async fn supervise(testbed: &Testbed, history: &History) -> Result<Infallible> {
+async fn supervise(testbed: &Testbed, history: &History) -> Result<!> {
     loop {
         sleep(RESTART_INTERVAL).await;
         for node in testbed.restart_exited()? {

@@ -29,9 +29,7 @@ pub const EDITED: [(&str, &str); 3] = [
 /// # Errors
 /// Fails if the API server rejects the manifest.
 pub fn edit(apps: &Apps<'_>, manifest: &str, round: u32, app: Option<&str>) -> Result<()> {
-    let scopes = app
-        .map(|app| format!("scopes: [{app}]"))
-        .unwrap_or_default();
+    let scopes = app.map_or_default(|app| format!("scopes: [{app}]"));
     let manifest = manifest
         .replace("${SECONDS}", &(round + 1).to_string())
         .replace("${EVEN}", &round.is_multiple_of(2).to_string())

@@ -66,7 +66,7 @@ impl Tutorial {
         let mut steps: Vec<Step> = Vec::new();
         let mut is_skipped = false;
         let parts: Vec<&str> = page.split("\n```").collect();
-        for pair in parts.chunks_exact(2) {
+        for pair in parts.as_chunks::<2>().0 {
             let prose = pair[0];
             let block = pair[1];
             if let Some(commands) = block.strip_prefix("shell\n") {

@@ -1,6 +1,6 @@
 //! Shared test fixtures: a fake API server, trust anchors, settings and admission reviews.
 
-use std::{convert::Infallible, sync::Arc};
+use std::sync::Arc;
 
 use axum::body::to_bytes;
 use http::{Request, Response, StatusCode};
@@ -37,7 +37,7 @@ pub(crate) fn kubernetes(
             let accept = accept
                 .map_or("", |accept| accept.to_str().unwrap())
                 .to_owned();
-            Ok::<_, Infallible>(response(handler(Call { line, accept })))
+            Ok::<_, !>(response(handler(Call { line, accept })))
         }
     });
     Kubernetes::new(Client::new(service, "default"))

@@ -3,7 +3,6 @@
 //! `ConfigMap`.
 
 use std::{
-    convert::Infallible,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -110,9 +109,9 @@ impl TrustAnchors {
         stopping.run_until_cancelled(self.poll()).await;
     }
 
-    async fn poll(&self) -> Infallible {
+    async fn poll(&self) -> ! {
         let Some(path) = &self.path else {
-            return std::future::pending().await;
+            std::future::pending::<!>().await
         };
         let mut last = None;
         loop {

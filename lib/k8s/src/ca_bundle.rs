@@ -3,7 +3,7 @@
 //! The API server calls a webhook only if it can verify the webhook's certificate. A forced upgrade
 //! or a `GitOps` tool can clear the bundle and break the webhook. The object is therefore watched.
 
-use std::{convert::Infallible, fmt::Debug};
+use std::fmt::Debug;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use json_patch::{AddOperation, PatchOperation, jsonptr::PointerBuf};
@@ -30,7 +30,7 @@ pub async fn keep_ca_bundle<K>(
     anchors: TrustAnchors,
     patch: impl Fn(String) -> Patch<Value>,
     on_attempt: impl Fn(Result<(), &Error>),
-) -> Infallible
+) -> !
 where
     K: Resource<DynamicType = ()> + Clone + Serialize + DeserializeOwned + Debug + Send + 'static,
 {

@@ -1,6 +1,6 @@
 //! Events about the pod that runs this process.
 
-use std::{collections::HashMap, convert::Infallible, env, time::Duration};
+use std::{collections::HashMap, env, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -73,7 +73,7 @@ impl PodEvents {
         let stopping = process.stopping();
         let deadline = process.stopping();
         Self::start_with(client, controller, |task| {
-            process.spawn::<Infallible>("shutdown-events", async move {
+            process.spawn::<!>("shutdown-events", async move {
                 tokio::select! {
                     () = task => stopping.cancelled().await,
                     () = deadline.cancelled().then(|()| sleep(SHUTDOWN_TIMEOUT)) => {}

@@ -133,7 +133,7 @@ impl Proxy {
     /// Returns the proxy's host and port.
     fn host(&self) -> String {
         let authority = self.address.authority();
-        authority.map(ToString::to_string).unwrap_or_default()
+        authority.map_or_default(ToString::to_string)
     }
 
     /// Returns a connector that opens tunnels. `transport` connects to the proxy itself.

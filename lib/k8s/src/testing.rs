@@ -1,7 +1,6 @@
 //! An in-memory API server with scripted responses, for tests.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use http::{Request, Response};
@@ -39,7 +38,7 @@ impl Script {
         let script = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let script = script.clone();
-            async move { Ok::<_, Infallible>(script.handle(request).await) }
+            async move { Ok::<_, !>(script.handle(request).await) }
         });
         Client::new(service, "default")
     }

@@ -58,9 +58,7 @@ impl JobSearch {
         let value = |name| {
             let mut pairs = form_urlencoded::parse(query.as_bytes());
             let found = pairs.find(|(key, _)| key == name);
-            found
-                .map(|(_, value)| value.into_owned())
-                .unwrap_or_default()
+            found.map_or_default(|(_, value)| value.into_owned())
         };
         Self {
             namespace: value("namespace"),

@@ -169,7 +169,6 @@ impl fmt::Display for Caller {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use http_body_util::{BodyExt, Full};
     use tonic::Code;
@@ -190,7 +189,7 @@ mod tests {
         last: u8,
     ) -> Response<Body> {
         let server = service_fn(async |_: Request<Body>| {
-            Ok::<_, Infallible>(Response::new(Body::new(Full::from("message"))))
+            Ok::<_, !>(Response::new(Body::new(Full::from("message"))))
         });
         let peer = Peer::new(
             ([10, 0, 0, last], 1).into(),
@@ -266,7 +265,7 @@ mod tests {
         let server = service_fn(move |_: Request<Body>| {
             let mut response = Response::new(Body::new(Full::from("message")));
             response.extensions_mut().insert(Arc::clone(&given));
-            std::future::ready(Ok::<_, Infallible>(response))
+            std::future::ready(Ok::<_, !>(response))
         });
         let mut request = Request::new(Body::empty());
         let peer = Peer::new(([10, 0, 0, 1], 1).into(), None);

@@ -1,6 +1,6 @@
 //! An HTTP/1.1 server for ports with unauthenticated clients: webhooks, probes and metrics.
 
-use std::{convert::Infallible, error::Error, sync::Arc, time::Duration};
+use std::{error::Error, sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -117,7 +117,7 @@ impl Server {
         self: Arc<Self>,
         client: Client,
         request: Request<Incoming>,
-    ) -> Result<Response, Infallible> {
+    ) -> Result<Response, !> {
         // The span omits the query, which can contain credentials.
         let path = request.uri().path();
         let path = &path[..path.floor_char_boundary(MAX_LOGGED_PATH_BYTES)];

@@ -3,7 +3,7 @@
 //! The HTTP/2 server takes a whole message from a response body, however slowly the client reads.
 //! A share of a quota must therefore live as long as the bytes of the message, not as the body.
 
-use std::{convert::Infallible, sync::Arc};
+use std::sync::Arc;
 
 use axum::{
     body::Bytes,
@@ -60,7 +60,7 @@ pub fn streaming<M: Message + 'static, H: Send + 'static>(
             None => (trailers(&Status::ok("")), None),
         })
     });
-    let body = Body::new(StreamBody::new(frames.map(Ok::<_, Infallible>)));
+    let body = Body::new(StreamBody::new(frames.map(Ok::<_, !>)));
     let mut response = tonic::Response::new(stream::empty());
     response
         .extensions_mut()

@@ -3,7 +3,7 @@
 //! glibc has a heap for each thread. On its own, glibc releases free memory only from the top of a
 //! heap, above the last allocation that is still in use.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use tokio::time::sleep;
 
@@ -26,7 +26,7 @@ const MAX_FREE_AT_HEAP_TOP: i32 = 128 * 1024;
 
 /// Releases free memory to the operating system whenever the resident memory has grown. Runs
 /// forever.
-pub(crate) async fn trim_periodically() -> Infallible {
+pub(crate) async fn trim_periodically() -> ! {
     let mut baseline = 0;
     loop {
         sleep(INTERVAL).await;

@@ -1,7 +1,6 @@
 //! The lifecycle of a service: startup, task supervision, graceful shutdown and exit code.
 
 use std::{
-    convert::Infallible,
     future::{pending, ready},
     process::ExitCode,
     sync::Arc,
@@ -269,7 +268,7 @@ impl Process {
         self.spawn(name, async move {
             stopping.run_until_cancelled(task).await;
             stopping.cancelled().await;
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
     }
 
@@ -379,7 +378,7 @@ async fn open(
         listener.map_err(|error| format!("{name} failed to listen on {addresses:?}: {error}"))?;
     servers.spawn(name, async move {
         trilby_net::http::serve(listener, router, MAX_BODY_BYTES, pending()).await;
-        Ok::<_, Infallible>(())
+        Ok::<_, !>(())
     });
     Ok(())
 }

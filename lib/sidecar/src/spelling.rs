@@ -21,7 +21,7 @@ const OTHER_KEYS: [&str; 5] = [
 /// All annotations that the injector reads as sidecar settings.
 static SETTING_KEYS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
     let config = SidecarConfig::placeholder();
-    config.as_ref().map(Options::keys).unwrap_or_default()
+    config.as_ref().map_or_default(Options::keys)
 });
 
 /// Returns the names of all annotations that users set on a pod template.

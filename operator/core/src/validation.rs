@@ -311,7 +311,7 @@ mod tests {
         let is_warning = expected.is_ok_and(|text| !text.is_empty());
         assert_eq!(warnings.len(), usize::from(is_warning), "{warnings:?}");
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let warning = warnings.first().map(text).unwrap_or_default();
+        let warning = warnings.first().map_or_default(text);
         assert!(warning.len() <= MAX_WARNING_BYTES);
         match expected {
             Ok(start) => assert!(warning.starts_with(start), "{warning}"),

@@ -109,7 +109,7 @@ mod tests {
             version: "1".into(),
             archive: "debian".into(),
             path: "pool/a.deb".into(),
-            digest: format!("sha256:{:x}", Sha256::digest("genuine")),
+            digest: format!("sha256:{}", hex::encode(Sha256::digest("genuine"))),
         };
         let site = format!("file://{}", mirror.path().display());
         package.download(&site, "20260101T000000Z", mirror.path())

@@ -121,7 +121,7 @@ impl Tree {
         }
         let tar = tar.into_inner()?;
         Ok(Layer {
-            digest: format!("{:x}", Sha256::digest(&tar)),
+            digest: hex::encode(Sha256::digest(&tar)),
             tar: Arc::new(tar),
         })
     }

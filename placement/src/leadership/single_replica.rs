@@ -48,10 +48,7 @@ impl SingleReplica {
             tracing::info!("became the leader because this is the only replica");
             close_connections(&listener).await
         };
-        stopping
-            .run_until_cancelled(lead)
-            .await
-            .map_or(Ok(()), |never| never)
+        stopping.run_until_cancelled(lead).await.unwrap_or(Ok(()))
     }
 }
 

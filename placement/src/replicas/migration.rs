@@ -18,7 +18,7 @@ mod follower;
 mod hashicorp;
 mod survey;
 
-use std::{convert::Infallible, io, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use futures::{SinkExt, StreamExt, future::join_all};
 use parking_lot::Mutex;
@@ -82,7 +82,7 @@ impl Migration {
     ///
     /// This replica follows no Dapr leader before `holdoff_end`. After a restart, the replica does
     /// not remember which leader it last acknowledged.
-    pub(super) async fn run(self, holdoff_end: Instant) -> Infallible {
+    pub(super) async fn run(self, holdoff_end: Instant) -> ! {
         let mut found = 0;
         loop {
             if !self.state.lock().follower.has_left() {

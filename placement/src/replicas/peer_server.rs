@@ -1,6 +1,6 @@
 //! Serves the requests of the other replicas.
 
-use std::{convert::Infallible, io, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use futures::{SinkExt, StreamExt};
 use openraft::{
@@ -55,7 +55,7 @@ const MAX_CONNECTIONS: usize = 64;
 // === impl PeerServer ===
 
 impl PeerServer {
-    pub(super) async fn serve(self, mut listener: Listener) -> Infallible {
+    pub(super) async fn serve(self, mut listener: Listener) -> ! {
         let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let mut connections = JoinSet::new();
         let mut was_full = false;
@@ -221,7 +221,7 @@ mod tests {
     use crate::replicas::{Peers, Replicas, StateMachine, tests::entries_of};
 
     /// Acts as a replica that grants every vote and acknowledges no entry.
-    async fn run_voter(listener: TcpListener) -> Infallible {
+    async fn run_voter(listener: TcpListener) -> ! {
         let mut connections = JoinSet::new();
         loop {
             let (connection, _) = listener.accept().await.unwrap();

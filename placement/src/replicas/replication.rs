@@ -1,6 +1,6 @@
 //! Writes the leader's tables to the replicated log.
 
-use std::{collections::HashMap, convert::Infallible, fmt::Display, time::Duration};
+use std::{collections::HashMap, fmt::Display, time::Duration};
 
 use tokio::time::sleep;
 
@@ -21,7 +21,7 @@ pub(super) async fn replicate_tables<W: Future<Output = Result<(), E>>, E: Displ
     namespaces: &Namespaces,
     state_machine: &StateMachine,
     write: impl Fn(Changes) -> W,
-) -> Infallible {
+) -> ! {
     loop {
         let mut tables = namespaces.unreplicated_tables().await;
         while let Err(error) = write_tables(&mut tables, state_machine, &write).await {

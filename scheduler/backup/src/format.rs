@@ -106,7 +106,7 @@ pub fn peek(mut file: impl Read + Seek) -> Result<(Timestamp, u64), FormatError>
 
 /// Returns eight hexadecimal digits by which users can tell two contents apart.
 pub fn fingerprint(content: &[u8]) -> String {
-    format!("{:.8x}", Sha256::digest(content))
+    hex::encode(&Sha256::digest(content)[..4])
 }
 
 fn read_array<const N: usize>(reader: &mut impl Read) -> io::Result<[u8; N]> {

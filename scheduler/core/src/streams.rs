@@ -364,7 +364,7 @@ impl Streams {
     fn choose(&mut self, trigger: &Trigger) -> Option<StreamId> {
         let route = self.routes.get_mut(trigger.consumer())?;
         let next = route.next(&trigger.version.name)?;
-        let load = |id: &StreamId| self.open.get(id).map(|open| open.load).unwrap_or_default();
+        let load = |id: &StreamId| self.open.get(id).map_or_default(|open| open.load);
         let is_busy = |id: &StreamId| self.busy_size.is_some_and(|size| load(id).reaches(size));
         if !is_busy(&next) {
             return Some(next);

@@ -1,6 +1,6 @@
 //! The gRPC server and the periodic maintenance tasks.
 
-use std::{convert::Infallible, io, time::Duration};
+use std::{io, time::Duration};
 
 use futures::Stream;
 use tokio::{
@@ -112,7 +112,7 @@ async fn serve_incoming<Io: AsyncRead + AsyncWrite + Connected + Unpin + Send + 
     result
 }
 
-async fn maintain(requests: &Requests) -> Infallible {
+async fn maintain(requests: &Requests) -> ! {
     let shared = &requests.shared;
     let mut last_pruned = Instant::now();
     let mut old = *shared.revision.borrow();

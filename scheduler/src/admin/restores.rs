@@ -2,7 +2,7 @@
 //!
 //! All state of a restore is in the store, so each call can go to any replica.
 
-use std::{collections::BTreeSet, convert::Infallible, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use async_stream::try_stream;
 use futures::{
@@ -52,7 +52,7 @@ type RpcResult<T> = Result<Response<T>, Status>;
 
 /// Reports a restore that is unfinished when this replica starts, or for longer than
 /// [`CHECK_INTERVAL`]. Repeats the report.
-pub(crate) async fn report_unfinished_restores(store: Store, pod_events: PodEvents) -> Infallible {
+pub(crate) async fn report_unfinished_restores(store: Store, pod_events: PodEvents) -> ! {
     let read = async || {
         let last = in_time(store.restore()).await;
         let last =

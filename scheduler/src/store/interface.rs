@@ -188,6 +188,6 @@ pub(crate) fn exported(job: StoredJob) -> ExportedJob {
     ExportedJob {
         name: job.name,
         record: job.value,
-        progress: job.counter.map(|counter| counter.value).unwrap_or_default(),
+        progress: job.counter.map_or_default(|counter| counter.value),
     }
 }

@@ -65,7 +65,7 @@ impl Outcome {
 /// Schedules one job every [`INTERVAL`]. Each job is due within two seconds. Sends the requests to
 /// the replicas in turn.
 async fn schedule(replicas: Vec<Endpoint>, outcome: Arc<Mutex<Outcome>>) {
-    for number in 0_usize.. {
+    for number in 0..usize::MAX {
         let name = format!("job-{number}");
         let delay = random_range(0..2000);
         let mut request = job(&name);

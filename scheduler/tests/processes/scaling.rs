@@ -76,7 +76,7 @@ async fn a_stateful_set_scales_from_one_to_five_replicas_and_back() {
 }
 
 /// Checks that a self-hosted cluster scales from one replica to five and back. The test follows the
-/// procedure in `docs/guides/self-hosted.md`.
+/// procedure in `docs/guides/three-servers.md`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd"]
 async fn a_list_of_peers_scales_from_one_to_five_replicas_and_back() {

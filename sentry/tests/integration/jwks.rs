@@ -114,7 +114,11 @@ fn certificate() -> (Arc<ServerConfig>, String) {
     let params = CertificateParams::new(["localhost".to_owned()]).unwrap();
     let chain = vec![params.signed_by(&key, &root).unwrap().der().clone()];
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let config = ServerConfig::builder().with_no_client_auth();
+    let config =
+        ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth();
     let config = config.with_single_cert(chain, key);
     (Arc::new(config.unwrap()), root.pem())
 }

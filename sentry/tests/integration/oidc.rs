@@ -125,9 +125,13 @@ fn write_certificate(folder: &Path) -> Vec<u8> {
 async fn presents_certificate(port: u16, known: &[u8]) -> Option<bool> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(known.to_vec().into()).unwrap();
-    let config = rustls::ClientConfig::builder()
-        .with_root_certificates(roots)
-        .with_no_client_auth();
+    let config = rustls::ClientConfig::builder_with_provider(
+        rustls::crypto::aws_lc_rs::default_provider().into(),
+    )
+    .with_safe_default_protocol_versions()
+    .unwrap()
+    .with_root_certificates(roots)
+    .with_no_client_auth();
     let stream = TcpStream::connect(("127.0.0.1", port)).await.ok()?;
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
     let name = ServerName::try_from("localhost").unwrap();

@@ -136,7 +136,7 @@ impl Registry {
     /// Removes an object, and returns the apps to reconcile.
     pub fn delete(&mut self, watched: WatchedKind, object: &Value) -> Apps {
         let key = key_of(watched, object);
-        key.map(|key| self.remove(&key)).unwrap_or_default()
+        key.map_or_default(|key| self.remove(&key))
     }
 
     /// Returns all apps that have an object in the registry.

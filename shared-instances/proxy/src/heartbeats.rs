@@ -1,6 +1,6 @@
 //! Checks this replica's daprd, and sends the result to its relays as heartbeats.
 
-use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
 use http::{HeaderValue, Method, Response};
@@ -103,7 +103,7 @@ impl Heartbeats {
         let offset = u16::try_from(random::number() >> 48).unwrap_or_default();
         let lines = statuses.map(move |status| {
             let heartbeat = Heartbeat::new(status, &replicas.ready_peers(), offset);
-            Ok::<_, Infallible>(format!("{heartbeat}\n"))
+            Ok::<_, !>(format!("{heartbeat}\n"))
         });
         let stopping = self.lifetime.stopping.clone().cancelled_owned();
         let mut response = Response::new(Body::from_stream(lines.take_until(stopping)));

@@ -1,7 +1,5 @@
 //! Reads whole messages from a gRPC body, so that a broken upstream never leaves half of one.
 
-use std::convert::Infallible;
-
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use http::{
@@ -32,7 +30,7 @@ pub(crate) struct Messages {
 pub(crate) fn body(items: impl Stream<Item = Item> + Send + 'static) -> Body {
     let frame =
         |item: Item| item.map_or_else(Frame::trailers, |message| Frame::data(framed(&message)));
-    Body::new(StreamBody::new(items.map(frame).map(Ok::<_, Infallible>)))
+    Body::new(StreamBody::new(items.map(frame).map(Ok::<_, !>)))
 }
 
 impl Messages {

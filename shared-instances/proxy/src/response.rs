@@ -1,6 +1,6 @@
 //! HTTP and gRPC responses that the proxy generates itself.
 
-use std::{convert::Infallible, error::Error, iter::successors};
+use std::{error::Error, iter::successors};
 
 use http::{
     HeaderMap, HeaderName, HeaderValue, Response, StatusCode,
@@ -162,7 +162,7 @@ pub(crate) fn grpc_message(message: &[u8]) -> Response<Body> {
         Frame::data(framed(message)),
         Frame::trailers(grpc_success()),
     ];
-    let frames = futures::stream::iter(frames.map(Ok::<_, Infallible>));
+    let frames = futures::stream::iter(frames.map(Ok::<_, !>));
     grpc(Body::new(StreamBody::new(frames)))
 }
 

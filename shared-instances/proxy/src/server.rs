@@ -5,7 +5,6 @@
 //! client may already be sending its next request on that connection.
 
 use std::{
-    convert::Infallible,
     net::IpAddr,
     pin::pin,
     sync::{
@@ -201,7 +200,7 @@ impl<H: Handler> Server<H> {
         let service = service_fn(|request| {
             let call = client.call();
             let response = self.respond(&connection, &state, request);
-            async { Ok::<_, Infallible>(response.await.map(|body| GuardedBody::boxed(body, call))) }
+            async { Ok::<_, !>(response.await.map(|body| GuardedBody::boxed(body, call))) }
         });
         let builder = self.builder(client.address().ip());
         let mut served =

@@ -1,6 +1,6 @@
 //! Opens the listeners and spawns the tasks of the proxy and the relay.
 
-use std::{convert::Infallible, io, net::SocketAddr};
+use std::{io, net::SocketAddr};
 
 use trilby_config::listen::{ListenAddressError, addresses};
 use trilby_net::Listener;
@@ -34,7 +34,7 @@ pub(crate) fn spawn(
 ) {
     process.spawn(name, async move {
         task.await;
-        Ok::<(), Infallible>(())
+        Ok::<(), !>(())
     });
 }
 

@@ -1,6 +1,6 @@
 //! Carries HTTP/2 and the state of both ends over an open WebSocket.
 
-use std::{collections::BTreeSet, convert::Infallible, io, time::Duration};
+use std::{collections::BTreeSet, io, time::Duration};
 
 use bytes::BytesMut;
 use futures::{
@@ -133,7 +133,7 @@ async fn send<Own: Serialize>(
     mut sink: SplitSink<Socket, Message>,
     mut reader: ReadHalf<DuplexStream>,
     mut own: watch::Receiver<Own>,
-) -> Result<Infallible, LinkError> {
+) -> Result<!, LinkError> {
     let mut pings = interval(PING_INTERVAL);
     let mut buffer = BytesMut::new();
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -158,7 +158,7 @@ async fn receive<Other: DeserializeOwned + PartialEq>(
     mut messages: SplitStream<Socket>,
     mut writer: WriteHalf<DuplexStream>,
     other: watch::Sender<Other>,
-) -> Result<Infallible, LinkError> {
+) -> Result<!, LinkError> {
     loop {
         let message = timeout(SILENCE_TIMEOUT, messages.next()).await;
         match message.map_err(|_| LinkError::Silent)?.transpose()? {

@@ -1,4 +1,4 @@
-//! Checks the dependencies between the crates against the rules in `docs/concepts/architecture.md`.
+//! Checks the dependencies between the crates against the rules in `docs/reference/crates.md`.
 //!
 //! The rules also keep the `-core` crates free of I/O. They forbid these crates to depend on tokio
 //! or an HTTP client, without which a crate cannot do network I/O.

@@ -62,7 +62,7 @@ fn tier(tier: Tier, results: &Results, suites: &[Suite]) -> String {
             format!("`{}`", suite.name),
             suite.description.clone(),
             record.map_or_else(|| "No recorded run".to_owned(), result),
-            record.map(run).unwrap_or_default(),
+            record.map_or_default(run),
         ]
     });
     table(["Suite", "What it tests", "Result", "Last run"], rows)

@@ -103,9 +103,7 @@ fn findings(app: &App<'_>) -> Cell {
     let mut names: Vec<&str> = urgent.map(|finding| finding.reason.name()).collect();
     names.dedup();
     let worst = app.findings.first();
-    let tone = worst
-        .map(|finding| Tone::of(finding.severity))
-        .unwrap_or_default();
+    let tone = worst.map_or_default(|finding| Tone::of(finding.severity));
     match *names {
         [] if app.has_faulty_resource => Cell::of("Uses a faulty resource").tone(Tone::Warning),
         [] => Cell::default(),

@@ -158,7 +158,7 @@ fn pod_of(namespace: &str, id: &str, number: usize, release: &str, roots: &str) 
 /// app in the `bank` namespace. The console lists the `bank` app above `front`.
 pub(crate) async fn change(server: ApiServer) {
     let pod = "/api/v1/namespaces/web/pods/front-5d4c8-0";
-    for number in 1_u64.. {
+    for number in 1..u64::MAX {
         sleep(CHANGE_INTERVAL).await;
         let mut changed = server.get(pod).unwrap();
         changed["status"]["containerStatuses"][0]["restartCount"] = number.into();

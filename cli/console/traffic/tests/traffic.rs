@@ -1,7 +1,6 @@
 //! Tests that turn the metrics of sidecars and the responses of Prometheus into traffic.
 
 #![expect(clippy::unwrap_used, reason = "tests can panic")]
-#![expect(clippy::float_cmp, reason = "the expected rates are exact")]
 
 use jiff::{SignedDuration, Timestamp};
 use rstest::rstest;

@@ -144,7 +144,7 @@ fn consequences(survivor: &ReplicaReport) -> [String; 2] {
         due_deliveries,
         ..
     } = survivor.database.clone().unwrap_or_default();
-    let age = as_of(survivor.last_quorum.map(time).unwrap_or_default());
+    let age = as_of(survivor.last_quorum.map_or_default(time));
     let due = HumanCount(due_deliveries);
     let more = (due_deliveries >= MAX_COUNTED_DELIVERIES).then_some(" or more");
     let more = more.unwrap_or_default();

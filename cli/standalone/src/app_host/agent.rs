@@ -61,7 +61,7 @@ async fn refresh(data: &Path) -> Result<()> {
 
 async fn forward_all(data: PathBuf, listener: TcpListener) {
     let mut connections = JoinSet::new();
-    for turn in 0.. {
+    for turn in 0..usize::MAX {
         while connections.try_join_next().is_some() {}
         if connections.len() >= MAX_CONNECTIONS {
             connections.join_next().await;

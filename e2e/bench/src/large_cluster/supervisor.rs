@@ -1,6 +1,6 @@
 //! Keeps a service running and probes its readiness, as a kubelet does.
 
-use std::{cell::Cell, convert::Infallible, rc::Rc, time::Duration};
+use std::{cell::Cell, rc::Rc, time::Duration};
 
 use anyhow::{Context, Result};
 use tokio::{
@@ -102,7 +102,7 @@ impl Supervised {
 
 impl State {
     async fn supervise(self: Rc<Self>, mut launch: Launch, healthz: u16) {
-        for number in 1_u32.. {
+        for number in 1..u32::MAX {
             launch.log.set_file_name(log_name(&launch, number));
             let Err(error) = match launch.start() {
                 Ok(running) => self.follow(running, healthz).await,
@@ -121,7 +121,7 @@ impl State {
     }
 
     /// Probes a process until it exits.
-    async fn follow(&self, mut running: Process, healthz: u16) -> Result<Infallible> {
+    async fn follow(&self, mut running: Process, healthz: u16) -> Result<!> {
         self.pid.set(running.pid());
         self.is_terminating.set(false);
         let mut failures = FAILURE_THRESHOLD;

@@ -1,6 +1,6 @@
 //! Scenarios in which scheduler replicas leave and join while work keeps arriving (docs/adr/0027).
 
-use std::{convert::Infallible, process::Command, time::Duration};
+use std::{process::Command, time::Duration};
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ pub(super) async fn slow_families(run: &mut Run) -> Result<Outcome> {
 }
 
 /// Runs a batch of workflows during `rounds` of restarts and during cut connections. Then revives those
-/// that have stalled, as docs/guides/troubleshooting.md describes.
+/// that have stalled, as docs/guides/troubleshoot-scheduler.md describes.
 async fn interrupt(run: &Run, batch: Value, rounds: usize) -> Result<Outcome> {
     let restarts = restart(&run.testbed, rounds);
     let work = async { try_join!(run.submit("workflows", batch), restarts) };
@@ -105,7 +105,7 @@ async fn restart(testbed: &Testbed, rounds: usize) -> Result<()> {
     Ok(())
 }
 
-async fn keep_cutting_connections() -> Result<Infallible> {
+async fn keep_cutting_connections() -> Result<!> {
     loop {
         sleep(CUT_INTERVAL).await;
         cut_connections()?;
@@ -126,7 +126,7 @@ fn redis(command: &[&str]) -> Result<()> {
 }
 
 /// Keeps adding and deleting a leadership key, which both control planes treat as a replica.
-async fn keep_visiting() -> Result<Infallible> {
+async fn keep_visiting() -> Result<!> {
     let host = Node::Scheduler(0);
     let mut etcd = KvClient::new(connect_to_etcd(host).await?);
     let visitor = Replica::new("visitor", 1, host.address(port::SCHEDULER));

@@ -45,11 +45,14 @@ pub struct Failure {
     pub description: String,
 }
 
-/// A client for the pod of the customers. Each method fails if that pod is unreachable.
+/// A client for the customers. Each method fails if their program is unreachable.
 #[derive(Debug)]
-pub struct Customers<'a> {
-    kube: &'a Kube,
-    pod: String,
+pub struct Customers<'a>(Location<'a>);
+
+#[derive(Debug)]
+enum Location<'a> {
+    Pod(&'a Kube, String),
+    Process(fn(&str, Option<&str>) -> Result<String>),
 }
 
 impl fmt::Display for Counts {
@@ -74,8 +77,12 @@ impl fmt::Display for Counts {
 impl<'a> Customers<'a> {
     /// Finds the pod in the namespace of `kube`.
     pub fn find(kube: &'a Kube) -> Result<Self> {
-        let pod = pod(kube, "customers")?;
-        Ok(Self { kube, pod })
+        Ok(Self(Location::Pod(kube, pod(kube, "customers")?)))
+    }
+
+    /// Uses customers outside Kubernetes. `client` takes a path and a body, like [`Kube::call`].
+    pub fn with_client(client: fn(&str, Option<&str>) -> Result<String>) -> Self {
+        Self(Location::Process(client))
     }
 
     /// Starts eight product views and one order per second.
@@ -127,7 +134,10 @@ impl<'a> Customers<'a> {
     }
 
     fn call<T: DeserializeOwned>(&self, path: &str, body: Option<&str>) -> Result<T> {
-        let response = self.kube.call(&self.pod, path, body)?;
+        let response = match &self.0 {
+            Location::Pod(kube, pod) => kube.call(pod, path, body)?,
+            Location::Process(client) => client(path, body)?,
+        };
         Ok(serde_json::from_str(&response)?)
     }
 }

@@ -1,6 +1,6 @@
 //! Tests mTLS handshakes over real sockets: authentication, peer identity and certificate rotation.
 
-use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::stream;
 use http::Request;
@@ -78,8 +78,7 @@ where
     let anchors = authority.anchors();
     let listener = listen(&holder(&authority, SERVER), &anchors).await;
     let address = listener.address().unwrap().to_string();
-    let service =
-        service_fn(move |_: Request<Body>| async move { Ok::<_, Infallible>(respond().await) });
+    let service = service_fn(move |_: Request<Body>| async move { Ok::<_, !>(respond().await) });
     let server = trilby_net::grpc(
         CallLimit::new(1, Duration::ZERO),
         trilby_net::http2::Windows::CLIENT,

@@ -136,8 +136,13 @@ impl ApiServer {
             rcgen::generate_simple_self_signed(names).expect("failed to generate a certificate");
         let key = PrivateKeyDer::Pkcs8(certified.signing_key.serialize_der().into());
         let chain = vec![certified.cert.der().clone()];
-        let tls = ServerConfig::builder().with_no_client_auth();
+        let tls = ServerConfig::builder_with_provider(
+            rustls::crypto::aws_lc_rs::default_provider().into(),
+        );
         let mut tls = tls
+            .with_safe_default_protocol_versions()
+            .expect("the provider supports the default versions")
+            .with_no_client_auth()
             .with_single_cert(chain, key)
             .expect("the key matches the certificate");
         tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];

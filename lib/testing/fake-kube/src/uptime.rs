@@ -8,7 +8,6 @@
 //! an uptime test therefore runs again in a process of its own.
 
 use std::{
-    convert::Infallible,
     env,
     ffi::OsString,
     io::{self, PipeWriter, Read},
@@ -187,7 +186,7 @@ async fn each_day(server: &ApiServer, health: &Health, mut check: impl AsyncFnMu
 }
 
 async fn day_timeout() {
-    let (_day, passed) = mpsc::channel::<Infallible>();
+    let (_day, passed) = mpsc::channel::<!>();
     let (sender, expired) = oneshot::channel();
     thread::spawn(move || {
         let _ = passed.recv_timeout(DAY_TIMEOUT);

@@ -1,9 +1,6 @@
 //! Locates the workspace binaries that a test runs.
 
-use std::{
-    env,
-    path::{Path, PathBuf},
-};
+use std::{env, path::PathBuf};
 
 /// The environment variable that names the directory of the binaries under test.
 pub const PROGRAMS_VARIABLE: &str = "TRILBY_PROGRAMS";
@@ -19,9 +16,11 @@ pub fn programs_folder() -> PathBuf {
         return folder.into();
     }
     let test = env::current_exe().expect("failed to find the test's executable");
-    // Cargo puts test executables in `deps`, a subdirectory of the one with the binaries.
-    let folder = test.parent().and_then(Path::parent);
-    folder.expect("the test is not in `deps`").to_owned()
+    // Cargo puts a test executable in `build/PACKAGE/HASH/out`, below the directory with the binaries.
+    let folder = test.ancestors().nth(5);
+    folder
+        .expect("the test is not in Cargo's build directory")
+        .to_owned()
 }
 
 /// Returns the path of a binary in [`programs_folder`].

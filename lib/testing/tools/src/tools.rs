@@ -192,6 +192,6 @@ impl Tools {
         let stamps: Result<Vec<String>> = programs
             .map(|program| program.stamp(&self.checkout))
             .collect();
-        Ok(format!("{:x}", Sha256::digest(stamps?.concat())))
+        Ok(hex::encode(Sha256::digest(stamps?.concat())))
     }
 }

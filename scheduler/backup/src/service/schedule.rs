@@ -1,6 +1,6 @@
 //! The loop that takes a backup whenever the newest one is older than the interval.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use rustls::ClientConfig;
@@ -35,7 +35,7 @@ pub(super) struct Schedule {
 // === impl Schedule ===
 
 impl Schedule {
-    pub(super) async fn run(self) -> Infallible {
+    pub(super) async fn run(self) -> ! {
         loop {
             self.is_working.ready();
             sleep(self.time_until_due()).await;

@@ -182,7 +182,7 @@ mod tests {
     fn the_cost_in_etcd_is_not_quadratic(#[case] name: fn(u64) -> String) {
         let stored = keys(200_000, name);
         let read = read(&stored, 100, 100);
-        assert!(read.keys == stored);
+        assert_eq!(read.keys, stored);
         let visits = read.visited / stored.len();
         assert!(visits < 100, "{visits} visits per key");
     }

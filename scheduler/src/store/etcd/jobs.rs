@@ -199,13 +199,13 @@ impl JobStore for EtcdStore {
 
     fn replica_services(&self) -> Routes {
         let service = self.replicas.clone().map(ReplicasServer::new);
-        service.map(Routes::new).unwrap_or_default()
+        service.map_or_default(Routes::new)
     }
 
     fn admin_services(&self) -> Routes {
         let recovery = self.replicas.as_ref().map(|api| api.recovery.clone());
         let service = recovery.map(RecoveriesServer::new);
-        service.map(Routes::new).unwrap_or_default()
+        service.map_or_default(Routes::new)
     }
 
     async fn run(&self, subscribers: Subscribers, stopping: CancellationToken) {

@@ -1,6 +1,6 @@
 //! Starts or connects to the etcd that the flags select, and starts the tasks that maintain it.
 
-use std::{convert::Infallible, sync::Arc};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use trilby_runtime::Target;
@@ -114,7 +114,7 @@ impl Opener<'_> {
         let address = server.address();
         process.append_metrics(move || server::metrics(address.clone()));
         let running = server.run(ready, member.pod_events.clone(), closing.clone());
-        process.spawn::<Infallible>("etcd", async move {
+        process.spawn::<!>("etcd", async move {
             Box::pin(running).await;
             Ok(())
         });

@@ -111,7 +111,7 @@ impl Connector {
             Some(file) => read_certificates(file).await?,
             None => rustls_native_certs::load_native_certs().certs,
         };
-        let connecting = Box::pin(url.config.connect(tls(roots)));
+        let connecting = Box::pin(url.config.connect(tls(roots)?));
         let (client, socket) = within(CONNECT_TIMEOUT, connecting).await??;
         let mut driver = JoinSet::new();
         driver.spawn(socket);
@@ -140,11 +140,15 @@ fn unreadable(cause: Cause, file: &Path, error: &dyn std::error::Error) -> Fault
     Fault::new(cause, format!("failed to read {}: {error}", file.display()))
 }
 
-fn tls(certificates: Vec<CertificateDer<'static>>) -> MakeRustlsConnect {
+fn tls(certificates: Vec<CertificateDer<'static>>) -> Result<MakeRustlsConnect, Fault> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates);
-    let config = ClientConfig::builder().with_root_certificates(roots);
-    MakeRustlsConnect::new(config.with_no_client_auth())
+    let config =
+        ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| Fault::new(Cause::Other, format!("failed to configure TLS: {error}")))?
+            .with_root_certificates(roots);
+    Ok(MakeRustlsConnect::new(config.with_no_client_auth()))
 }
 
 // === impl Connection ===

@@ -4,7 +4,7 @@
 //! seconds for a dead host (`pkg/runtime/scheduler/internal/clients`). A standby must therefore not
 //! advertise a dead leader while it waits for the lease to expire.
 
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{future::pending, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
@@ -48,7 +48,7 @@ impl Lookout {
         &self,
         hosts: watch::Sender<Option<Vec<String>>>,
         own_address: &str,
-    ) -> Infallible {
+    ) -> ! {
         let mut changes = hosts.subscribe();
         loop {
             let advertised = changes.borrow_and_update().clone().unwrap_or_default();

@@ -1,7 +1,6 @@
 //! Probes the other replicas, and answers their probes. See [`election::Peers`] for the reasons.
 
 use std::{
-    convert::Infallible,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -170,7 +169,7 @@ impl Peers {
     }
 
     /// Keeps the stored watermark up to date. An idle replica sends no requests to the storage.
-    pub(super) async fn save_watermarks(&self) -> Infallible {
+    pub(super) async fn save_watermarks(&self) -> ! {
         let mut next_save = Instant::now();
         let mut was_available = true;
         loop {
@@ -186,7 +185,7 @@ impl Peers {
     }
 
     /// Keeps probing. While this replica has no database, passes the leader to `advertise`.
-    pub(super) async fn run(&self, advertise: impl Fn(&str)) -> Infallible {
+    pub(super) async fn run(&self, advertise: impl Fn(&str)) -> ! {
         loop {
             self.probe_all().count().await;
             self.decide(&advertise);

@@ -3,7 +3,6 @@
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
-    convert::Infallible,
     sync::Arc,
     time::Duration,
 };
@@ -126,7 +125,7 @@ impl Reports {
     }
 
     /// Keeps the metrics and the usage of all jobs up to date while this replica is the leader.
-    pub(super) async fn take_censuses(&self, dispatcher: DispatcherHandle) -> Infallible {
+    pub(super) async fn take_censuses(&self, dispatcher: DispatcherHandle) -> ! {
         let mut undeliverable = Undeliverable::new();
         loop {
             self.roles.wait_for(|role| role == Role::Leader).await;
@@ -143,7 +142,7 @@ impl Reports {
         &self,
         dispatcher: &DispatcherHandle,
         undeliverable: &mut Undeliverable,
-    ) -> Infallible {
+    ) -> ! {
         loop {
             let started = Instant::now();
             // The pool logs a failure, and the previous counts remain.

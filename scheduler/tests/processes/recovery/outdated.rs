@@ -109,7 +109,7 @@ async fn a_survivor_that_was_briefly_down_is_refused_and_can_be_backed_up() {
     let refusal = plan(&hosts, 0, accepting_any_age()).await.refusal;
     assert!(refusal.contains("backup --from=scheduler-0"), "{refusal}");
     let saved = back_up(&hosts, 0, true).await.unwrap();
-    assert!(saved == (last_quorum, jobs_before));
+    assert_eq!(saved, (last_quorum, jobs_before));
 }
 
 /// Checks that both the plan and the recovery refuse with the `expected` text.

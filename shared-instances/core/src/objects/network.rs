@@ -80,7 +80,7 @@ impl Network {
         policies.extend(builder.for_bound_pods());
         Self {
             policies,
-            warnings: inherited.map(|egress| egress.warnings).unwrap_or_default(),
+            warnings: inherited.map_or_default(|egress| egress.warnings),
             restrictions: callers
                 .blocked
                 .into_iter()

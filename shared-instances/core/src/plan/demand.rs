@@ -84,7 +84,7 @@ impl<'a> Demand<'a> {
             limits: components
                 .filter_map(|component| component.limits.as_ref()?.for_app(app.id(), has_events))
                 .collect(),
-            size: workload.map(|workload| workload.size).unwrap_or_default(),
+            size: workload.map_or_default(|workload| workload.size),
             cpu_limit,
             memory_limit: memory_limit.map(|thousandths| thousandths / 1000),
             workflow_limits: plan

@@ -60,9 +60,7 @@ impl Exposure {
         let acceptance = |kind| {
             let object = app.registry.object(app.name, kind, &names.instance());
             let object = object.and_then(|object| object.gateway.as_ref());
-            object
-                .map(|object| object.acceptance.clone())
-                .unwrap_or_default()
+            object.map_or_default(|object| object.acceptance.clone())
         };
         let tls_policies = WatchedKind::Objects(ObjectKind::BackendTlsPolicy);
         Self::Routed(Route {

@@ -64,7 +64,7 @@ fn accepts_token_before_and_after_it_is_issued() {
 }
 
 /// Checks that rotation keeps the app token after a user has replaced that token in the Secret.
-/// `docs/concepts/shared-instances.md` instructs users to replace the token this way.
+/// `docs/guides/without-relay.md` instructs users to replace the token this way.
 #[test]
 fn keeps_manually_replaced_app_token() {
     let mut edited = secret(&Tokens::new(entropy(1), at(0)));

@@ -70,10 +70,6 @@ impl HttpBody for Metered {
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body
-            .lock()
-            .as_ref()
-            .map(Body::size_hint)
-            .unwrap_or_default()
+        self.body.lock().as_ref().map_or_default(Body::size_hint)
     }
 }

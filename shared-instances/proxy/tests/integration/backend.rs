@@ -1,7 +1,6 @@
 //! Test servers that stand in for the app's pods or for daprd.
 
 use std::{
-    convert::Infallible,
     net::SocketAddr,
     sync::{Arc, Mutex},
 };
@@ -109,7 +108,7 @@ impl Backend {
                     path: request.uri().path().into(),
                     headers: request.headers().clone(),
                 });
-                handler(request).map(Ok::<_, Infallible>)
+                handler(request).map(Ok::<_, !>)
             });
             let stopped = self.stopped.clone();
             tokio::spawn(stopped.run_until_cancelled_owned(async move {

@@ -1,7 +1,6 @@
 //! Tests that a pod with large or stalled calls gets only its share of daprd.
 
 use std::{
-    convert::Infallible,
     net::SocketAddr,
     sync::{
         Arc, OnceLock,
@@ -98,7 +97,7 @@ async fn large_writes_of_unknown_length_take_turns(
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let frames = stream::iter([Ok::<_, Infallible>(Frame::data(message(MIB)))]);
+        let frames = stream::iter([Ok::<_, !>(Frame::data(message(MIB)))]);
         client.request(request.body(StreamBody::new(frames)).unwrap())
     });
     let read = async |call| {

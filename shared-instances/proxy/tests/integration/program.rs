@@ -1,6 +1,5 @@
 use std::{
     collections::HashSet,
-    convert::Infallible,
     net::SocketAddr,
     pin::pin,
     process::{Command, Stdio},
@@ -119,7 +118,7 @@ async fn serve_with_short_connections(listener: TcpListener) {
             let service = service_fn(|request: Request<Incoming>| {
                 calls.add_permits(1);
                 let is_new = seen.lock().unwrap().insert(request.uri().path().to_owned());
-                async move { Ok::<_, Infallible>(reply(if is_new { 200 } else { 409 }, "")) }
+                async move { Ok::<_, !>(reply(if is_new { 200 } else { 409 }, "")) }
             });
             let builder = Windows::streaming(64 << 10, 100).server();
             let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));

@@ -433,7 +433,12 @@ async fn replica_enforces_the_concurrency_limit_for_pods_without_a_relay() {
 async fn with_tls(app: SocketAddr) -> SocketAddr {
     trilby_identity::install_crypto_provider();
     let own = rcgen::generate_simple_self_signed(["elsewhere".to_owned()]).unwrap();
-    let config = rustls::ServerConfig::builder().with_no_client_auth();
+    let config = rustls::ServerConfig::builder_with_provider(
+        rustls::crypto::aws_lc_rs::default_provider().into(),
+    )
+    .with_safe_default_protocol_versions()
+    .unwrap()
+    .with_no_client_auth();
     let config = config.with_single_cert(vec![own.cert.into()], own.signing_key.into());
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

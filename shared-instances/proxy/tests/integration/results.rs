@@ -1,6 +1,6 @@
 //! Tests that no limit refuses the result of a workflow's work item.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -32,7 +32,7 @@ const SLOTS: usize = 32;
 
 /// A result whose body is sent through a channel.
 struct Upload {
-    body: mpsc::UnboundedSender<Result<Bytes, Infallible>>,
+    body: mpsc::UnboundedSender<Result<Bytes, !>>,
     response: JoinHandle<Response<Incoming>>,
 }
 

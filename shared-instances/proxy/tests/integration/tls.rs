@@ -25,7 +25,11 @@ fn write(folder: &Path) -> RootCertStore {
 
 /// Returns true if a client that trusts `roots` receives a response.
 async fn is_served(address: std::net::SocketAddr, roots: &RootCertStore) -> bool {
-    let config = ClientConfig::builder().with_root_certificates(roots.clone());
+    let config =
+        ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots.clone());
     let connector = TlsConnector::from(Arc::new(config.with_no_client_auth()));
     let stream = TcpStream::connect(address).await.unwrap();
     let name = "orders-dapr".try_into().unwrap();

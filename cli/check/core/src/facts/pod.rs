@@ -168,7 +168,7 @@ impl PodFacts {
                 .map(SmolStr::from),
             metrics_port: annotation("dapr.io/metrics-port").and_then(|port| port.parse().ok()),
             ports: ports(spec),
-            listeners: daprd(spec).map(Listener::all).unwrap_or_default().into(),
+            listeners: daprd(spec).map_or_default(Listener::all).into(),
             node_dns: NodeDns::of(
                 spec.host_network == Some(true),
                 spec.dns_policy.as_deref().unwrap_or_default(),

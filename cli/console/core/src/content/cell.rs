@@ -106,7 +106,7 @@ impl Cell {
     /// Creates a cell that shows `value` rounded by `format`, or an empty cell for `None`.
     pub(crate) fn measured(value: Option<f64>, format: fn(f64) -> String) -> Self {
         let cell = |value| Self::of(format(value)).style(Style::Measured(value));
-        value.map(cell).unwrap_or_default()
+        value.map_or_default(cell)
     }
 
     /// Creates a bar with a text alternative. `start` and `length` are shares from 0 to 1.

@@ -27,7 +27,11 @@ pub(super) const PROXY_PORT: u16 = 15020;
 pub(super) fn install(apps: &Apps<'_>) {
     let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
-    let tls = ServerConfig::builder().with_no_client_auth();
+    let tls =
+        ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth();
     let tls = Arc::new(
         tls.with_single_cert(vec![identity.cert.der().clone()], key.into())
             .unwrap(),

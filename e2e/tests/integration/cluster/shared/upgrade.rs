@@ -110,7 +110,7 @@ fn install_previous(install: &Install<'_>, release: &PreviousRelease) {
     previous.up().unwrap();
 }
 
-/// Runs the command of docs/guides/install.md.
+/// Runs the command of docs/guides/upgrade.md.
 fn upgrade(install: &Install<'_>) {
     let mut helm = install.kube.control_plane().helm(&["upgrade", "dapr"]);
     helm.arg(install.workspace.join("charts/dapr"));

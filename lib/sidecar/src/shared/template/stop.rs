@@ -12,7 +12,7 @@
 use crate::{SidecarConfig, options::Shutdown};
 
 /// Default time that daprd keeps running after its pod is deleted, in seconds. The daprd processes of
-/// other apps cache the pod's address for 20 seconds, and DNS usually for 5 (`docs/concepts/injection.md`).
+/// other apps cache the pod's address for 20 seconds, and DNS usually for 5 (`docs/concepts/shutdown.md`).
 /// The rest is for a busy cluster, in which the address leaves DNS late.
 const DELAY: u32 = 30;
 /// daprd's default graceful shutdown timeout, in seconds (Dapr: `pkg/runtime/config.go`).

@@ -291,7 +291,7 @@ impl Program {
         hash.update(TOOLCHAIN);
         hash.update(self.build.flags.join(" "));
         hash.update(self.build.components.join(" "));
-        Ok(format!("{:x}", hash.finalize()))
+        Ok(hex::encode(hash.finalize()))
     }
 
     pub(super) fn file(&self, checkout: &Checkout) -> PathBuf {

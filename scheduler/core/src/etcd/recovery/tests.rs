@@ -146,7 +146,7 @@ fn data_of_any_age_must_be_accepted(
     #[case] refused_time: Option<i64>,
 ) {
     let replicas = replicas(&[(Voter, 5, last_quorum), EMPTY, EMPTY]);
-    let choices = accepted.map(accepting).unwrap_or_default();
+    let choices = accepted.map_or_default(accepting);
     let plan = plan(&replicas, None, &choices);
     let expected = refused_time.map(|second| Refusal::NotAccepted {
         id: "a".into(),

@@ -1,7 +1,5 @@
 //! A stream of the changes to a range of keys.
 
-use std::convert::Infallible;
-
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream, stream::BoxStream};
 use tokio::sync::oneshot;
@@ -103,7 +101,7 @@ async fn open_stream(
 ) -> Result<BoxStream<'static, Result<WatchResponse, Status>>, Status> {
     let request_union = Some(RequestUnion::CreateRequest(create));
     // etcd keeps sending until the request stream is closed.
-    let (open, closed) = oneshot::channel::<Infallible>();
+    let (open, closed) = oneshot::channel::<!>();
     let until_closed = stream::once(closed).filter_map(async |_| None);
     let requests = stream::iter([WatchRequest { request_union }]).chain(until_closed);
     let mut client =

@@ -1,6 +1,6 @@
 //! Reports the stored jobs and their changes to the dispatcher.
 
-use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use parking_lot::Mutex;
@@ -97,7 +97,7 @@ impl Feed {
         self.hosts.send_replace(None);
     }
 
-    async fn follow(&self, quorum: Quorum) -> Result<Infallible, Status> {
+    async fn follow(&self, quorum: Quorum) -> Result<!, Status> {
         let reporter = Reporter {
             feed: self,
             quorum: &quorum,

@@ -3,7 +3,7 @@
 //! Each replica keeps a leadership key in etcd, attached to its lease. The replicas have a quorum
 //! when all of them agree on the set of keys. A replica fires jobs only while there is a quorum.
 
-use std::{collections::BTreeSet, convert::Infallible, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use jiff::SignedDuration;
 use parking_lot::Mutex;
@@ -195,7 +195,7 @@ impl Membership {
 
     /// Records when etcd has last responded to a linearizable read. A member whose volume hangs still
     /// renews leases, because it forwards the renewals to its leader without Raft.
-    async fn keep_reading(&self, last_read: &Mutex<Instant>) -> Infallible {
+    async fn keep_reading(&self, last_read: &Mutex<Instant>) -> ! {
         loop {
             // A member that rejects the read does not hang.
             let _ = self.etcd.revision().await;
@@ -258,7 +258,7 @@ impl Membership {
         running.await.transpose().map(drop)
     }
 
-    async fn run_membership(&self, replica: &Replica, lease: i64) -> Result<Infallible, Failure> {
+    async fn run_membership(&self, replica: &Replica, lease: i64) -> Result<!, Failure> {
         if self.is_unique {
             self.revoke_predecessor(replica).await?;
         }

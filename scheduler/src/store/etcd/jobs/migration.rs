@@ -1,7 +1,6 @@
 //! Migrates jobs from the in-process store of a single-replica scheduler to etcd.
 
 use std::{
-    convert::Infallible,
     fs,
     future::pending,
     io,
@@ -64,13 +63,13 @@ impl Migration {
 
     /// Migrates the jobs of all in-process stores under `root`, and then removes those stores.
     /// `root` is the former `--etcd-data-dir`. Retries until the migration succeeds.
-    pub(crate) async fn run(self, root: PathBuf) -> Infallible {
+    pub(crate) async fn run(self, root: PathBuf) -> ! {
         loop {
             let moved = move_stores(&root, &self.etcd).await;
             // A file that cannot be read must not block deletes forever.
             self.is_pending.store(false, Ordering::Relaxed);
             let Err(error) = moved else {
-                return pending().await;
+                pending::<!>().await
             };
             let error = chain(&*error);
             let path = root.display().to_string();

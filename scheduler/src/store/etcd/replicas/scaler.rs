@@ -3,7 +3,7 @@
 //! Every replica runs this loop. etcd applies one change at a time and rejects a change that would
 //! break the quorum, so the replicas need no further coordination.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
@@ -96,7 +96,7 @@ impl Scaler {
         }
     }
 
-    async fn reconcile(&self) -> Infallible {
+    async fn reconcile(&self) -> ! {
         let mut learner_seen = None;
         let mut last_check = None;
         let mut last_success = Instant::now();

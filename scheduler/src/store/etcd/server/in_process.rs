@@ -1,6 +1,6 @@
 //! Runs the in-process store of a single-replica scheduler and serves it through etcd's API.
 
-use std::{convert::Infallible, future::pending, io, net::Ipv4Addr, path::Path};
+use std::{future::pending, io, net::Ipv4Addr, path::Path};
 
 use anyhow::{Context, Result, ensure};
 use tokio::{net::UnixListener, sync::watch};
@@ -149,7 +149,7 @@ async fn listen_tcp(flags: &EtcdFlags) -> Result<Listener> {
     .with_context(|| format!("failed to listen on port {port} for `dapr scheduler`"))
 }
 
-async fn report(mut is_full: watch::Receiver<bool>, ready: Target) -> Infallible {
+async fn report(mut is_full: watch::Receiver<bool>, ready: Target) -> ! {
     loop {
         let full = *is_full.borrow_and_update();
         ready.set(!full);
@@ -157,7 +157,7 @@ async fn report(mut is_full: watch::Receiver<bool>, ready: Target) -> Infallible
             tracing::error!("the store is full; rejecting new jobs");
         }
         if is_full.changed().await.is_err() {
-            return pending().await;
+            pending::<!>().await;
         }
     }
 }

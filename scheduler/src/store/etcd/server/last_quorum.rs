@@ -4,7 +4,6 @@
 //! record is a file, because a key would cause writes and revisions in an idle cluster.
 
 use std::{
-    convert::Infallible,
     fs::{self, File},
     io::{self, Write},
     path::Path,
@@ -27,7 +26,7 @@ const INTERVAL: Duration = Duration::from_secs(4);
 const COMMIT_TIME: Duration = Duration::from_secs(1);
 
 /// Updates the record every few seconds while `etcd` has a quorum.
-pub(crate) async fn record(etcd: &Client, data: &Path) -> Infallible {
+pub(crate) async fn record(etcd: &Client, data: &Path) -> ! {
     loop {
         let time = now();
         // etcd responds only after it has applied every change that was committed before the

@@ -1,6 +1,6 @@
 //! Limits the disk and memory usage of this replica's etcd member.
 
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{future::pending, time::Duration};
 
 use futures::{StreamExt, stream};
 use tokio::{sync::mpsc, time::sleep};
@@ -80,7 +80,7 @@ impl Maintenance {
         self.capacity.clone()
     }
 
-    pub(crate) async fn run(self) -> Infallible {
+    pub(crate) async fn run(self) -> ! {
         let maintenance_loop = MaintenanceLoop {
             etcd: self.etcd.clone(),
             capacity: self.capacity,
@@ -99,7 +99,7 @@ impl Maintenance {
 // === impl MaintenanceLoop ===
 
 impl MaintenanceLoop {
-    async fn run(mut self) -> Infallible {
+    async fn run(mut self) -> ! {
         loop {
             sleep(INTERVAL).await;
             if let Err(status) = self.maintain().await {
@@ -178,7 +178,7 @@ impl MaintenanceLoop {
 
 /// Appends one empty Raft log entry for each message received on `padding`. See
 /// [`trilby_scheduler_core::etcd::maintenance::padding`].
-async fn pad_log(etcd: &Client, mut padding: mpsc::Receiver<()>, concurrency: usize) -> Infallible {
+async fn pad_log(etcd: &Client, mut padding: mpsc::Receiver<()>, concurrency: usize) -> ! {
     let entries = stream::poll_fn(|context| padding.poll_recv(context));
     let append = |()| async {
         if let Err(status) = etcd.apply(vec![delete(PADDING_KEY)]).await {

@@ -2,7 +2,6 @@
 //! the other members.
 
 use std::{
-    convert::Infallible,
     fs::{self, DirBuilder, OpenOptions},
     io::{self, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt, symlink},
@@ -50,7 +49,7 @@ impl PeerCertificate {
     ///
     /// # Errors
     /// Returns an error if the files cannot be written.
-    pub(crate) async fn follow(mut self) -> io::Result<Infallible> {
+    pub(crate) async fn follow(mut self) -> io::Result<!> {
         loop {
             let Security {
                 identity, anchors, ..

@@ -5,7 +5,6 @@ mod upstream;
 
 use std::{
     collections::HashMap,
-    convert::Infallible,
     sync::{Arc, Weak},
 };
 
@@ -106,7 +105,7 @@ impl Session {
         });
         let frames = stream::poll_fn(move |context| {
             let polled = frames.poll_recv(context);
-            polled.map(|frame| frame.map(Ok::<_, Infallible>))
+            polled.map(|frame| frame.map(Ok::<_, !>))
         });
         (weak, response::grpc(Body::new(StreamBody::new(frames))))
     }

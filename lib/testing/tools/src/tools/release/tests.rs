@@ -59,8 +59,8 @@ impl Fixture {
 
     fn digest(&self) -> String {
         format!(
-            "sha256:{:x}",
-            Sha256::digest(fs::read(&self.archive).unwrap())
+            "sha256:{}",
+            hex::encode(Sha256::digest(fs::read(&self.archive).unwrap()))
         )
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn decide(
         is_survivor: plan.survivor == Some(own),
         joining: owned(&plan.joining),
         damaged: owned(&plan.damaged),
-        refusal: plan.refusal.map(|why| why.to_string()).unwrap_or_default(),
+        refusal: plan.refusal.map_or_default(|why| why.to_string()),
         replicas: reports,
     })
 }

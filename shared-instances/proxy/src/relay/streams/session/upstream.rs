@@ -1,6 +1,6 @@
 //! Carries the messages of one replica to a stream of the app.
 
-use std::{convert::Infallible, future::pending, net::SocketAddr, sync::Arc, time::Duration};
+use std::{future::pending, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -54,7 +54,7 @@ impl Session {
         let body = if self.kind.is_bidirectional() {
             let rest = stream::poll_fn(move |context| queued.poll_recv(context));
             let messages = stream::iter([framed(request)]).chain(rest);
-            ReplayBody::new(Body::from_stream(messages.map(Ok::<_, Infallible>)))
+            ReplayBody::new(Body::from_stream(messages.map(Ok::<_, !>)))
         } else {
             framed(request).into()
         };
