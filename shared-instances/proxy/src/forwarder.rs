@@ -7,7 +7,8 @@
 //! - `dispatcher` sends a call, and retries it if that is safe.
 //! - `balancer` tracks the endpoints and their load, and reserves an endpoint for each call.
 //! - `health` checks the endpoints, and `app_config_drift` detects changes in their configuration.
-//! - `lanes` finds the limit that a Component sets for an event.
+//! - `events` finds the source of an event, and the limit that its Component sets.
+//! - `handlers` asks a pod which events it can handle.
 //! - `subscriptions` finds the pod that must get an update of a configuration store.
 //! - `startup` keeps daprd waiting until the app responds, and `unready` asks pods that are not
 //!   ready.
@@ -16,10 +17,11 @@
 mod app_config_drift;
 mod balancer;
 mod dispatcher;
+mod events;
 mod failure;
+mod handlers;
 mod health;
 mod knative;
-mod lanes;
 mod startup;
 mod subscriptions;
 mod tunnels;
@@ -46,7 +48,7 @@ use trilby_proxy_core::{
     lanes::{EventLimits, HEADER as LANE_HEADER},
     lifecycle::Input,
     pool::{Counts, Locality, Pool},
-    route::{self, AppCall, Route},
+    route::{self, AppCall},
     routing::Routing,
     tunnels::TooManyTunnels,
 };
@@ -166,11 +168,11 @@ impl Forwarder {
         );
         let upstream = settings.upstream();
         let limit = settings.pods.limit.clone();
-        let may_host_actors = !settings.location.is_knative();
+        let is_knative = settings.location.is_knative();
         Arc::new(Self {
             subscriptions: Subscriptions::new(balancer.clone(), report.clone()),
             dispatcher: Dispatcher::new(balancer.clone(), upstream.clone(), limit, metrics.clone()),
-            config: AppConfig::new(balancer.clone(), upstream, report.clone(), may_host_actors),
+            config: AppConfig::new(balancer.clone(), upstream, report.clone(), is_knative),
             exclusive: Exclusive::new(settings.hold, metrics.clone()),
             event_limits: Mutex::default(),
             settings,
@@ -341,8 +343,7 @@ impl Forwarder {
         parts: &Parts,
         body: &ReplayBody,
     ) -> Result<Response<Body>, Failure> {
-        let (lane, body) = self.lane(parts, body).await?;
-        let route = Route::Event(lane);
+        let (route, body) = self.event_route(parts, body).await?;
         let location = &self.settings.location;
         let has_clients = |routing: &Routing| routing.tunnels().clients().next().is_some();
         let delivered = if location.expects_client() || self.balancer.read(has_clients) {

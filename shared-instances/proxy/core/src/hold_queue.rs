@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::pool::Unavailable;
+use crate::{handlers::RECHECK_INTERVAL, pool::Unavailable};
 
 /// How long a call may wait while all endpoints refuse connections.
 pub const REFUSED_TIMEOUT: Duration = Duration::from_secs(10);
@@ -131,6 +131,10 @@ impl HoldQueue {
         };
         match reason {
             Reason::ActorBusy => before(deadline, now, HoldError::ActorBusy),
+            Reason::Unavailable(Unavailable::NoHandler) => {
+                timer.refused_since = None;
+                Ok(deadline.min(now + RECHECK_INTERVAL))
+            }
             Reason::Unavailable(Unavailable::Empty) => {
                 timer.refused_since = None;
                 before(deadline, now, HoldError::NoEndpoint)
@@ -168,6 +172,7 @@ impl fmt::Display for Reason {
             Self::Unavailable(Unavailable::Empty | Unavailable::Starting { .. }) => {
                 "no ready endpoint can take the call"
             }
+            Self::Unavailable(Unavailable::NoHandler) => "no endpoint has subscribed to the event",
             Self::Unavailable(Unavailable::Refusing { .. }) => "the endpoints refuse connections",
             Self::ActorBusy => "the actor has calls in flight at its previous endpoint",
         })

@@ -22,7 +22,7 @@ pub const HEADER: &str = "trilby-lane";
 
 /// Header in which daprd names the Component of a message (`pkg/runtime/subscription/subscription.go`).
 const PUBSUB_NAME: &str = "pubsubname";
-const GRPC_PREFIX_BYTES: usize = 5;
+pub(crate) const GRPC_PREFIX_BYTES: usize = 5;
 /// The field `topic` of `TopicEventRequest` (`dapr/proto/runtime/v1/appcallback.proto`).
 const TOPIC_FIELD: u32 = 6;
 /// The field `topic` of `TopicEventBulkRequest`.
@@ -115,7 +115,7 @@ fn topic(path: &str, body: &[u8]) -> Option<String> {
     text(body.get(GRPC_PREFIX_BYTES..)?, field)
 }
 
-fn text(message: &[u8], field: u32) -> Option<String> {
+pub(crate) fn text(message: &[u8], field: u32) -> Option<String> {
     String::from_utf8(nested(message, field).next()?.ok()?.to_vec()).ok()
 }
 

@@ -19,6 +19,7 @@
 //! - [`pool`] chooses an endpoint by load and distance.
 //! - [`actors`] tracks which pod hosts each actor.
 //! - [`streams`] chooses the HTTP/2 connection for a call.
+//! - [`sources`] and [`handlers`] find the pods that have subscribed to an event.
 //! - [`lanes`] finds the limit that a Component sets for an event.
 //! - [`load`] measures the calls of a replica.
 //! - [`hold_queue`] limits how long a call waits for an endpoint.
@@ -57,6 +58,7 @@ pub mod envelope;
 pub mod exclusive;
 pub mod failover;
 pub mod fairness;
+pub mod handlers;
 pub mod heartbeat;
 pub mod hold_queue;
 pub mod keys;
@@ -71,6 +73,7 @@ pub mod resume;
 pub mod route;
 pub mod routing;
 pub mod slices;
+pub mod sources;
 pub mod streams;
 pub mod subscriptions;
 pub mod token;

@@ -34,6 +34,8 @@ pub struct Locality {
 pub enum Unavailable {
     /// No endpoint is ready.
     Empty,
+    /// No endpoint has a handler for the event.
+    NoHandler,
     /// No endpoint is ready, and those that are starting do not accept connections yet.
     Starting {
         /// The earliest time at which one of the endpoints may be tried again.
@@ -145,10 +147,20 @@ impl Pool {
     /// # Errors
     /// Fails if no endpoint is ready, or all ready endpoints are refusing connections.
     pub fn choose(&mut self, now: Instant) -> Result<Destination, Unavailable> {
+        self.choose_among(|_| true, now)
+    }
+
+    fn choose_among(
+        &mut self,
+        accepts: impl Fn(Destination) -> bool,
+        now: Instant,
+    ) -> Result<Destination, Unavailable> {
         let spill = self.locality.spill;
-        let available = || self.members.iter().filter(|member| member.takes_calls(now));
+        let is_available =
+            |member: &Member| member.takes_calls(now) && accepts(member.endpoint.destination);
+        let available = || self.members.iter().filter(|member| is_available(member));
         let Some(cheapest) = available().min_by_key(|member| member.cost(spill)) else {
-            return Err(self.unavailable());
+            return Err(self.unavailable(accepts));
         };
         let distance = cheapest.distance;
         let least = cheapest.outstanding;
@@ -157,7 +169,7 @@ impl Pool {
         let average = busy.div_ceil(u32::try_from(tier().count()).unwrap_or(u32::MAX));
         let max_load = if least == 0 { 0 } else { average };
         let is_next = |member: &Member| {
-            member.takes_calls(now) && member.distance == distance && member.outstanding <= max_load
+            member.distance == distance && member.outstanding <= max_load && is_available(member)
         };
         let count = self.members.len();
         let index = (self.next..self.next + count)
@@ -165,23 +177,30 @@ impl Pool {
             .find(|index| is_next(&self.members[*index]));
         // At least one member has no more than the average load, so the search always succeeds.
         let Some(index) = index else {
-            return Err(self.unavailable());
+            return Err(self.unavailable(accepts));
         };
         Ok(self.take_turn(index))
     }
 
-    /// Like [`Self::choose`], but chooses the least busy pod that is not ready if no endpoint is ready.
+    /// Like [`Self::choose`], but only among the endpoints for which `accepts` is true. Chooses the
+    /// least busy pod that is not ready if no endpoint is ready.
     ///
     /// # Errors
     /// Fails if there is no such pod either, or if all of them are refusing connections.
-    pub fn choose_for_event(&mut self, now: Instant) -> Result<Destination, Unavailable> {
+    pub(crate) fn choose_for_event(
+        &mut self,
+        accepts: impl Fn(Destination) -> bool,
+        now: Instant,
+    ) -> Result<Destination, Unavailable> {
         if self.members.iter().any(Member::is_ready) {
-            return self.choose(now);
+            return self.choose_among(accepts, now);
         }
-        let starting = self.members.iter().filter(|member| member.is_starting());
+        let starting = || self.members.iter().filter(|member| member.is_starting());
+        starting().next().ok_or(Unavailable::Empty)?;
+        let accepting = starting().filter(|member| accepts(member.endpoint.destination));
         let refused_until = |member: &Member| member.refused_until.filter(|until| *until > now);
-        let best = starting.min_by_key(|member| (refused_until(member), member.outstanding));
-        let destination = best.ok_or(Unavailable::Empty)?.endpoint.destination;
+        let best = accepting.min_by_key(|member| (refused_until(member), member.outstanding));
+        let destination = best.ok_or(Unavailable::NoHandler)?.endpoint.destination;
         self.is_open(destination, now)?;
         self.begin(destination);
         Ok(destination)
@@ -191,6 +210,7 @@ impl Pool {
     /// lowest `load`.
     pub(crate) fn choose_least(
         &mut self,
+        accepts: impl Fn(Destination) -> bool,
         load: impl Fn(Destination) -> u32,
         now: Instant,
     ) -> Result<Destination, Unavailable> {
@@ -198,10 +218,11 @@ impl Pool {
         let least = (self.next..self.next + count)
             .map(|index| index % count)
             .filter(|index| self.members[*index].takes_calls(now))
+            .filter(|index| accepts(self.members[*index].endpoint.destination))
             .min_by_key(|index| load(self.members[*index].endpoint.destination));
         match least {
             Some(index) => Ok(self.take_turn(index)),
-            None => self.choose_for_event(now),
+            None => self.choose_for_event(accepts, now),
         }
     }
 
@@ -212,10 +233,14 @@ impl Pool {
         member.endpoint.destination
     }
 
-    fn unavailable(&self) -> Unavailable {
-        let ready = self.members.iter().filter(|member| member.is_ready());
-        let until = ready.filter_map(|member| member.refused_until).min();
-        until.map_or(Unavailable::Empty, |until| Unavailable::Refusing { until })
+    fn unavailable(&self, accepts: impl Fn(Destination) -> bool) -> Unavailable {
+        let ready = || self.members.iter().filter(|member| member.is_ready());
+        let accepting = ready().filter(|member| accepts(member.endpoint.destination));
+        match accepting.filter_map(|member| member.refused_until).min() {
+            Some(until) => Unavailable::Refusing { until },
+            None if ready().next().is_some() => Unavailable::NoHandler,
+            None => Unavailable::Empty,
+        }
     }
 
     /// Returns the pods that are not ready, unless an endpoint is ready.

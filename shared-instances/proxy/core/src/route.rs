@@ -11,6 +11,7 @@ use crate::{
     hold_queue::CallKind,
     lanes::Lane,
     rendezvous,
+    sources::Source,
 };
 
 /// Header that daprd adds to each call in a chain of reentrant actor calls
@@ -41,6 +42,12 @@ pub fn is_invocation(path: &str, headers: &HeaderMap) -> bool {
 /// binding. daprd sends this request only once (`pkg/runtime/processor/binding/input.go`).
 pub fn is_binding_query(method: &str) -> bool {
     method == "OPTIONS"
+}
+
+/// Returns true if this status of the response to a binding query accepts the binding (Dapr:
+/// `pkg/runtime/processor/binding/send.go`).
+pub(crate) const fn accepts_binding(status: u16) -> bool {
+    matches!(status, 200..300 | 405)
 }
 
 /// A call of a workflow worker to daprd.
@@ -82,7 +89,7 @@ pub enum AppCall<'a> {
     Health,
     /// daprd reads the app's configuration, subscriptions or bindings.
     Startup(Route<'a>),
-    /// daprd delivers a message, a job or the event of a binding. Any endpoint can handle it.
+    /// daprd delivers a message, a job or the event of a binding.
     Event,
     /// daprd delivers an update of a configuration store, which belongs to the pod that has subscribed.
     ConfigurationUpdate,
@@ -100,9 +107,14 @@ pub enum Route<'a> {
     Any,
     /// Any endpoint. The request may wait longer, because daprd sends it only once after it starts.
     Once,
-    /// Any endpoint, or a pod that is not ready if no endpoint is. A sidecar delivers events without
-    /// regard to readiness, and a job is lost after a few failed deliveries.
-    Event(Option<Lane>),
+    /// An endpoint with a handler for the event, or a pod that is not ready if no endpoint is. A sidecar
+    /// delivers events without regard to readiness, and a job is lost after a few failed deliveries.
+    Event {
+        /// The subscription or the binding that the event comes from.
+        source: Option<Source>,
+        /// The limit that the event's Component sets.
+        lane: Option<Lane>,
+    },
     /// The pod with this address, whether or not it is ready.
     Pod(IpAddr),
     /// The endpoint that hosts the actor.
@@ -128,8 +140,8 @@ pub const CONFIG: &str = "/dapr/config";
 /// The actor method with which a replica finds the host of an actor.
 pub const LOCATE: &str = "trilby-locate";
 const CONFIGURATION: &str = "/configuration/";
-const SUBSCRIBE: &str = "/dapr/subscribe";
-const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
+pub(crate) const SUBSCRIBE: &str = "/dapr/subscribe";
+pub(crate) const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
 /// gRPC method for app health checks (`dapr/proto/runtime/v1/appcallback.proto`).
 pub const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
 const GRPC_ON_INVOKE: &str = "/dapr.proto.runtime.v1.AppCallback/OnInvoke";
@@ -233,7 +245,7 @@ impl Route<'_> {
     pub fn call_kind(&self) -> CallKind {
         match self {
             Self::Once => CallKind::Once,
-            Self::Event(_) => CallKind::Event,
+            Self::Event { .. } => CallKind::Event,
             Self::Actor(call) if call.is_reminder => CallKind::Event,
             Self::Any | Self::Pod(_) | Self::Actor(_) => CallKind::Request,
         }

@@ -11,10 +11,12 @@ use std::{
 use crate::{
     actors::{Actors, CallStep, Presence, Turn},
     endpoint::{Destination, Endpoint},
+    handlers::{Handler, Handlers},
     hold_queue::{Bounds, CallKind, HoldError, HoldQueue, HoldTimer, Reason},
     lanes::Lane,
-    pool::Pool,
+    pool::{Pool, Unavailable},
     route::{ActorCall, Route},
+    sources::Source,
     streams::Streams,
     tunnels::Tunnels,
 };
@@ -31,6 +33,7 @@ pub struct Routing {
     /// The last time at which a client was known to replace the pods.
     last_replaced: Option<Instant>,
     pool: Pool,
+    handlers: Handlers,
     streams: Streams,
     /// The number of events in flight in each lane of each endpoint.
     lanes: HashMap<(Destination, Lane), u32>,
@@ -43,6 +46,9 @@ pub struct Routing {
 pub enum Next<'a> {
     /// Send the call, and then call [`Routing::end`].
     Send(Reservation),
+    /// Send the startup request with this path instead of the event, record the response in the
+    /// [`Handlers`], call [`Routing::end`], and begin again.
+    Ask(Reservation, String),
     /// Deactivate the call's actor at its old endpoint, call [`Routing::moved`], and begin again.
     Move {
         /// The call that has caused the move.
@@ -68,7 +74,7 @@ pub struct Reservation {
 pub struct Wait {
     /// The time of the next attempt, unless the endpoints or actors change earlier.
     pub until: Instant,
-    /// True if the call is an event that waits because no pod listens.
+    /// True if the call is an event that waits because no pod listens to it.
     pub lacks_pod: bool,
     /// True if the call is an event that has waited as long as a request may.
     pub is_overdue: bool,
@@ -84,6 +90,7 @@ impl Routing {
             tunnels: Tunnels::default(),
             last_replaced: None,
             pool,
+            handlers: Handlers::default(),
             streams: Streams::default(),
             lanes: HashMap::new(),
             actors: Actors::default(),
@@ -138,6 +145,17 @@ impl Routing {
     fn update_pool(&mut self) {
         self.pool.update(self.tunnels.endpoints(&self.pods));
         self.actors.retain(|endpoint| self.pool.knows(endpoint));
+        self.handlers.retain(|endpoint| self.pool.knows(endpoint));
+    }
+
+    /// Returns what is known about the handlers of the endpoints.
+    pub const fn handlers(&self) -> &Handlers {
+        &self.handlers
+    }
+
+    /// Like [`Self::handlers`], to record responses.
+    pub const fn handlers_mut(&mut self) -> &mut Handlers {
+        &mut self.handlers
     }
 
     /// Records the result of a health check. Returns true if the endpoint's health has changed.
@@ -152,8 +170,7 @@ impl Routing {
     pub fn begin<'a>(&mut self, route: &'a Route<'a>, now: Instant) -> Result<Next<'a>, Reason> {
         let chosen = match route {
             Route::Any | Route::Once => self.pool.choose(now),
-            Route::Event(None) => self.pool.choose_for_event(now),
-            Route::Event(Some(lane)) => return self.begin_in_lane(*lane, now),
+            Route::Event { source, lane } => return self.begin_event(*source, *lane, now),
             Route::Pod(ip) => self.pool.choose_pod(*ip, now),
             Route::Actor(call) => return self.begin_actor_call(call, now),
         };
@@ -162,14 +179,34 @@ impl Routing {
         ))
     }
 
-    /// Distance and other calls are ignored, because an event would wait at a pod whose lane is full.
-    fn begin_in_lane<'a>(&mut self, lane: Lane, now: Instant) -> Result<Next<'a>, Reason> {
-        let events = |endpoint| self.lanes.get(&(endpoint, lane)).copied().unwrap_or(0);
-        let chosen = self.pool.choose_least(events, now);
+    fn begin_event<'a>(
+        &mut self,
+        source: Option<Source>,
+        lane: Option<Lane>,
+        now: Instant,
+    ) -> Result<Next<'a>, Reason> {
+        let handler = |endpoint| self.handlers.find(source, endpoint, now);
+        let accepts = |endpoint| handler(endpoint) != Handler::Missing;
+        let chosen = match lane {
+            // Distance and other calls are ignored, because an event would wait at a pod whose lane
+            // is full.
+            Some(lane) => {
+                let events = |endpoint| self.lanes.get(&(endpoint, lane)).copied().unwrap_or(0);
+                self.pool.choose_least(accepts, events, now)
+            }
+            None => self.pool.choose_for_event(accepts, now),
+        };
         let destination = chosen.map_err(Reason::Unavailable)?;
-        *self.lanes.entry((destination, lane)).or_default() += 1;
+        if let Handler::Unknown(path) = handler(destination) {
+            let path = path.to_owned();
+            self.handlers.begin_request(destination, path.clone(), now);
+            return Ok(Next::Ask(self.reserve(destination, None), path));
+        }
+        if let Some(lane) = lane {
+            *self.lanes.entry((destination, lane)).or_default() += 1;
+        }
         Ok(Next::Send(Reservation {
-            lane: Some(lane),
+            lane,
             ..self.reserve(destination, None)
         }))
     }
@@ -219,6 +256,9 @@ impl Routing {
     /// endpoint will not come back, and no other endpoint can continue the turn.
     pub fn refused(&mut self, call: &Reservation, now: Instant) -> Result<(), HoldError> {
         self.pool.refused(call.destination, now);
+        // The next process at this address may have other handlers.
+        self.handlers
+            .retain(|endpoint| endpoint != call.destination);
         let is_bound = call.actor.is_some_and(|(_, turn)| turn != Turn::New);
         if is_bound && !self.pool.knows(call.destination) {
             return Err(HoldError::ActorGone);
@@ -274,15 +314,18 @@ impl Routing {
         reason: Reason,
         now: Instant,
     ) -> Result<Wait, HoldError> {
+        let is_overdue = self.hold_queue.is_overdue(timer, now);
         // A reminder can also wait for one pod of many, and daprd takes no work by itself while the
-        // app is unhealthy.
+        // app is unhealthy. An event without a handler first waits for a rolling replacement of the
+        // replicas, which does not begin while the pods disagree.
         let lacks_pod = timer.kind() == CallKind::Event
-            && (matches!(route, Route::Event(_)) || self.pool.is_empty())
+            && (is_overdue || reason != Reason::Unavailable(Unavailable::NoHandler))
+            && (matches!(route, Route::Event { .. }) || self.pool.is_empty())
             && self.pool.app_is_healthy();
         Ok(Wait {
             until: self.hold_queue.wait(timer, reason, now)?,
             lacks_pod,
-            is_overdue: self.hold_queue.is_overdue(timer, now),
+            is_overdue,
         })
     }
 }

@@ -27,7 +27,7 @@ use trilby_proxy_core::{
     access::ActorTypes,
     app_config_drift::{AppConfigDrift, Digest, deciding},
     endpoint::Destination,
-    route,
+    route, sources,
 };
 use trilby_runtime::{BoxError, chain};
 
@@ -53,8 +53,8 @@ pub(super) struct AppConfig {
     balancer: Arc<Balancer>,
     upstream: Upstream,
     report: Report,
-    /// False if the endpoints cannot keep an actor in one pod.
-    may_host_actors: bool,
+    /// True if the endpoints are Knative's ingress, which cannot address a single pod.
+    is_knative: bool,
     requests: Mutex<BTreeMap<String, Parts>>,
     drift: Mutex<AppConfigDrift<String>>,
     recorded: Notify,
@@ -114,13 +114,13 @@ impl AppConfig {
         balancer: Arc<Balancer>,
         upstream: Upstream,
         report: Report,
-        may_host_actors: bool,
+        is_knative: bool,
     ) -> Self {
         Self {
             balancer,
             upstream,
             report,
-            may_host_actors,
+            is_knative,
             requests: Mutex::default(),
             drift: Mutex::default(),
             recorded: Notify::new(),
@@ -151,6 +151,12 @@ impl AppConfig {
             recording.digest = response.digest(request);
         }
         drop(recording);
+        if !self.is_knative {
+            let (path, status) = (request.uri.path(), response.head.status.as_u16());
+            let sources = sources::declared(request.method.as_str(), path, status, &response.bytes);
+            self.balancer
+                .change_handlers(|handlers| handlers.record_daprd(path.to_owned(), sources));
+        }
         Ok(response.into_response())
     }
 
@@ -162,17 +168,17 @@ impl AppConfig {
         response: Response<Incoming>,
     ) -> Result<FullResponse, BoxError> {
         let mut response = FullResponse::read(response).await?;
-        let actor_types = if self.may_host_actors {
+        let actor_types = if self.is_knative {
+            ActorTypes::Only(Arc::default())
+        } else {
             self.balancer
                 .read(|routing| routing.tunnels().actor_types(endpoint))
-        } else {
-            ActorTypes::Only(Arc::default())
         };
         if request.uri.path() != route::CONFIG || actor_types == ActorTypes::All {
             return Ok(response);
         }
         let (config, removed) = actor_types.restrict_config(&response.bytes);
-        if removed > 0 && !self.may_host_actors {
+        if removed > 0 && self.is_knative {
             self.report.add(Problem::ActorsOnKnative);
         } else if removed > 0 {
             tracing::warn!(

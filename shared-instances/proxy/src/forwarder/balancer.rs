@@ -15,6 +15,7 @@ use tokio::{
 use trilby_model::shared::Problem;
 use trilby_proxy_core::{
     endpoint::{Destination, Endpoint},
+    handlers::Handlers,
     lifecycle::Input,
     pool::Counts,
     routing::Routing,
@@ -96,6 +97,12 @@ impl Balancer {
             self.report.set_clients(routing.tunnels().clients());
             result
         })
+    }
+
+    /// Records a response that declares handlers.
+    pub(super) fn change_handlers(&self, change: impl FnOnce(&mut Handlers)) {
+        change(self.routing.lock().handlers_mut());
+        self.notify();
     }
 
     /// Records the result of a health check.

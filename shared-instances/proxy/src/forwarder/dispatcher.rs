@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, net::IpAddr, sync::Arc, time::Duration};
 
-use http::{Method, Response, StatusCode, header::CONTENT_TYPE, request::Parts};
+use http::{Method, Response, StatusCode, request::Parts};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use tokio::time::timeout;
@@ -11,13 +11,14 @@ use trilby_proxy_core::{
     endpoint::Destination,
     hold_queue::HoldError,
     lanes,
-    route::{ActorCall, Route, TOKEN},
+    route::{ActorCall, Route},
 };
 use trilby_runtime::{BoxError, chain};
 
 use super::{
     balancer::{ActorMove, Balancer, CallPermit, HeldCall, Step},
     failure::Failure,
+    handlers,
 };
 use crate::{
     body::{Body, GuardedBody, ReplayBody},
@@ -25,7 +26,7 @@ use crate::{
     headers,
     metrics::Metrics,
     response::GRPC_STATUS,
-    upstream::{SendError, Upstream, own_request},
+    upstream::{SendError, Upstream},
 };
 
 /// Timeout for deactivating a moving actor at its old endpoint.
@@ -142,6 +143,11 @@ impl Dispatcher {
                         }
                     }
                 }
+                (Ok(Step::Ask(permit, path)), _) => {
+                    let asking = handlers::ask(&self.balancer, &self.upstream, permit, path, parts);
+                    // The box keeps this rare path from enlarging the future of every call.
+                    Box::pin(asking).await?;
+                }
                 (Ok(Step::Move(call, actor_move)), _) => {
                     self.move_actor(parts, call, actor_move).await;
                 }
@@ -168,7 +174,7 @@ impl Dispatcher {
         route: &Route<'_>,
     ) -> (Cow<'a, Parts>, [Slot; 2]) {
         let lane = match route {
-            Route::Event(lane) => *lane,
+            Route::Event { lane, .. } => *lane,
             _ => None,
         };
         let mut parts = Cow::Borrowed(parts);
@@ -227,7 +233,8 @@ impl Dispatcher {
     /// terminate.
     async fn move_actor(&self, parts: &Parts, call: &ActorCall<'_>, actor_move: ActorMove) {
         let (from, to) = actor_move.endpoints();
-        if let Err(error) = self.deactivate(from, &deactivation(parts, call)).await {
+        let request = handlers::own_request_like(parts, Method::DELETE, &call.deactivation());
+        if let Err(error) = self.deactivate(from, &request).await {
             tracing::debug!(%from, error = chain(&*error), "failed to deactivate actor at its previous endpoint");
         }
         tracing::debug!(actor_type = &*call.actor_type(), %from, %to, "moved an actor to another endpoint");
@@ -282,17 +289,4 @@ fn broken(endpoint: Destination, error: BoxError) -> Failure {
     } else {
         Failure::Broken(error)
     }
-}
-
-/// Builds the deactivation request that daprd would send, including the app's API token.
-fn deactivation(parts: &Parts, call: &ActorCall<'_>) -> Parts {
-    let mut request = own_request(Method::DELETE, &call.deactivation());
-    request.version = parts.version;
-    for name in [TOKEN, CONTENT_TYPE.as_str()] {
-        if let (Some(value), Ok(name)) = (parts.headers.get(name), name.parse::<http::HeaderName>())
-        {
-            request.headers.insert(name, value.clone());
-        }
-    }
-    request
 }

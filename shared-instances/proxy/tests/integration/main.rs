@@ -20,6 +20,7 @@ mod fair_share;
 mod forward;
 mod grpc;
 mod guard;
+mod handlers;
 mod health;
 mod hold_queue;
 mod hosted;

@@ -73,7 +73,10 @@ fn event_goes_to_the_pod_with_room_in_its_lane() {
         ..Endpoint::bare(near)
     };
     routing.set_pods(vec![on_this_node, Endpoint::bare(far)]);
-    let route = Route::Event(lane("redis", "/in", b""));
+    let route = Route::Event {
+        source: None,
+        lane: lane("redis", "/in", b""),
+    };
     let begin = |routing: &mut Routing| match routing.begin(&route, crate::pool::now()) {
         Ok(Next::Send(event)) => event,
         other => panic!("{other:?}"),

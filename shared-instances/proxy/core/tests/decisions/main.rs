@@ -10,6 +10,7 @@ mod app_pods;
 mod exclusive;
 mod fairness;
 mod guard;
+mod handlers;
 mod hold_queue;
 mod keys;
 mod lanes;

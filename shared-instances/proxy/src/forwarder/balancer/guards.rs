@@ -19,6 +19,8 @@ use crate::metrics::{GaugeGuard, Side};
 /// The next step for a call.
 pub(crate) enum Step<'a> {
     Send(CallPermit),
+    /// The endpoint must first respond to the startup request with this path.
+    Ask(CallPermit, String),
     /// The call's actor must first be deactivated at its old endpoint.
     Move(&'a ActorCall<'a>, ActorMove),
 }
@@ -59,16 +61,17 @@ impl Balancer {
     /// Returns the reason why the call must wait.
     pub(crate) fn begin<'a>(self: &Arc<Self>, route: &'a Route<'a>) -> Result<Step<'a>, Reason> {
         let next = self.routing.lock().begin(route, Instant::now())?;
-        let balancer = self.clone();
+        let permit = |reservation| CallPermit {
+            balancer: self.clone(),
+            reservation,
+            _running: GaugeGuard::new(self.metrics.in_flight(Side::App)),
+        };
         Ok(match next {
-            Next::Send(reservation) => Step::Send(CallPermit {
-                balancer,
-                reservation,
-                _running: GaugeGuard::new(self.metrics.in_flight(Side::App)),
-            }),
+            Next::Send(reservation) => Step::Send(permit(reservation)),
+            Next::Ask(reservation, path) => Step::Ask(permit(reservation), path),
             Next::Move { call, from, to } => {
                 let actor_move = ActorMove {
-                    balancer,
+                    balancer: self.clone(),
                     actor: call.actor,
                     from,
                     to,
