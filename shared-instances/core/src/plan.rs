@@ -88,9 +88,7 @@ impl Plan {
     ) -> Self {
         let oldest = app.shared_workloads().next();
         let spec = instance.spec.clone().unwrap_or_default();
-        let mut settings = oldest
-            .map(|workload| workload.settings.clone())
-            .unwrap_or_default();
+        let mut settings = oldest.map_or_default(|workload| workload.settings.clone());
         let keys = KeyInputs::new(app, instance, names);
         let recorded = workload_configuration(instance);
         let workload_configuration = match oldest {
@@ -199,7 +197,9 @@ impl Plan {
         if !self.serves_bound_pods() || !self.has_port() {
             return None;
         }
-        self.knative.as_ref()
+        self.knative
+            .as_ref()
+            .filter(|service| !service.name.is_empty())
     }
 
     /// Returns the names of the image pull secrets. By default, the instance uses the same secrets

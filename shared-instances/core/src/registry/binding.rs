@@ -40,7 +40,7 @@ pub(crate) struct Binding {
     pub(crate) account: Box<str>,
     /// Scheduling and image pull settings that the shared instance inherits from the workload.
     pub(crate) pods: PodSettings,
-    /// The Knative Service, if the workload is one.
+    /// The Knative Service, if the workload is one or runs as one.
     pub(crate) knative: Option<KnativeService>,
 }
 
@@ -64,6 +64,11 @@ impl Binding {
     /// returns `None` if the workload is itself a shared instance, or if another tracked workload
     /// controls it.
     pub(crate) fn read(kind: BoundKind, workload: &Value) -> Option<Self> {
+        let knative = match kind {
+            BoundKind::KnativeService => Some(KnativeService::read(workload)),
+            BoundKind::Function => function::knative_service(workload),
+            _ => None,
+        };
         let function = (kind == BoundKind::Function).then(|| function::workload(workload));
         let workload = function.as_ref().unwrap_or(workload);
         let metadata = MetadataOnly::deserialize(workload).ok()?.metadata;
@@ -93,7 +98,7 @@ impl Binding {
                 .into(),
             pods: PodSettings::read(template),
             settings: settings(&annotations),
-            knative: (kind == BoundKind::KnativeService).then(|| KnativeService::read(workload)),
+            knative,
             key,
         })
     }

@@ -13,6 +13,9 @@ use trilby_model::{
     shared::{Mode, SERVICE_MODE, SERVING, wants_dapr},
 };
 
+use super::knative::KnativeService;
+
+const PROTOCOL: &str = "dapr.io/app-protocol";
 /// Port on which a function listens if its HTTP trigger does not specify one.
 const DEFAULT_PORT: u64 = 8080;
 
@@ -36,6 +39,19 @@ pub(crate) fn workload(function: &Value) -> Value {
     json!({"metadata": metadata, "spec": {"template": template}})
 }
 
+/// Returns the Knative Service through which daprd calls a Function.
+///
+/// `OpenFunction` creates a Service for each revision of a Function with an HTTP trigger, and names
+/// it in the status once it is ready. The Service's port is not named `h2c`, so it carries no gRPC.
+pub(super) fn knative_service(function: &Value) -> Option<KnativeService> {
+    let serving = &function["spec"]["serving"];
+    let http = &serving["triggers"]["http"];
+    let is_reachable =
+        http.is_object() && http["engine"] != "keda" && serving["annotations"][PROTOCOL] == "http";
+    let name = function["status"]["serving"]["service"].as_str();
+    is_reachable.then(|| KnativeService::immutable(name.unwrap_or_default()))
+}
+
 fn annotations(metadata: &Value, serving: &Value) -> Map<String, Value> {
     let mut annotations = object(&serving["annotations"]);
     let is_sidecar = annotations
@@ -53,7 +69,7 @@ fn annotations(metadata: &Value, serving: &Value) -> Map<String, Value> {
     let defaults = [
         (APP_ID, format!("{}-{}", text("name"), text("namespace"))),
         ("dapr.io/app-port", port.unwrap_or(DEFAULT_PORT).to_string()),
-        ("dapr.io/app-protocol", "grpc".to_owned()),
+        (PROTOCOL, "grpc".to_owned()),
         ("dapr.io/log-as-json", "true".to_owned()),
     ];
     for (key, value) in defaults {
@@ -116,6 +132,25 @@ mod tests {
     ) {
         serving["annotations"] = json!({SERVICE_MODE: "sidecar"});
         assert_eq!(read(&serving).is_some(), expected);
+    }
+
+    #[rstest]
+    #[case::knative(json!({"http": {}}), "http", "serving-ksvc", true)]
+    #[case::grpc(json!({"http": {}}), "grpc", "serving-ksvc", false)]
+    #[case::keda(json!({"http": {"engine": "keda"}}), "http", "serving-service", false)]
+    #[case::no_http_trigger(json!({"dapr": [{"name": "in"}]}), "http", "serving-ksvc", false)]
+    fn function_with_an_http_trigger_is_called_through_knative(
+        #[case] triggers: Value,
+        #[case] protocol: &str,
+        #[case] service: &str,
+        #[case] expected: bool,
+    ) {
+        let annotations = json!({MODE: SHARED, PROTOCOL: protocol});
+        let mut function = function(&json!({"annotations": annotations, "triggers": triggers}));
+        function["status"] = json!({"serving": {"service": service}});
+        let binding = Binding::read(BoundKind::Function, &function).unwrap();
+        let name = binding.knative.map(|service| service.name);
+        assert_eq!(name.as_deref(), expected.then_some(service));
     }
 
     #[test]

@@ -10,6 +10,7 @@ const ROUTED_REVISIONS: &str = "trilby.dev/knative-revisions";
 /// A Knative Service, reduced to the fields that a shared instance depends on.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct KnativeService {
+    /// Empty while `OpenFunction` has not named the Service of a Function.
     pub(crate) name: String,
     /// Names of the revisions that receive traffic. `None` while Knative is changing its routes.
     revisions: Option<BTreeSet<String>>,
@@ -30,9 +31,20 @@ impl KnativeService {
         }
     }
 
-    /// Keeps the revisions of an earlier version of the Service until its new routes are ready.
+    /// Returns a Service that never gets a second revision.
+    pub(super) fn immutable(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            revisions: Some([name.to_owned()].into()),
+        }
+    }
+
+    /// Keeps the revisions of an earlier version of the Service until its new routes are ready, and
+    /// the earlier Service of a Function until its next one is ready.
     pub(crate) fn inherit(&mut self, earlier: &Self) {
-        if self.revisions.is_none() {
+        if self.name.is_empty() {
+            self.clone_from(earlier);
+        } else if self.revisions.is_none() {
             self.revisions.clone_from(&earlier.revisions);
         }
     }
@@ -98,6 +110,32 @@ mod tests {
         #[case] expected: App,
     ) {
         assert_eq!(plan(&spec, port, &[Value::Null]).app(), expected);
+    }
+
+    #[rstest]
+    #[case::first_revision(&[""], App::Pods(None))]
+    #[case::next_revision_starts(&["", "a", ""], App::Knative("a".into()))]
+    #[case::next_revision_runs(&["a", "", "b"], App::Knative("b".into()))]
+    fn function_keeps_its_service_until_the_next_one_runs(
+        #[case] services: &[&str],
+        #[case] expected: App,
+    ) {
+        let annotations = json!({"dapr.io/app-id": "checkout", "dapr.io/app-protocol": "http",
+            "trilby.dev/mode": "shared-deployment"});
+        let mut function = json!({
+            "metadata": {"name": "cart", "namespace": "shop", "uid": "u"},
+            "spec": {"serving": {"annotations": annotations, "triggers": {"http": {}}}},
+        });
+        let mut registry = Registry::default();
+        for service in services {
+            function["status"] = json!({"serving": {"service": service}});
+            registry.apply(WatchedKind::Workloads(BoundKind::Function), &function);
+        }
+        registry.apply_instance(instance(&json!({})));
+        assert_eq!(
+            planned(crate::decide(&registry, &key(), at(0))).app(),
+            expected
+        );
     }
 
     fn status(old: u8, routes_ready: &str) -> Value {
