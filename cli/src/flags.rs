@@ -16,7 +16,7 @@ pub(crate) enum Command {
     /// Check a cluster or manifest files for Dapr problems
     ///
     /// Reports each problem with a suggested fix. This command is read-only, uses the credentials
-    /// in your kubeconfig, and never reads Secrets.
+    /// in your kubeconfig. It reads a Secret only to check its keys, if no operator reports on it.
     #[command(after_help = EXIT_CODES)]
     Check(Box<trilby_check::Flags>),
     /// Serve a local web console for Dapr on Kubernetes

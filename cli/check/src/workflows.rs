@@ -130,7 +130,7 @@ impl Workflows {
             .map(Response::into_inner)
             .map_err(|status| match status.code() {
                 Code::Unauthenticated => {
-                    "the sidecar requires an API token, and trilby reads no Secrets".into()
+                    "the sidecar requires an API token, which trilby does not read".into()
                 }
                 Code::Unimplemented => {
                     "the sidecar does not offer this call; it requires Dapr 1.17 or later".into()
