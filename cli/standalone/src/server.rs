@@ -9,7 +9,6 @@ mod sidecar;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use axum::Router;
 use clap::{Args, Subcommand};
 use tokio::runtime::Builder;
 use trilby_runtime::Service;
@@ -19,7 +18,9 @@ use crate::{
     control_plane::ControlPlane,
     join,
     peer_settings::PeerSettings,
-    revocations, status, systemd,
+    revocations,
+    status::{self, reachability},
+    systemd,
 };
 use config::{Config, ConfigFlag};
 use membership::{JoinFlags, JoinTokenFlags};
@@ -81,6 +82,7 @@ fn block_on<T>(task: impl Future<Output = Result<T>>) -> Result<T> {
 }
 
 fn serve_app_host(config: Config) -> ExitCode {
+    let data = config.data_dir.clone();
     let service = Service {
         name: "app host",
         flags: trilby_runtime::Flags {
@@ -90,7 +92,7 @@ fn serve_app_host(config: Config) -> ExitCode {
             metrics_port: config.ports.metrics,
             ..trilby_runtime::Flags::personal()
         },
-        routes: Router::new(),
+        routes: reachability::routes(move || Some(Credential::read(&data).ok()??.servers)),
     };
     trilby_runtime::run_on(1, service, async move |process| -> Result<()> {
         agent::start(&process, config.data_dir, config.ports.sentry).await?;
@@ -113,8 +115,10 @@ fn serve(mut config: Config) -> Result<ExitCode> {
         data: config.data_dir.clone(),
         servers: config.servers(peers.as_ref()),
     };
+    let servers = issuer.servers.clone();
     service.routes = service
         .routes
+        .merge(reachability::routes(move || Some(servers.clone())))
         .merge(revocations::routes(config.data_dir.clone()))
         .merge(join::routes(issuer.clone()))
         .merge(issuer.routes());

@@ -1,5 +1,8 @@
 //! `trilby server status`: reports the status of the control plane on this host and its peers.
 
+mod job_streams;
+pub(crate) mod reachability;
+
 use std::{
     io::{Write, stdout},
     process::ExitCode,
@@ -19,15 +22,19 @@ use trilby_runtime::Process;
 use crate::{app_host::agent, peer_settings::PeerSettings, probe};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a problem of the sidecars must last. A sidecar that starts, stops or loses its network
+/// does not open or close all of its connections at once.
+const SETTLING_TIME: Duration = Duration::from_secs(20);
 
 const JOBS: &str = "trilby_scheduler_jobs";
+const ACTOR_HOSTS: &str = "dapr_placement_actor_runtimes_total";
 const PAUSED: &str = "trilby_server_scheduler_paused";
 /// The counts that the report shows. Each entry has the text to print, the metric name, and an
 /// optional value of the `state` label to filter by.
 const COUNTS: [(&str, &str, Option<&str>); 8] = [
     ("PAUSED schedulers", PAUSED, None),
     ("sidecars", "dapr_placement_runtimes_total", None),
-    ("  with actors", "dapr_placement_actor_runtimes_total", None),
+    ("  with actors", ACTOR_HOSTS, None),
     ("jobs and reminders", JOBS, None),
     ("  overdue", JOBS, Some("overdue")),
     ("  without a sidecar", JOBS, Some("undeliverable")),
@@ -94,7 +101,14 @@ struct HostStatus {
     problem: Option<String>,
 }
 
-/// Prints the status. Returns exit code 1 if any host is not ready.
+/// Status of the control plane, as seen from one host.
+struct Status {
+    hosts: Vec<HostStatus>,
+    /// The reason why sidecars cannot use the hosts. It is checked only if all hosts are ready.
+    sidecar_problem: Option<String>,
+}
+
+/// Prints the status. Returns exit code 1 if any host is not ready, or if sidecars cannot use one.
 ///
 /// # Errors
 /// Fails if the metrics endpoint at `--host` does not respond.
@@ -102,16 +116,21 @@ pub(crate) fn run(flags: &Flags) -> Result<ExitCode> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let started = Instant::now();
     let wait = flags.wait.and_then(GoDuration::as_std);
-    let are_ready = |all: &[HostStatus]| all.iter().all(|host| host.problem.is_none());
-    let mut hosts = runtime.block_on(flags.hosts());
-    while !hosts.as_deref().is_ok_and(are_ready) && Some(started.elapsed()) < wait {
+    let mut first_seen: Option<Instant> = None;
+    let status = loop {
+        let status = runtime.block_on(flags.status());
+        let is_suspect = matches!(&status, Ok(status) if status.sidecar_problem.is_some());
+        first_seen = is_suspect.then(|| first_seen.unwrap_or_else(Instant::now));
+        let may_settle = first_seen.is_some_and(|time| time.elapsed() < SETTLING_TIME);
+        let has_time = may_settle || Some(started.elapsed()) < wait;
+        if !has_time || status.as_ref().is_ok_and(Status::is_ready) {
+            break status?;
+        }
         sleep(POLL_INTERVAL);
-        hosts = runtime.block_on(flags.hosts());
-    }
-    let hosts = hosts?;
+    };
     // Ignore errors: standard output may already be closed.
-    let _ = stdout().write_all(report(&hosts).as_bytes());
-    Ok(u8::from(!are_ready(&hosts)).into())
+    let _ = stdout().write_all(report(&status).as_bytes());
+    Ok(u8::from(!status.is_ready()).into())
 }
 
 /// Makes the status show that the scheduler is paused. A paused scheduler is ready, because a move
@@ -121,9 +140,29 @@ pub(crate) fn publish_pause(process: &Process) {
     process.metrics(|registry| registry.register(PAUSED, help, ConstGauge::new(1_i64)));
 }
 
+// === impl Status ===
+
+impl Status {
+    fn is_ready(&self) -> bool {
+        self.sidecar_problem.is_none() && self.hosts.iter().all(|host| host.problem.is_none())
+    }
+}
+
 // === impl Flags ===
 
 impl Flags {
+    async fn status(&self) -> Result<Status> {
+        let mut status = Status {
+            hosts: self.hosts().await?,
+            sidecar_problem: None,
+        };
+        if status.is_ready() {
+            let blocked = reachability::problem(&self.host, self.healthz_port).await;
+            status.sidecar_problem = blocked.or_else(|| job_streams::problem(&status.hosts));
+        }
+        Ok(status)
+    }
+
     async fn hosts(&self) -> Result<Vec<HostStatus>> {
         let own = probe::metrics(&self.host, self.metrics_port).await;
         let own = own.context(
@@ -185,7 +224,8 @@ fn waits_for(unmet: Option<String>, metrics: &str) -> Option<String> {
     unmet.map(explain).or_else(leader)
 }
 
-fn report(hosts: &[HostStatus]) -> String {
+fn report(status: &Status) -> String {
+    let hosts = &status.hosts;
     let all = |name| {
         hosts
             .iter()
@@ -197,6 +237,8 @@ fn report(hosts: &[HostStatus]) -> String {
             host.problem.as_deref().unwrap_or("ready").to_owned(),
         )
     });
+    let access = status.sidecar_problem.iter();
+    let access = access.map(|problem| ("sidecar access", format!("not ready: {problem}")));
     let counts = COUNTS.into_iter().filter_map(|(label, name, state)| {
         let samples =
             all(name).filter(|sample| state.is_none() || sample.0.get("state").copied() == state);
@@ -212,7 +254,7 @@ fn report(hosts: &[HostStatus]) -> String {
         let earliest = Timestamp::from_second(all(name).map(|sample| sample.1).min()?);
         Some((label, earliest.ok()?.to_string()))
     });
-    let lines = states.chain(counts).chain(times);
+    let lines = states.chain(access).chain(counts).chain(times);
     let lines: Vec<_> = lines
         .map(|(label, value)| format!("{label:<21} {value}\n"))
         .collect();
@@ -248,10 +290,13 @@ mod tests {
             "  overdue             6",
             "issuer expires        1970-01-01T00:01:00Z",
         ];
-        let report = report(&[
-            host_status("vm1", None),
-            host_status("vm2", Some("not ready")),
-        ]);
+        let report = report(&Status {
+            hosts: vec![
+                host_status("vm1", None),
+                host_status("vm2", Some("not ready")),
+            ],
+            sidecar_problem: None,
+        });
         assert_eq!(report.lines().collect::<Vec<_>>(), expected);
     }
 }
