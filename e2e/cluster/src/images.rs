@@ -23,7 +23,14 @@ pub fn from_host(name: &str, program: &Path) -> Result<Image> {
     let mut base = Tree::system();
     base.copy(&Path::new("/").join(CA_BUNDLE), CA_BUNDLE)?;
     for library in elf::libraries(program)? {
-        base.copy(&library, library.strip_prefix("/")?)?;
+        // The image has no `ld.so.cache`, so the loader searches only its default directories.
+        let path = match library.file_name() {
+            Some(name) if !library.starts_with("/lib64") && !library.starts_with("/lib") => {
+                Path::new("usr/lib").join(name)
+            }
+            _ => library.strip_prefix("/")?.to_owned(),
+        };
+        base.copy(&library, path)?;
     }
     Image::new(name, base.into_layer()?, &[program.to_owned()])
 }
