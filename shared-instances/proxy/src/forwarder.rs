@@ -346,7 +346,9 @@ impl Forwarder {
         let (route, body) = self.event_route(parts, body).await?;
         let location = &self.settings.location;
         let has_clients = |routing: &Routing| routing.tunnels().clients().next().is_some();
-        let delivered = if location.expects_client() || self.balancer.read(has_clients) {
+        let delivered = if location.is_knative() {
+            knative::deliver_event(&self.dispatcher, parts, &body, &route).await?
+        } else if location.expects_client() || self.balancer.read(has_clients) {
             self.dispatcher
                 .deliver_repeatedly(parts, &body, &route)
                 .await?

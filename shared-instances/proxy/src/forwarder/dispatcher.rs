@@ -32,8 +32,8 @@ use crate::{
 /// Timeout for deactivating a moving actor at its old endpoint.
 const DEACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Maximum size of an event that is sent again after a tunnel broke, in bytes.
-const MAX_REPEATED_BYTES: usize = 1 << 20;
+/// Maximum size of an event that is sent again, in bytes.
+pub(super) const MAX_REPEATED_BYTES: usize = 1 << 20;
 /// Maximum number of times that an event is sent again after a tunnel broke.
 const MAX_REPETITIONS: usize = 3;
 

@@ -8,12 +8,12 @@ use trilby_proxy_core::{hold_queue::HoldError, route::Route};
 use trilby_runtime::{BoxError, chain};
 
 use super::{
-    dispatcher::{Delivered, Dispatcher},
+    dispatcher::{Delivered, Dispatcher, MAX_REPEATED_BYTES},
     failure::Failure,
 };
 use crate::body::ReplayBody;
 
-/// Delay before a startup request is sent again.
+/// Delay before a call is sent again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Repeats a startup request until the app itself responds, for up to `startup_timeout`. daprd would
@@ -38,6 +38,33 @@ pub(super) async fn deliver_startup_request(
     };
     let delivered = timeout(startup_timeout, repeating).await;
     delivered.map_err(|_| HoldError::NoEndpoint.into())
+}
+
+/// Repeats an event while the ingress has no route to the Service, until daprd cancels it. Some
+/// Components discard an event whose delivery has failed.
+pub(super) async fn deliver_event(
+    dispatcher: &Dispatcher,
+    parts: &Parts,
+    body: &ReplayBody,
+    route: &Route<'_>,
+) -> Result<Delivered, Failure> {
+    let read = body.repeatable(MAX_REPEATED_BYTES).await;
+    let Some(body) = read.map_err(|error| Failure::Broken(error.into()))? else {
+        return dispatcher.deliver(parts, body, route).await;
+    };
+    loop {
+        let delivered = dispatcher.deliver(parts, &body, route).await?;
+        if !delivered.is_not_found() && !delivered.is_gateway_error() {
+            return Ok(delivered);
+        }
+        let is_routed = || async { has_route(dispatcher, parts).await.unwrap_or(false) };
+        let was_routed = is_routed().await;
+        // The ingress learns of a deleted Service later than the components behind it.
+        sleep(RETRY_INTERVAL).await;
+        if was_routed && is_routed().await {
+            return Ok(delivered);
+        }
+    }
 }
 
 async fn attempt(

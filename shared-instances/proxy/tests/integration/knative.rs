@@ -32,13 +32,23 @@ async fn behind_ingress(statuses: &[u16]) -> (Backend, Caller) {
 #[case::invocation("/orders", &[("dapr-caller-app-id", "front")], 404)]
 #[case::actor_call("/actors/cart/1/method/add", &[], 404)]
 #[tokio::test]
-async fn missing_route_makes_daprd_retry_only_events(
+async fn status_404_of_the_app_makes_daprd_retry_only_events(
     #[case] path: &str,
     #[case] headers: &[(&str, &str)],
     #[case] expected: u16,
 ) {
-    let (_ingress, daprd) = behind_ingress(&[404]).await;
+    let (_ingress, daprd) = behind_ingress(&[404, 200, 200]).await;
     assert_eq!(daprd.call("POST", path, headers, "").await.status, expected);
+}
+
+#[rstest]
+#[case::no_route(&[404, 404, 200])]
+#[case::route_disappears(&[503, 200, 404, 200])]
+#[tokio::test]
+async fn event_waits_for_a_route(#[case] statuses: &[u16]) {
+    let (ingress, daprd) = behind_ingress(statuses).await;
+    assert_eq!(daprd.call("POST", "/orders", &[], "{}").await.status, 200);
+    assert_eq!(ingress.paths().last().unwrap(), "POST /orders");
 }
 
 #[rstest]
