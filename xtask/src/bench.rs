@@ -8,6 +8,7 @@ use trilby_test_tools::{Group, Progress, Tools, debian};
 
 use crate::{
     build::{self, Profile},
+    helpers::run_command,
     local,
 };
 
@@ -35,7 +36,11 @@ pub(crate) struct Bench {
 #[derive(Debug, Subcommand)]
 enum Mode {
     /// Compare the memory, start time and latency of the deployment models. Requires root
-    Models,
+    Models {
+        /// Only compare the proxy's CPU time per request with that of haproxy, without the cluster
+        #[arg(long)]
+        hop: bool,
+    },
     /// Restore a PostgreSQL database to ten points in time, and fail if a workflow stalls
     Recovery,
     /// Measure restarts, backups and a recovery of a scheduler with many jobs. Requires root
@@ -50,14 +55,15 @@ enum Mode {
 impl Bench {
     /// Returns true if the benchmark starts the local cluster.
     pub(crate) const fn needs_cluster(&self) -> bool {
-        matches!(self.mode, Some(Mode::Models))
+        matches!(self.mode, Some(Mode::Models { hop: false }))
     }
 }
 
 /// Builds the binaries and runs the benchmark.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     let arguments = match &bench.mode {
-        Some(Mode::Models) => return models(workspace),
+        Some(Mode::Models { hop: true }) => return hop(workspace),
+        Some(Mode::Models { hop: false }) => return models(workspace),
         Some(Mode::Recovery) => vec!["recovery".into()],
         Some(Mode::Scale { options }) => return scale(workspace, options),
         None => {
@@ -98,7 +104,23 @@ fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
 }
 
 fn models(workspace: &Path) -> Result<()> {
+    hop(workspace)?;
     local::run_on_new_cluster(workspace, "bench", "models", false)
+}
+
+/// Measures one hop through the proxy. `bench` only starts other programs, so it needs no optimization.
+fn hop(workspace: &Path) -> Result<()> {
+    let packages = [
+        ("/usr/sbin/haproxy", "haproxy"),
+        ("/usr/bin/h2load", "nghttp2-client"),
+        ("/usr/sbin/nghttpd", "nghttp2-server"),
+    ];
+    debian::ensure(&packages, Progress)?;
+    build::programs(workspace, Profile::Release, "proxy", &["proxy"], Progress)?;
+    build::programs(workspace, Profile::Dev, "bench", &["bench"], Progress)?;
+    let mut bench = Command::new(Profile::Dev.folder(workspace).join("bench"));
+    bench.arg("--workspace").arg(workspace).arg("models");
+    run_command(bench.env("TRILBY_BENCH_HOP", "1"), "see the output above")
 }
 
 /// Runs the scale benchmark (docs/testing/method.md), which needs no Kubernetes.
