@@ -1,12 +1,14 @@
 //! Tests `trilby dev` and `trilby server` with the unmodified `dapr` CLI and daprd, on their
 //! default ports.
 
+mod activations;
 mod app_host;
 mod disasters;
 mod ecosystem;
 mod machine;
 mod network;
 mod packages;
+mod status;
 mod three;
 
 use std::{

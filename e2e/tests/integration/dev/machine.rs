@@ -52,7 +52,7 @@ pub(crate) fn run_isolated(flags: &[&str]) -> Option<Host> {
 
 /// Works like [`run_isolated`], but does not run `dapr init`.
 pub(crate) fn run_isolated_without_init() -> Option<Host> {
-    if env::var_os(INSIDE).is_some() {
+    if is_isolated() {
         output(Command::new("ip").args(["link", "set", "lo", "up"])).unwrap();
         return Some(Host::with_bundle());
     }
@@ -68,6 +68,11 @@ pub(crate) fn run_isolated_without_init() -> Option<Host> {
     let status = unshare.env(INSIDE, "").status().unwrap();
     assert!(status.success(), "{test} failed on its isolated host");
     None
+}
+
+/// Returns true in the rerun of [`run_isolated`], which has no network access.
+pub(crate) fn is_isolated() -> bool {
+    env::var_os(INSIDE).is_some()
 }
 
 /// Copies the offline installation bundle to `folder`. Packing the bundle takes ten seconds, so the

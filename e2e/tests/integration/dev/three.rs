@@ -59,7 +59,7 @@ done
 const DROP_FOR_PLACEMENT: &str = "\
 add table inet dropped { chain input { type filter hook input priority 0; tcp dport 50005 drop; }; }";
 
-pub(crate) const STORE: &str = "\
+const STORE: &str = "\
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata: {name: statestore}
@@ -80,19 +80,16 @@ pub(crate) fn address(index: usize) -> String {
     format!("10.7.0.{}", index + 1)
 }
 
-/// Starts Redis, which stores the state of the apps, and the ledger.
-pub(crate) fn start_backends(home: &Path) -> [Process; 2] {
+/// Starts Redis on the isolated host, for the apps on all simulated hosts.
+pub(crate) fn start_redis() -> Process {
     let mut redis = Command::new("redis-server");
-    redis.args([
-        "--bind",
-        OWN_ADDRESS,
-        "--protected-mode",
-        "no",
-        "--save",
-        "",
-    ]);
+    redis.args(["--bind", OWN_ADDRESS, "--protected-mode", "no"]);
+    Process::spawn(redis.args(["--save", ""]).stdout(Stdio::null())).unwrap()
+}
+
+fn start_ledger(home: &Path) -> Process {
     let mut ledger = Command::new(home.join("bundle/testapp"));
-    [&mut redis, &mut ledger].map(|command| Process::spawn(command.stdout(Stdio::null())).unwrap())
+    Process::spawn(ledger.stdout(Stdio::null())).unwrap()
 }
 
 // === impl ThreeHosts ===
@@ -132,7 +129,7 @@ impl<'m> ThreeHosts<'m> {
         let mut three = Self {
             host,
             running: [None, None, None],
-            _backends: start_backends(home),
+            _backends: [start_redis(), start_ledger(home)],
         };
         three.boot(0);
         three.join();

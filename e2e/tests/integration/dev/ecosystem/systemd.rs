@@ -1,172 +1,160 @@
-//! Installs three servers and two app hosts from the Debian packages, as docs/guides/self-hosted.md and
-//! docs/guides/app-hosts.md describe. Each host runs systemd.
+//! Tests servers and app hosts that run systemd, and are installed from the Debian packages.
 
+mod app;
+mod install;
 mod machine;
+mod offline;
+mod shop;
 
-use std::{fs, path::Path, process::Command, thread::sleep, time::Duration};
-
-use serde_json::json;
-use trilby_packaging::packages;
-use trilby_test_process::{output, program, summary, until};
-use trilby_test_tools::Group;
-
-use crate::{
-    dev::{
-        SLIM,
-        machine::{DEADLINE, run_isolated},
-        network,
-        three::{STORE, start_backends},
-        wait_for_event,
-    },
-    tools::tool,
+use std::{
+    thread::sleep,
+    time::{Duration, Instant},
 };
+
+use jiff::Timestamp;
+use trilby_e2e::shop::APPS;
+use trilby_test_process::{summary, until};
+
+use crate::dev::{
+    SLIM,
+    activations::Visits,
+    machine::{DEADLINE, is_isolated, run_isolated},
+    network,
+};
+use app::TRAVEL;
 use machine::Machine;
+use shop::Shop;
 
-/// Longer than a lease, so that the actors of a host that is cut off stop.
-const OUTAGE: Duration = Duration::from_secs(35);
-
-const INSTALL: &str = "dpkg --install /shared/trilby*.deb; trilby server status --wait";
-const CONFIGURE_SERVER: &str = "
-echo 'peers: {vm1: 10.7.0.1, vm2: 10.7.0.2, vm3: 10.7.0.3}
-daprd-version: 1.18.12' >/etc/trilby/config.yaml
-systemctl restart trilby";
-/// Tokens last for a minute, so that the test spans many lifetimes.
-const RUN_APP: &str = "
-systemctl restart trilby
-trilby server status --wait
-install /shared/.dapr/bin/daprd /shared/bundle/testapp /usr/local/bin
-install --mode 644 /shared/store.yaml /etc/dapr/resources
-echo 'DAPRD_ARGS=--app-port 3000
-TOKEN_ARGS=--ttl 1m' | install --mode 600 /dev/stdin /etc/dapr/travel.env
-mkdir /etc/systemd/system/daprd-token@.timer.d
-echo '[Timer]
-OnCalendar=*:*:0/20
-AccuracySec=1' >/etc/systemd/system/daprd-token@.timer.d/often.conf
-echo '[Unit]
-Wants=daprd@travel.service
-After=daprd@travel.service
-[Service]
-EnvironmentFile=/var/lib/daprd/travel.env
-ExecStart=/usr/local/bin/testapp --host-workflows=true --dapr-grpc-port=3501 --ledger=http://10.7.0.254:3000
-DynamicUser=yes
-Restart=always
-[Install]
-WantedBy=multi-user.target' >/etc/systemd/system/travel.service
-systemctl daemon-reload
-systemctl enable --now daprd@travel travel";
+/// Longer than a lease, so that the sidecars leave a placement leader that is cut off.
+const SERVER_PARTITION: Duration = Duration::from_secs(35);
+const POWER_CUT: Duration = Duration::from_secs(10);
+const WAIT_FOR_STATUS: &str = "trilby server status --wait";
 
 #[test]
 #[ignore = "needs root, daprd and the Dapr CLI"]
-fn app_hosts_lose_nothing_while_each_host_is_cut_off_and_killed() {
+fn the_shop_loses_nothing_while_each_host_is_cut_off_and_killed() {
+    if !is_isolated() {
+        shop::build();
+    }
     let Some(host) = run_isolated(&SLIM) else {
         return;
     };
-    let home = host.home();
+    let started = Instant::now();
     network::create();
-    let _backends = start_backends(home);
-    let mut machines = install(home);
-    let [vm1, vm2, _, vm4, _] = &machines;
-    assert_is_private(vm4);
+    let mut machines: [Machine; 5] = install::hosts(host.home(), 3, &APPS);
+    let _shop = Shop::start(host.home(), &machines[3..]);
+    assert_is_private(&machines[3]);
     let keys = "cat /var/lib/trilby/certificates/*.key";
-    let own_keys = vm4.run(keys);
+    let own_keys = machines[3].run(keys);
     let is_copied = |line: &str| !line.starts_with('-') && own_keys.contains(line);
-    assert!(!vm1.run(keys).lines().any(is_copied));
-    vm2.try_run("trilby server revoke-host vm9").unwrap_err();
+    assert!(!machines[0].run(keys).lines().any(is_copied));
+    let revoke_unknown = "trilby server revoke-host vm9";
+    machines[1].try_run(revoke_unknown).unwrap_err();
 
-    let mut names = Vec::new();
+    wait_for_actors(&machines, &["vm4", "vm5"]);
+    let customers = shop::customers();
+    customers.start().unwrap();
+    customers.start_coupons().unwrap();
     for victim in 0..machines.len() {
-        for is_killed in [false, true] {
-            let caller = if victim == 3 { 4 } else { 3 };
-            let name = format!("{victim}-{is_killed}");
-            names.push(start_work(&machines[caller], &format!("before-{name}")));
-            if is_killed {
-                machines[victim].kill();
-            } else {
-                machines[victim].set_link(false);
-            }
-            if victim < 3 {
-                // A new sidecar needs a token and a certificate from one of the other servers.
-                machines[4].run("systemctl restart daprd@travel");
-            }
-            sleep(OUTAGE);
-            if is_killed {
-                machines[victim].boot_again();
-            } else {
-                machines[victim].set_link(true);
-            }
-            machines[victim].run("trilby server status --wait");
-            for app_host in &machines[3..] {
-                names.push(start_work(app_host, &format!("{}-{name}", app_host.name)));
-            }
+        for fault in [cut_off, kill] {
+            fault(&mut machines, victim);
+            wait_for_recovery(&machines, victim);
+            shop::wait_for_new_order();
+            let (time, name) = (started.elapsed(), &machines[victim].name);
+            let counts = customers.counts().unwrap();
+            println!("{time:.0?}: {name} has recovered, after {counts}");
         }
     }
-    for name in &names {
-        wait_for_event(&format!(r#""job":"job-{name}""#));
-        wait_for_event(&format!(r#""reminder":"reminder-{name}""#));
-        wait_for_event(&json!({"workflow": format!("trip-{name}"), "activity": "end"}).to_string());
-    }
+    customers.finish().unwrap();
+    customers.order_whole_stock().unwrap();
+    customers.finish().unwrap();
+    let visits = visits(&machines);
+    assert_eq!(visits.double_activation(), None);
     summary::outcome(format!(
-        "{} jobs, reminders and workflows each, and none was lost.",
-        names.len()
+        "{}. No receipt is missing, and {} actor calls show no double activation.",
+        customers.counts().unwrap(),
+        visits.count()
     ));
     revoke(&machines);
 }
 
-fn install(home: &Path) -> [Machine; 5] {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let etcd = tool(Group::Etcd, "scheduler/etcd");
-    let version = env!("CARGO_PKG_VERSION");
-    let folder = tempfile::tempdir().unwrap();
-    let written = packages::write(
-        folder.path(),
-        &workspace,
-        &program("trilby"),
-        &etcd,
-        version,
-    );
-    output(Command::new("cp").args(written.unwrap()).arg(home)).unwrap();
-    fs::write(home.join("store.yaml"), STORE).unwrap();
-    let machines = [1, 2, 3, 4, 5].map(|number| Machine::boot(home, number));
-    let [first, others @ ..] = &machines;
-    let join = |machine: &Machine, flags: &str| {
-        machine.run(INSTALL);
-        let token = first.run(&format!("trilby server join-token {flags}"));
-        machine.run(&format!(
-            "echo {} | trilby server join {}",
-            token.trim(),
-            first.address
-        ));
-    };
-    first.run(INSTALL);
-    others[..2].iter().for_each(|server| join(server, ""));
-    for server in &machines[..3] {
-        server.run(CONFIGURE_SERVER);
+fn cut_off(machines: &mut [Machine; 5], victim: usize) {
+    machines[victim].set_link(false);
+    if victim < 3 {
+        restart_sidecar(machines);
+        sleep(SERVER_PARTITION);
+    } else {
+        let survivor = if victim == 3 { "vm5" } else { "vm4" };
+        wait_for_actors(machines, &[survivor]);
+        wait_for_tokens(&machines[victim], false);
     }
-    first.run("trilby server status --wait");
-    for app_host in &others[2..] {
-        join(
-            app_host,
-            &format!("--app-host {} --apps travel", app_host.name),
-        );
-        app_host.run(RUN_APP);
+    machines[victim].set_link(true);
+}
+
+fn kill(machines: &mut [Machine; 5], victim: usize) {
+    machines[victim].kill();
+    if victim < 3 {
+        restart_sidecar(machines);
     }
-    machines
+    sleep(POWER_CUT);
+    machines[victim].boot_again();
+}
+
+/// A new sidecar needs a token and a certificate from one of the remaining servers.
+fn restart_sidecar(machines: &[Machine; 5]) {
+    machines[4].run("systemctl restart daprd@travel");
+}
+
+fn wait_for_recovery(machines: &[Machine; 5], victim: usize) {
+    machines[victim].run(WAIT_FOR_STATUS);
+    for app_host in &machines[3..] {
+        wait_for_tokens(app_host, true);
+        shop::wait_for_apps(app_host);
+    }
+    wait_for_actors(machines, &["vm4", "vm5"]);
+    // A server also checks that each scheduler has the streams of all sidecars.
+    machines[0].run(WAIT_FOR_STATUS);
+}
+
+/// Waits until the tokens of all apps are valid, or until all have expired.
+fn wait_for_tokens(app_host: &Machine, are_valid: bool) {
+    for id in APPS.into_iter().chain([TRAVEL]) {
+        let matches = || {
+            let expiry = app::token_expiry(app_host, id).ok();
+            Ok(expiry.filter(|expiry| (*expiry > Timestamp::now()) == are_valid))
+        };
+        let state = if are_valid { "valid" } else { "expired" };
+        let condition = format!("the token of {id} on {} is {state}", app_host.name);
+        until(&condition, DEADLINE, matches).unwrap();
+    }
+}
+
+fn visits(machines: &[Machine; 5]) -> Visits {
+    Visits::parse(&[&machines[3], &machines[4]].map(app::read_visits))
+}
+
+/// Waits until exactly these hosts run actors. Fails as soon as an actor was active twice.
+fn wait_for_actors(machines: &[Machine; 5], hosts: &[&str]) {
+    until(&format!("the actors run on {hosts:?}"), DEADLINE, || {
+        let visits = visits(machines);
+        assert_eq!(visits.double_activation(), None);
+        Ok(visits.current_hosts().iter().eq(hosts).then_some(()))
+    })
+    .unwrap();
 }
 
 /// Checks that another local user reads neither the app's state nor its files.
 fn assert_is_private(machine: &Machine) {
-    post(
-        machine,
-        "/v1.0/state/statestore",
-        r#"[{"key": "card", "value": 4242}]"#,
-    );
+    let card = r#"[{"key": "card", "value": 4242}]"#;
+    app::post(machine, "/v1.0/state/statestore", card);
     let as_other = |command: &str| machine.try_run(&format!("runuser -u nobody -- {command}"));
     let state = as_other(
         "curl --silent --write-out %{http_code} localhost:3500/v1.0/state/statestore/card",
     );
     assert!(state.unwrap().ends_with("401"));
     for file in [
-        "/etc/dapr/resources/store.yaml",
+        "/etc/dapr/resources/Component-products.yaml",
+        "/etc/dapr/apps/travel/store.yaml",
         "/var/lib/daprd/travel.env",
         "/var/lib/trilby/app-host.json",
         "/run/daprd-travel/token",
@@ -174,26 +162,6 @@ fn assert_is_private(machine: &Machine) {
         machine.run(&format!("test -s {file}"));
         as_other(&format!("cat {file}")).unwrap_err();
     }
-}
-
-/// Starts a job, a reminder and a workflow, which all wait for ten seconds. Returns `name`.
-fn start_work(machine: &Machine, name: &str) -> String {
-    let later = r#"{"dueTime": "10s", "data": "x", "overwrite": true}"#;
-    post(machine, &format!("/v1.0-alpha1/jobs/job-{name}"), later);
-    let reminder = format!("/v1.0/actors/counter/{name}/reminders/reminder-{name}");
-    post(machine, &reminder, later);
-    let start = format!("/v1.0/workflows/dapr/trip/start?instanceID=trip-{name}");
-    post(machine, &start, "10");
-    name.to_owned()
-}
-
-/// Calls the sidecar with the app's token, and retries until that succeeds.
-fn post(machine: &Machine, path: &str, body: &str) {
-    let script = format!(
-        ". /var/lib/daprd/travel.env; curl --silent --fail --max-time 20 --json '{body}' \
-         --header \"dapr-api-token: $DAPR_API_TOKEN\" 'localhost:3500{path}'"
-    );
-    until(path, DEADLINE, || Ok(machine.try_run(&script).ok())).unwrap();
 }
 
 /// Revokes an app host on one server while another one is cut off.

@@ -77,6 +77,31 @@ impl Machine {
         output(enter.args(["sh", "-ec", script])).context(self.name.clone())
     }
 
+    /// Repeats a shell script until it succeeds.
+    pub(super) fn retry(&self, script: &str) {
+        let mut last = Ok(String::new());
+        let result = until(script, DEADLINE, || {
+            last = self.try_run(script);
+            Ok(last.is_ok().then_some(()))
+        });
+        result.unwrap_or_else(|error| panic!("{error}: {last:?}"));
+    }
+
+    /// Writes a file that all users may read, unless its directory forbids that.
+    pub(super) fn write(&self, file: &str, text: &str) {
+        self.run(&format!(
+            "install -D --mode 644 /dev/stdin {file} <<'EOF'\n{text}\nEOF"
+        ));
+    }
+
+    /// Returns the ID that the test sees for the oldest process of a program that systemd has started.
+    pub(super) fn service_pid(&self, program: &str) -> u32 {
+        let systemd = self.systemd().unwrap();
+        let mut pgrep = Command::new("pgrep");
+        pgrep.args(["--oldest", "--exact", "--parent", &systemd, program]);
+        output(&mut pgrep).unwrap().trim().parse().unwrap()
+    }
+
     pub(super) fn set_link(&self, is_up: bool) {
         network::set_link(&self.process, is_up);
     }
