@@ -31,6 +31,8 @@ pub(crate) struct Ecosystem {
 enum Program {
     /// Knative Serving, with Traefik as its ingress
     Knative,
+    /// Functions of `OpenFunction` in Go, Java and JavaScript, also on Knative
+    Functions,
     /// Traefik as a Gateway for API keys, with the Python, JavaScript and Java SDKs behind NAT
     Gateway,
     /// KEDA, which scales apps on their workflow backlog and on the calls of a shared instance
@@ -94,6 +96,7 @@ impl Program {
     const fn tests(self) -> Option<(&'static str, &'static [Group])> {
         Some(match self {
             Self::Knative => ("ecosystem::knative::", &[Group::Knative]),
+            Self::Functions => ("ecosystem::functions::", &[Group::Knative]),
             Self::Gateway => ("ecosystem::gateway::", &[]),
             Self::Keda => ("ecosystem::keda::", &[Group::Keda]),
             Self::CertManager => ("ecosystem::cert_manager::", &[Group::CertManager]),

@@ -174,6 +174,10 @@
   description: "Knative Serving with sidecars and shared instances"
   command: ecosystem knative
 
+- name: functions
+  description: "OpenFunction functions in three languages, also on Knative"
+  command: ecosystem functions
+
 - name: gateway
   description: "Traefik as the Gateway for API keys, with three SDKs"
   command: ecosystem gateway

@@ -1,6 +1,7 @@
 //! Tests with the programs that users run next to Trilby. `cargo xtask ecosystem` runs them.
 
 mod cert_manager;
+mod functions;
 mod gateway;
 mod gitops;
 mod helm;

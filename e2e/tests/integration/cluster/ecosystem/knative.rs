@@ -1,6 +1,6 @@
 //! Tests Knative Services with a sidecar and with a shared instance.
 
-mod install;
+pub(super) mod install;
 mod shared;
 mod sidecar;
 

@@ -9,7 +9,7 @@ use crate::cluster::ecosystem::{apply_anywhere, load_image, read_manifests, sour
 const TRAEFIK: &str = include_str!("../../../../../manifests/traefik.yaml");
 
 /// Installs Knative and waits until it is ready. An existing installation is kept.
-pub(super) fn knative(kube: &Kube) {
+pub(crate) fn knative(kube: &Kube) {
     let kube = &kube.in_namespace("knative-serving");
     let tools = tools(&[Group::Knative]);
     if kube.run(&["get", "deployment", "traefik"]).is_ok() {
@@ -69,6 +69,13 @@ fn configure(kube: &Kube) {
             "kubernetes.podspec-securitycontext",
             "enabled",
         ),
+        // The pods of functions mount their programs from the host.
+        (
+            "config-features",
+            "kubernetes.podspec-volumes-hostpath",
+            "enabled",
+        ),
+        ("config-features", "kubernetes.podspec-fieldref", "enabled"),
         // These are the shortest periods that Knative accepts.
         ("config-autoscaler", "stable-window", "6s"),
         ("config-autoscaler", "scale-to-zero-grace-period", "6s"),
