@@ -119,8 +119,8 @@ fn hop(workspace: &Path) -> Result<()> {
     build::programs(workspace, Profile::Release, "proxy", &["proxy"], Progress)?;
     build::programs(workspace, Profile::Dev, "bench", &["bench"], Progress)?;
     let mut bench = Command::new(Profile::Dev.folder(workspace).join("bench"));
-    bench.arg("--workspace").arg(workspace).arg("models");
-    run_command(bench.env("TRILBY_BENCH_HOP", "1"), "see the output above")
+    bench.arg("--workspace").arg(workspace).arg("hop");
+    run_command(&mut bench, "see the output above")
 }
 
 /// Runs the scale benchmark (docs/testing/method.md), which needs no Kubernetes.

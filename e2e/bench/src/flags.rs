@@ -47,6 +47,8 @@ pub(crate) enum Mode {
     Compare,
     /// Compare the deployment models on the running local cluster
     Models,
+    /// Compare the CPU time of the proxy with that of `HAProxy`
+    Hop,
     /// Restore a PostgreSQL database with workflow state and jobs to ten points in time, and fail
     /// if a workflow stalls
     Recovery,

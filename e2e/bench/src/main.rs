@@ -55,6 +55,7 @@ async fn main() -> Result<ExitCode> {
     match &flags.mode {
         Some(Mode::Compare) => interruptible(compare::run(&flags.workspace)).await,
         Some(Mode::Models) => models::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
+        Some(Mode::Hop) => models::hop::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
         Some(Mode::Recovery) => interruptible(workloads::recovery::run(&flags)).await,
         Some(Mode::Scale(args)) => sandboxed(scale::run(args)).await,
         Some(Mode::LargeCluster(args)) => {

@@ -6,13 +6,13 @@
 //!
 //! `hop` measures the proxy alone, and needs no cluster.
 
-mod hop;
+pub(crate) mod hop;
 mod measure;
 mod model;
 mod plot;
 mod report;
 
-use std::{env, fs, path::Path};
+use std::{fs, path::Path};
 
 use anyhow::Result;
 use trilby_cluster::Cluster;
@@ -23,20 +23,9 @@ use model::Model;
 
 const NAMESPACE: &str = "models";
 const OUTPUT: &str = "target/models";
-/// The environment variable that selects the measurement of one hop.
-const HOP_VARIABLE: &str = "TRILBY_BENCH_HOP";
-
-/// Runs the part of the benchmark that the environment selects.
-pub(crate) fn run(workspace: &Path) -> Result<()> {
-    if env::var_os(HOP_VARIABLE).is_some() {
-        hop::run(workspace)
-    } else {
-        run_on_cluster(workspace)
-    }
-}
 
 /// Measures all models, and reports the figures and the goals. The cluster must be running.
-fn run_on_cluster(workspace: &Path) -> Result<()> {
+pub(crate) fn run(workspace: &Path) -> Result<()> {
     let kube = &Kube::local(&Cluster::new(workspace)?).in_namespace(NAMESPACE);
     let images = &Images::from_environment()?;
     Install {

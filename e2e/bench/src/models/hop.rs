@@ -31,7 +31,7 @@ const REQUESTS: u32 = 50_000;
 const GOAL: f64 = 1.1;
 
 /// Measures the release build of the proxy, and reports a table. A missed goal is not a failure.
-pub(super) fn run(workspace: &Path) -> Result<()> {
+pub(crate) fn run(workspace: &Path) -> Result<()> {
     let proxy = workspace.join("target/release/proxy");
     let files = Files::create()?;
     let mut lines = vec![
