@@ -459,7 +459,7 @@ dapr_operator:
   crdUpdates: {enabled: true}
   # Send a changed Component to one sidecar of each app first, and to the others 12 seconds later. If
   # a sidecar exits after a resource has changed, the others keep the previous version. See
-  # docs/concepts/resources.md#canary-rollouts.
+  # docs/concepts/resource-changes.md#canary-rollouts.
   canary: {enabled: false}
   # Create a PrometheusRule (Prometheus Operator) that alerts when the operator is down, or when it
   # and another controller keep overwriting the same Service. Set `labels` to match the rule

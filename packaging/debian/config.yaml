@@ -1,5 +1,5 @@
 # Settings of `trilby server`. Run `systemctl restart trilby` to apply changes. See
-# docs/guides/self-hosted.md for all settings and their defaults.
+# docs/reference/server-settings.md for all settings and their defaults.
 
 # Address of this host to listen on. The default is empty, which means all addresses.
 #listen: ""
@@ -12,5 +12,5 @@
 #peers: {vm1: 10.0.0.1, vm2: 10.0.0.2, vm3: 10.0.0.3}
 
 # File with the URL of a PostgreSQL database in which to store jobs. The group trilby must be able
-# to read it. By default, jobs are stored on this host. See docs/guides/scheduler-postgresql.md.
+# to read it. By default, jobs are stored on this host. See docs/guides/server-jobs.md.
 #postgres-url-file: /etc/trilby/postgres-url

@@ -59,7 +59,7 @@ impl JobStore {
             bail!(
                 "a change of postgres-url-file would switch the job store, which does not move the \
                  jobs; undo the change, or move the jobs if you need them and then remove {}; see \
-                 docs/guides/scheduler-postgresql.md",
+                 docs/guides/server-jobs.md",
                 trace.display()
             );
         }

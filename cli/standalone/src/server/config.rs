@@ -229,7 +229,7 @@ fn setting_error(error: &clap::Error, settings: &[&Node]) -> anyhow::Error {
         (None, Some(similar)) => anyhow!("{line}unknown setting {name}; did you mean {similar}?"),
         (None, None) => {
             anyhow!(
-                "{line}{name} is unknown or empty; docs/guides/self-hosted.md lists the settings"
+                "{line}{name} is unknown or empty; docs/reference/server-settings.md lists the settings"
             )
         }
     }

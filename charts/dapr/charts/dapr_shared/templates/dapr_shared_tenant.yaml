@@ -1,6 +1,6 @@
 {{- include "trilby.normalizeValues" . -}}
 {{- /* Managed mode: a role for tenants who use Dapr through API keys, and a policy that closes the
-indirect ways from that role into daprd's pods. See docs/guides/hosted-api.md. */}}
+indirect ways from that role into daprd's pods. See docs/guides/api-key-access.md. */}}
 {{- if and (include "trilby.runsSharedInstances" .) .Values.managedMode.enabled }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
