@@ -65,7 +65,7 @@ pub struct PlacementTable {
         ::prost::alloc::string::String,
     >,
     #[deprecated]
-    #[prost(uint64, repeated, packed = "false", tag = "2")]
+    #[prost(uint64, repeated, tag = "2")]
     pub sorted_set: ::prost::alloc::vec::Vec<u64>,
     /// The hosts of this actor type, keyed by host name.
     #[prost(btree_map = "string, message", tag = "3")]
@@ -120,6 +120,7 @@ pub mod placement_client {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
@@ -244,6 +245,7 @@ pub mod placement_server {
         missing_docs,
         clippy::wildcard_imports,
         clippy::let_unit_value,
+        clippy::double_must_use,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PlacementServer.
