@@ -13,7 +13,7 @@ use std::{
 use fnv::FnvHasher;
 use serde_json::Value;
 
-use crate::{endpoint::Destination, route};
+use crate::{endpoint::Destination, sources};
 
 /// Suffix of a revision whose configuration came from a connected client. A replica that starts
 /// with such a revision waits for the client. Otherwise, its daprd would read the configuration of
@@ -93,7 +93,7 @@ impl Digest {
     /// Computes the digest of a response to a query about an input binding. daprd reads only whether
     /// the status accepts the binding.
     pub fn of_binding_query(status: u16) -> Self {
-        Self::of(&[&[route::accepts_binding(status).into()]])
+        Self::of(&[&[sources::accepts_binding(status).into()]])
     }
 
     /// Computes the digest of a gRPC response. `status` is `None` if the call succeeded.

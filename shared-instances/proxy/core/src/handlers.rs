@@ -8,18 +8,13 @@
 //! Before a pod gets its first event of a source, the proxy therefore repeats the startup request
 //! from which daprd has learned of that source.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Instant};
 
 use crate::{
     endpoint::Destination,
+    hold_queue::RECHECK_INTERVAL,
     sources::{Source, Sources},
 };
-
-/// Time after which a pod that lacks a handler is asked again. It may have been warming up.
-pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The sources that daprd has read and those that each endpoint declares, by the request's path.
 #[derive(Debug, Default)]

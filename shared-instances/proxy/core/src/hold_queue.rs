@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{handlers::RECHECK_INTERVAL, pool::Unavailable};
+use crate::pool::Unavailable;
+
+/// Time after which a pod that lacks a handler is asked again. It may have been warming up.
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a call may wait while all endpoints refuse connections.
 pub const REFUSED_TIMEOUT: Duration = Duration::from_secs(10);

@@ -11,7 +11,7 @@ use crate::{
     hold_queue::CallKind,
     lanes::Lane,
     rendezvous,
-    sources::Source,
+    sources::{CALLBACK, SUBSCRIBE, Source, is_binding_query},
 };
 
 /// Header that daprd adds to each call in a chain of reentrant actor calls
@@ -36,18 +36,6 @@ pub fn is_invocation(path: &str, headers: &HeaderMap) -> bool {
         || path == GRPC_INVOKE
         || target::in_headers(headers).next().is_some()
         || target::in_path(&decoded(path)).is_some()
-}
-
-/// Returns true if a request from daprd asks whether an HTTP app accepts the events of an input
-/// binding. daprd sends this request only once (`pkg/runtime/processor/binding/input.go`).
-pub fn is_binding_query(method: &str) -> bool {
-    method == "OPTIONS"
-}
-
-/// Returns true if this status of the response to a binding query accepts the binding (Dapr:
-/// `pkg/runtime/processor/binding/send.go`).
-pub(crate) const fn accepts_binding(status: u16) -> bool {
-    matches!(status, 200..300 | 405)
 }
 
 /// A call of a workflow worker to daprd.
@@ -140,8 +128,6 @@ pub const CONFIG: &str = "/dapr/config";
 /// The actor method with which a replica finds the host of an actor.
 pub const LOCATE: &str = "trilby-locate";
 const CONFIGURATION: &str = "/configuration/";
-pub(crate) const SUBSCRIBE: &str = "/dapr/subscribe";
-pub(crate) const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
 /// gRPC method for app health checks (`dapr/proto/runtime/v1/appcallback.proto`).
 pub const GRPC_HEALTH: &str = "/dapr.proto.runtime.v1.AppCallbackHealthCheck/HealthCheck";
 const GRPC_ON_INVOKE: &str = "/dapr.proto.runtime.v1.AppCallback/OnInvoke";

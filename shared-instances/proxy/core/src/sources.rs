@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 
 use http::Method;
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use crate::{
     api::message::nested,
     lanes::{GRPC_PREFIX_BYTES, text},
     rendezvous,
-    route::{self, CALLBACK, SUBSCRIBE},
 };
 
+pub(crate) const SUBSCRIBE: &str = "/dapr/subscribe";
+pub(crate) const CALLBACK: &str = "/dapr.proto.runtime.v1.AppCallback/";
 /// The numbers of the fields `pubsub_name`, `topic` and `path` of `TopicEventRequest`
 /// (`dapr/proto/runtime/v1/appcallback.proto`).
 const EVENT_FIELDS: [u32; 3] = [8, 6, 9];
@@ -35,10 +37,22 @@ pub fn request_method(path: &str) -> Method {
     }
 }
 
+/// Returns true if a request from daprd asks whether an HTTP app accepts the events of an input
+/// binding. daprd sends this request only once (`pkg/runtime/processor/binding/input.go`).
+pub fn is_binding_query(method: &str) -> bool {
+    method == "OPTIONS"
+}
+
+/// Returns true if this status of the response to a binding query accepts the binding (Dapr:
+/// `pkg/runtime/processor/binding/send.go`).
+pub(crate) const fn accepts_binding(status: u16) -> bool {
+    matches!(status, 200..300 | 405)
+}
+
 /// Returns the sources that the app declares in its response to one of daprd's startup requests.
 pub fn declared(method: &str, path: &str, status: u16, body: &[u8]) -> Sources {
-    if route::is_binding_query(method) {
-        let route = route::accepts_binding(status).then(|| Source::route(path));
+    if is_binding_query(method) {
+        let route = accepts_binding(status).then(|| Source::route(path));
         return route.into_iter().collect();
     }
     // Both gRPC responses have one repeated field.
@@ -109,7 +123,8 @@ impl Source {
     }
 
     fn route(route: &str) -> Self {
-        let path = route::decoded(route.split('?').next().unwrap_or_default());
+        let path = route.split('?').next().unwrap_or_default();
+        let path = percent_decode_str(path).decode_utf8_lossy();
         Self(rendezvous::hash(&["route", path.trim_matches('/')]))
     }
 

@@ -92,7 +92,7 @@ impl FullResponse {
     /// Returns the digest of the response to `request`, or `None` if the app returned an error.
     fn digest(&self, request: &Parts) -> Option<Digest> {
         let digest = digest(&self.head, &self.bytes, self.trailers.as_ref())?;
-        let is_binding_query = route::is_binding_query(request.method.as_str());
+        let is_binding_query = sources::is_binding_query(request.method.as_str());
         Some(if is_binding_query {
             Digest::of_binding_query(self.head.status.as_u16())
         } else {
