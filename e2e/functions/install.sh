@@ -3,7 +3,7 @@
 # folder and the host's libraries. $2 is the real path of Node.js.
 set -eu
 mkdir -p "$1"
-cp -rp "$(dirname "$0")/." "$1"
+cp -Rp "$(dirname "$0")/." "$1"
 cd "$1"
 
 (cd go && CGO_ENABLED=0 go build -buildvcs=false -o function .)

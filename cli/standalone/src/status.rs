@@ -231,7 +231,7 @@ fn report(status: &Status) -> String {
             .iter()
             .flat_map(move |host| series(&host.metrics, name))
     };
-    let states = hosts.iter().map(|host| {
+    let readiness = hosts.iter().map(|host| {
         (
             &*host.name,
             host.problem.as_deref().unwrap_or("ready").to_owned(),
@@ -254,7 +254,7 @@ fn report(status: &Status) -> String {
         let earliest = Timestamp::from_second(all(name).map(|sample| sample.1).min()?);
         Some((label, earliest.ok()?.to_string()))
     });
-    let lines = states.chain(access).chain(counts).chain(times);
+    let lines = readiness.chain(access).chain(counts).chain(times);
     let lines: Vec<_> = lines
         .map(|(label, value)| format!("{label:<21} {value}\n"))
         .collect();
