@@ -57,7 +57,7 @@ async fn plan(replica: Channel, request: &RecoverRequest) -> Result<RecoveryPlan
             bail!(
                 "this scheduler does not run an etcd cluster of its own, so it has no replica to \
                  recover from; if its jobs are lost, restore a backup. If it uses PostgreSQL, \
-                 recover the database instead; see docs/guides/scheduler-postgresql.md"
+                 recover the database instead; see docs/guides/postgresql-operations.md"
             )
         }
         plan => Ok(plan?.into_inner()),

@@ -289,14 +289,14 @@ reasons! { findings {
         "follow the message; the scheduler recovers without a restart";
     DatabaseNotDurable Warning
         "the scheduler's PostgreSQL database can lose acknowledged jobs in a crash or a failover",
-        "follow the message; see docs/guides/scheduler-postgresql.md";
+        "follow the message; see docs/guides/postgresql-operations.md";
 
     // Certificates and trust.
     CaExpiring Warning
         "the control plane's root certificate expires within 60 days, and no replacement exists. \
          After the certificate expires, sidecars cannot communicate with each other",
         "install a new CA. If sentry or the Dapr CLI generated the CA, you can enable automatic \
-         rotation instead. See docs/concepts/certificates.md";
+         rotation instead. See docs/guides/manage-ca.md";
     TrustAnchorsExpiring Warning
         "running sidecars trust only root certificates that expire within 60 days. A sidecar \
          loads new root certificates only when its pod restarts",
@@ -323,7 +323,7 @@ reasons! { findings {
         "the CA's private key is set in the Helm values, so Helm stores the key in every revision \
          of the release. If an upgrade omits that value, Helm deletes the key from the Secret",
         "store the CA directly in the Secret `dapr-trust-bundle`, and remove `dapr_sentry.tls` \
-         from the Helm values; see docs/concepts/certificates.md";
+         from the Helm values; see docs/guides/manage-ca.md";
     ClockSkewed Warning
         "a node's clock differs from that of the API server or of a scheduler replica. New \
          certificates and tokens may be invalid on that node, and jobs may run early or late",
@@ -1156,7 +1156,7 @@ reasons! { findings {
     DatabaseStatementRejected Warning
         "PostgreSQL rejected a statement of the scheduler, for example because a job's row is \
          locked. The scheduler retries it, and the other jobs continue",
-        "follow the message; see docs/guides/scheduler-postgresql.md";
+        "follow the message; see docs/guides/postgresql-operations.md";
     SchedulerLeaderUnreachable Warning
         "the scheduler's leader released its lease, because neither a sidecar nor another replica \
          could reach it",

@@ -232,7 +232,7 @@ impl fmt::Display for Fault {
                 ". If neither exists, set postgres-accept-data-loss (in Helm, \
                  dapr_scheduler.postgres.acceptDataLoss) to {last_write}. The missing jobs are then \
                  lost, and the jobs that have run or were deleted since the copy run again; see \
-                 docs/guides/scheduler-postgresql.md"
+                 docs/guides/postgresql-operations.md"
             )?;
         }
         Ok(())

@@ -12,7 +12,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: The Dapr CA expires within 7 days
-            description: Sentry cannot issue certificates after the CA expires. Check the Events of the dapr-trust-bundle ConfigMap, and see docs/concepts/certificates.md.
+            description: Sentry cannot issue certificates after the CA expires. Check the Events of the dapr-trust-bundle ConfigMap, and see docs/guides/manage-ca.md.
             {{ include "trilby.runbook" "DaprCaExpiring" }}
         - alert: DaprSidecarTrustAnchorsExpiring
           expr: max by (within) (trilby_sentry_sidecars_with_expiring_trust_anchors{within=~"Within7Days|Expired"}) > 0
