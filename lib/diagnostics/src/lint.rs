@@ -25,6 +25,7 @@ use serde_json::Value;
 use self::problem::Problems;
 pub use self::{
     component::component_type_since,
+    configuration::{BUILT_IN_STORE, restricted_stores},
     encryption::{ACTOR_STORE, encrypts_state, is_encryption_key, marks_actor_store},
     problem::{Effect, Problem},
     values::nearest,

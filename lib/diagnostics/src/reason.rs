@@ -538,9 +538,9 @@ reasons! { findings {
         "in the Configuration's HTTP metrics settings, set `pathMatching` to patterns such as \
          /orders/{id}, or set `increasedCardinality: false`";
     PolicyWithoutTarget Warning
-        "a Resiliency resource targets an app or Component that does not exist, so the policy has \
-         no effect",
-        "fix the name in `spec.targets`";
+        "a Resiliency policy or a secret scope targets an app or Component that does not exist, so \
+         it has no effect",
+        "fix the name in `spec.targets` or `spec.secrets.scopes`";
     NoResiliency Advice
         "a namespace has no Resiliency resource, so calls between its apps have no timeouts and \
          use only daprd's built-in retries",

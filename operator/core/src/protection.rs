@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use trilby_diagnostics::lint::is_encryption_key;
+use trilby_diagnostics::lint::{BUILT_IN_STORE, is_encryption_key};
 use trilby_model::Kind;
 use trilby_sidecar::NO_BUILT_IN_STORE;
 
@@ -15,8 +15,6 @@ use crate::resource::Resource;
 use crate::secret_stores::secret_stores;
 use crate::secrets::foreign_store;
 use crate::status::{has_secret_store, skipped_handlers};
-
-const BUILT_IN_STORE: &str = "kubernetes";
 
 /// An encryption key that daprd rejects, because it is not hexadecimal.
 const INVALID_KEY: &str = "not found in the secret store";

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use trilby_config::GoDuration;
 
+use super::component_types::{Support, support};
 use super::problem::Problems;
 use super::values::{list, map, nearest, text, url_problem};
 use super::{api_rules, workflow};
@@ -21,6 +22,9 @@ const FEATURES: [&str; 5] = [
 /// The name resolution components of daprd 1.18.
 const RESOLVERS: &str =
     "aws.cloudmap, consul, hashicorp.consul, kubernetes, mdns, nameformat, sqlite";
+
+/// Name of the secret store that daprd loads on Kubernetes without a Component.
+pub const BUILT_IN_STORE: &str = "kubernetes";
 
 /// The values of `httpVerb` that can match a request.
 const VERBS: &str = "CONNECT, DELETE, GET, HEAD, OPTIONS, PATCH, POST, PUT, TRACE, *";
@@ -90,13 +94,23 @@ fn check_names(spec: &Value, found: &mut Problems) {
     }
     for (index, entry) in list(&spec["components"]["deny"]) {
         if let Some(entry) = text(entry)
-            && (!entry.contains('.') || entry.contains('*') || entry.matches('/').count() > 1)
+            && let Some(remedy) = denial_remedy(entry)
         {
-            let text = format!(
-                "{entry:?} denies nothing; use a full type such as state.redis or state.redis/v1"
-            );
+            let text = format!("{entry:?} denies nothing; {remedy}");
             found.ineffective(format!("spec.components.deny[{index}]"), text, true);
         }
+    }
+}
+
+/// Returns the remedy if an entry of `components.deny` matches no type. A type that resembles no
+/// built-in one may be that of a pluggable component.
+fn denial_remedy(entry: &str) -> Option<String> {
+    if !entry.contains('.') || entry.contains('*') || entry.matches('/').count() > 1 {
+        return Some("use a full type such as state.redis or state.redis/v1".to_owned());
+    }
+    match support(entry.split('/').next()?, "") {
+        Support::Unknown(meant) => meant.map(|meant| format!("did you mean {meant}?")),
+        _ => None,
     }
 }
 
@@ -212,6 +226,39 @@ fn check_secret_scopes(scopes: &Value, found: &mut Problems) {
             found.ineffective(format!("{field}.deniedSecrets"), text, true);
         }
     }
+    if !stores.contains(BUILT_IN_STORE) {
+        check_built_in_scope(scopes, found);
+    }
+}
+
+/// Reports a scope that misspells the built-in store, which then gives the app every Secret that it can
+/// read.
+fn check_built_in_scope(scopes: &Value, found: &mut Problems) {
+    for (index, store) in restricted_stores(scopes) {
+        if nearest(store, [BUILT_IN_STORE].into_iter()).is_some() {
+            let text = format!(
+                "{store:?} leaves the built-in store unrestricted; write {BUILT_IN_STORE}, or add \
+                 another scope for that store"
+            );
+            found.ineffective(
+                format!("spec.secrets.scopes[{index}].storeName"),
+                text,
+                true,
+            );
+        }
+    }
+}
+
+/// Returns the index and the store of each entry in `secrets.scopes` that denies a secret.
+pub fn restricted_stores(scopes: &Value) -> impl Iterator<Item = (usize, &str)> {
+    list(scopes).filter_map(|(index, scope)| {
+        let lists = ["allowedSecrets", "deniedSecrets"];
+        let restricts = allows(&scope["defaultAccess"]) == Some(false)
+            || lists.iter().any(|name| scope[name][0].is_string());
+        text(&scope["storeName"])
+            .filter(|_| restricts)
+            .map(|store| (index, store))
+    })
 }
 
 fn check_access(access: &Value, found: &mut Problems) {

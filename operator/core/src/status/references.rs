@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use trilby_diagnostics::Reason;
+use trilby_diagnostics::lint::{BUILT_IN_STORE, restricted_stores};
 use trilby_model::Kind;
 
 use crate::guards::{Protection, handlers, is_guard_type};
@@ -27,15 +28,33 @@ pub fn missing_components(resource: &Resource, components: &[&Resource]) -> Vec<
     let spec = || resource.to_value()["spec"].take();
     match resource.kind() {
         Kind::Configuration => {
-            let skipped = skipped_handlers(&spec(), components).into_iter();
+            let spec = spec();
+            let skipped = skipped_handlers(&spec, components).into_iter();
             skipped
                 .map(|handler| (Reason::MiddlewareNotFound, handler.text))
+                .chain(missing_stores(&spec, components))
                 .collect()
         }
         Kind::Resiliency => missing_targets(&spec(), components),
         Kind::Subscription => Vec::from_iter(missing_pubsub(resource, &spec(), components)),
         _ => Vec::new(),
     }
+}
+
+fn missing_stores(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
+    let names = components.iter().copied().map(Resource::name);
+    let existing: BTreeSet<_> = names.chain([BUILT_IN_STORE]).collect();
+    let missing =
+        restricted_stores(&spec["secrets"]["scopes"]).filter(|(_, name)| !existing.contains(name));
+    let texts = missing.map(|(index, name)| {
+        format!(
+            "spec.secrets.scopes[{index}].storeName: there is no Component {name:?}, so this scope \
+             protects no secret"
+        )
+    });
+    texts
+        .map(|text| (Reason::PolicyWithoutTarget, text))
+        .collect()
 }
 
 fn missing_targets(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
@@ -150,6 +169,10 @@ mod tests {
         json!({"handlers": [{"name": name, "type": kind}]})
     }
 
+    fn denying(store: &str) -> Value {
+        json!({"secrets": {"scopes": [{"storeName": store, "deniedSecrets": ["s"]}]}})
+    }
+
     #[rstest]
     #[case::found(Kind::Configuration, json!({"httpPipeline": handler("a", "middleware.http.bearer")}), None)]
     #[case::no_name(Kind::Configuration, json!({"httpPipeline": handler("b", "middleware.http.bearer")}),
@@ -158,6 +181,10 @@ mod tests {
         Some((MiddlewareNotFound, "spec.appHttpPipeline.handlers[0]: ")))]
     #[case::other_version(Kind::Configuration, json!({"httpPipeline": handler("v2", "middleware.http.bearer")}),
         Some((MiddlewareNotFound, "spec.httpPipeline.handlers[0]: ")))]
+    #[case::store(Kind::Configuration, denying("a"), None)]
+    #[case::built_in_store(Kind::Configuration, denying("kubernetes"), None)]
+    #[case::no_store(Kind::Configuration, denying("b"),
+        Some((PolicyWithoutTarget, "spec.secrets.scopes[0].storeName: there is no Component \"b\"")))]
     #[case::broker(Kind::Subscription, json!({"pubsubname": "a"}), None)]
     #[case::no_broker(Kind::Subscription, json!({"pubsubname": "b"}),
         Some((PubsubNotFound, "spec.pubsubname: there is no Component \"b\"")))]

@@ -35,6 +35,10 @@ fn policy(namespace: &str, domain: &str, verb: &str) -> Value {
         "operations": [{"name": "/a", "action": "deny", "httpVerb": [verb]}]})
 }
 
+fn denial(store: &str) -> Value {
+    json!({"storeName": store, "defaultAccess": "deny"})
+}
+
 fn rule(protocol: &str, name: &str, version: &str) -> Value {
     json!({"protocol": protocol, "name": name, "version": version})
 }
@@ -97,6 +101,11 @@ fn limits(count: usize) -> Value {
 )]
 #[case("components.deny[0]", json!("bindings.*"), json!("bindings.smtp/v1"), Unprotected)]
 #[case("components.deny[0]", json!("bindings"), json!("bindings.smtp"), Unprotected)]
+#[case("components.deny[0]", json!("bindings.smpt"), json!("bindings.our-mailer"), Unprotected)]
+#[case("components.deny[0]", json!("state.postgresq/v2"), json!("state.postgresql/v2"), Unprotected)]
+#[case("secrets.scopes", json!([denial("kubernets")]), json!([denial("kubernetes")]), Unprotected)]
+#[case("secrets.scopes", json!([denial("kubernetes2")]), json!([denial("kubernetes2"), {"storeName": "kubernetes"}]), Unprotected)]
+#[case("secrets.scopes", json!([{"storeName": "Kubernetes", "allowedSecrets": ["a"]}]), json!([{"storeName": "Kubernetes"}]), Unprotected)]
 #[case("features[0].name", json!("hotReload"), json!("SchedulerReminders"), Ignored)]
 #[case("httpPipeline.handlers[0].selector", json!({"fields": [{"field": "a"}]}), json!({"fields": []}), Ignored)]
 #[case("metrics.latencyDistributionBuckets", json!([-1, 5]), json!([0, 5]), Ignored)]
