@@ -127,6 +127,7 @@ fn rollout_starts_new_pod_before_stopping_old_one() {
         spec["updateStrategy"]["rollingUpdate"],
         json!({"maxSurge": 1, "maxUnavailable": 0})
     );
+    assert_eq!(spec.get("minReadySeconds"), None);
     assert_eq!(find(&all, ObjectKind::Deployment, "checkout-shared"), None);
     assert_eq!(
         find(&all, ObjectKind::PodDisruptionBudget, "checkout-shared"),

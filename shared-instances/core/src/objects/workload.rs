@@ -28,7 +28,7 @@ use crate::registry::observed::REPLICA_SIZE;
 const IN_FLIGHT_METRIC: &str = "trilby_proxy_in_flight";
 /// Default autoscaling target, in in-flight requests per pod.
 const DEFAULT_TARGET_IN_FLIGHT: i32 = 100;
-/// Time that a new pod must be ready before the rollout replaces the next one, in seconds.
+/// Time that a new pod must be ready before a Deployment replaces the next one, in seconds.
 const MIN_READY_SECONDS: i32 = 5;
 const REVISION_HISTORY_LIMIT: i32 = 3;
 
@@ -121,7 +121,9 @@ pub(super) fn daemon_set(plan: &Plan, template: PodTemplateSpec) -> DaemonSet {
         metadata: workload_metadata(plan),
         spec: Some(DaemonSetSpec {
             selector: selector(plan),
-            min_ready_seconds: Some(MIN_READY_SECONDS),
+            // The DaemonSet controller has one timer for each object, and keeps the earliest. With a
+            // surge, it can thus miss the end of a new pod's wait, and never finish the rollout.
+            min_ready_seconds: None,
             revision_history_limit: Some(REVISION_HISTORY_LIMIT),
             update_strategy: Some(DaemonSetUpdateStrategy {
                 type_: Some("RollingUpdate".to_owned()),
