@@ -119,6 +119,10 @@ pub fn cores() -> usize {
 }
 
 fn runtime(cores: usize) -> std::io::Result<Runtime> {
+    if cores <= 1 {
+        // A pool of one worker would still synchronize its queues, which costs CPU time for each call.
+        return Builder::new_current_thread().enable_all().build();
+    }
     Builder::new_multi_thread()
         .worker_threads(cores.clamp(1, MAX_WORKERS))
         .enable_all()
