@@ -120,7 +120,7 @@ pub fn cores() -> usize {
 
 fn runtime(cores: usize) -> std::io::Result<Runtime> {
     if cores <= 1 {
-        // A pool of one worker would still synchronize its queues, which costs CPU time for each call.
+        // A pool with one worker would take more CPU time for each call.
         return Builder::new_current_thread().enable_all().build();
     }
     Builder::new_multi_thread()
