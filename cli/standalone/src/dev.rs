@@ -51,6 +51,9 @@ pub fn run(mut flags: Flags) -> Result<ExitCode> {
              with `kill {pid}`"
         );
         println!("trilby dev is already running (PID {pid})");
+        if flags.components {
+            println!("restart your apps, so that they load the current Components");
+        }
         return Ok(ExitCode::SUCCESS);
     }
     flags.give_up_optional_ports_in_use();

@@ -108,11 +108,14 @@ fn messages_arrive_without_redis_and_with_it() {
     };
     assert!(publish("embedded").contains(limit));
     let mut redis = Command::new("redis-server");
-    let _redis = Process::spawn(redis.args(["--save", ""]).current_dir(host.home())).unwrap();
+    let redis = Process::spawn(redis.args(["--save", ""]).current_dir(host.home())).unwrap();
     let keys = || output(Command::new("redis-cli").args(["-e", "keys", "*"]));
     until("Redis responds", DEADLINE, || Ok(keys().ok())).unwrap();
     assert!(!publish("brokered").contains(limit));
     assert!(keys().unwrap().contains("orders"));
+    drop(redis);
+    let greeting = host.dev(&[]).wait_for_output("ready in");
+    assert!(greeting.contains("pub/sub needs Redis"), "{greeting}");
 }
 
 #[test]

@@ -44,8 +44,14 @@ impl DaprHome {
             ),
             (
                 !has(|component| component["spec"]["type"] == pubsub::IN_MEMORY),
-                "messages stay within one app, and are not stored: start Redis, and run `trilby \
-                 dev --components`",
+                "pub/sub messages stay within one app, and are not stored: start Redis, and run \
+                 `trilby dev --components` again",
+            ),
+            (
+                !has(|component| *component == pubsub::component(true))
+                    || pubsub::is_redis_running(),
+                "sidecars exit, because pub/sub needs Redis: start it, or run `trilby dev \
+                 --components` to do without",
             ),
             (
                 mtls || !self.enables_mtls(),
