@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use trilby_model::{Kind, shared::SERVING};
+use trilby_model::Kind;
 
 use crate::resource::Resource;
 
@@ -99,19 +99,6 @@ impl Change {
             (Some(_), Some(new)) => Some((EventType::Updated, new)),
             (Some(old), None) => Some((EventType::Deleted, old)),
         }
-    }
-
-    /// Returns true if this change deletes a Component of an `OpenFunction` revision.
-    ///
-    /// The revision's pods are deleted at the same time, and still need their outputs for the events
-    /// that they have received. Some brokers discard an event whose handler fails. daprd gets no
-    /// update, and unloads the Component after its next list.
-    pub fn ends_function_revision(&self) -> bool {
-        let is_of_revision = |old: &Resource| {
-            old.kind() == Kind::Component
-                && old.to_value()["metadata"]["labels"][SERVING].is_string()
-        };
-        self.new.is_none() && self.old.as_deref().is_some_and(is_of_revision)
     }
 
     /// Returns true if this change makes a sidecar restart its runtime.

@@ -105,10 +105,6 @@ fn stream(
             let Some((event_type, resource)) = subscriber.visible(&change) else {
                 continue;
             };
-            if change.ends_function_revision() {
-                subscriber.log_skip(&resource, "the pods of the revision may still use it");
-                continue;
-            }
             if !subscriber.may_read(&resource).await || subscriber.keeps_guard(&resource, event_type).await {
                 continue;
             }

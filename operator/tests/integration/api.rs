@@ -557,19 +557,6 @@ async fn optional_kinds_may_have_no_crd() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn component_of_a_deleted_function_revision_stays_loaded_until_the_next_list() {
-    let fixture = Fixture::new(json!([]));
-    let fields = json!({"metadata": {"labels": {"openfunction.io/serving": "revision-1"}}});
-    let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
-    fixture.add(Kind::Component, "output", fields.clone());
-    assert_eq!(next(&mut events).await.1["metadata"]["name"], "output");
-    let deleted = resource(Kind::Component, "output", fields);
-    fixture.stores.of(Kind::Component).delete(&deleted);
-    assert!(is_quiet_for(&mut events, Duration::from_mins(1)).await);
-    assert!(fixture.components().await.unwrap().is_empty());
-}
-
-#[tokio::test(start_paused = true)]
 async fn stream_sends_changes_in_order() {
     let fixture = Fixture::new(json!([]));
     fixture.add(Kind::Component, "before", json!({}));
