@@ -120,18 +120,33 @@ fn read_memory(
     containers: &[&str],
     read: fn(u32) -> Result<u64>,
 ) -> Result<Vec<f64>> {
+    let pods = settled_pods(apps)?;
     let processes = Processes::read();
     let mut sizes = Vec::new();
-    for pod in apps.kube.pods("")? {
+    for pod in &pods {
         for status in containers
             .iter()
-            .filter_map(|name| container_status(&pod, name))
+            .filter_map(|name| container_status(pod, name))
         {
             let pid = processes.find(status).context("a container has exited")?;
             sizes.push(f64::from(u32::try_from(read(pid)?)?) / 1024.0);
         }
     }
     Ok(sizes)
+}
+
+/// Returns the pods that are not terminating, once all are ready. An instance replaces its replicas
+/// as the app grows.
+fn settled_pods(apps: &Apps<'_>) -> Result<Vec<Value>> {
+    let is_ready = |pod: &Value| {
+        let mut conditions = pod["status"]["conditions"].as_array().into_iter().flatten();
+        conditions.any(|one| one["type"] == "Ready" && one["status"] == "True")
+    };
+    until("all pods are ready", TIMEOUT, || {
+        let mut pods = apps.kube.pods("")?;
+        pods.retain(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+        Ok(pods.iter().all(is_ready).then_some(pods))
+    })
 }
 
 fn calls_while_shrinking(apps: &Apps<'_>, model: Model, app: &TestApp<'_>) -> Result<Vec<Calls>> {
