@@ -7,7 +7,7 @@ use trilby_proxy::{
     daprd::DaprdToken,
     replicas::{Replicas, Settings},
 };
-use trilby_test_process::{CommandLine, Process, free_ports};
+use trilby_test_process::{CommandLine, Process, Signal, free_ports};
 
 use super::{
     instance::serve,
@@ -93,11 +93,8 @@ async fn two_subscribers_of_a_topic_survive_a_shutdown_and_a_crash() {
     let subscribers = [listen(relay).await, listen(relay).await];
     reach(relay, &subscribers, "first").await;
 
-    let api = Caller::new(local(http), Http::One);
-    assert_eq!(
-        api.call("POST", "/v1.0/shutdown", &[], "").await.status,
-        204
-    );
+    // daprd can exit before it responds to a request to shut down (Dapr: `pkg/api/http/shutdown.go`).
+    daprd.signal(Signal::TERM).unwrap();
     daprd.exited(DEADLINE).await.unwrap();
     daprd = start(folder.path());
     reach(relay, &subscribers, "after a shutdown").await;
