@@ -7,6 +7,7 @@ use trilby_proxy::{
     daprd::DaprdToken,
     replicas::{Replicas, Settings},
 };
+use trilby_proxy_core::resume::framing::framed;
 use trilby_test_process::{CommandLine, Process, Signal, free_ports};
 
 use super::{
@@ -20,6 +21,7 @@ use crate::{
     setup::{DEADLINE, ForwarderOptions, forwarder, until},
 };
 
+const PUBLISH: &str = "/dapr.proto.runtime.v1.Dapr/PublishEvent";
 const BROKER: &str = "
 apiVersion: dapr.io/v1alpha1
 kind: Component
@@ -53,12 +55,14 @@ async fn listen(relay: SocketAddr) -> watch::Receiver<String> {
 
 /// Publishes until each subscriber has received a message with this text.
 async fn reach(relay: SocketAddr, subscribers: &[watch::Receiver<String>], text: &'static str) {
-    let caller = Caller::new(relay, Http::One);
+    // A message that is published over HTTP has metadata. `pubsub.in-memory` passes that one map to all
+    // subscribers, and daprd crashes if they write to it at once.
+    let caller = Caller::new(relay, Http::Two);
+    let fields = [(1, "broker"), (2, "orders"), (3, text), (4, "text/plain")];
+    let message = framed(&fields.map(|(number, value)| field(number, value)).concat());
     until(text, async || {
-        let plain = [("content-type", "text/plain")];
-        caller
-            .call("POST", "/v1.0/publish/broker/orders", &plain, text)
-            .await;
+        let grpc = [("content-type", "application/grpc")];
+        caller.call("POST", PUBLISH, &grpc, message.clone()).await;
         subscribers.iter().all(|last| last.borrow().contains(text))
     })
     .await;
