@@ -7,7 +7,6 @@ use trilby_proxy::{
     daprd::DaprdToken,
     replicas::{Replicas, Settings},
 };
-use trilby_proxy_core::resume::framing::framed;
 use trilby_test_process::{CommandLine, Process, Signal, free_ports};
 
 use super::{
@@ -15,7 +14,6 @@ use super::{
     wire::{End, TOPIC, field},
 };
 use crate::{
-    client::{Caller, Http},
     daprd::start_daprd,
     relay::outbound,
     setup::{DEADLINE, ForwarderOptions, forwarder, until},
@@ -57,12 +55,10 @@ async fn listen(relay: SocketAddr) -> watch::Receiver<String> {
 async fn reach(relay: SocketAddr, subscribers: &[watch::Receiver<String>], text: &'static str) {
     // A message that is published over HTTP has metadata. `pubsub.in-memory` passes that one map to all
     // subscribers, and daprd crashes if they write to it at once.
-    let caller = Caller::new(relay, Http::Two);
     let fields = [(1, "broker"), (2, "orders"), (3, text), (4, "text/plain")];
-    let message = framed(&fields.map(|(number, value)| field(number, value)).concat());
+    let message = fields.map(|(number, value)| field(number, value)).concat();
     until(text, async || {
-        let grpc = [("content-type", "application/grpc")];
-        caller.call("POST", PUBLISH, &grpc, message.clone()).await;
+        End::call(relay, PUBLISH, &message).await.next().await;
         subscribers.iter().all(|last| last.borrow().contains(text))
     })
     .await;
