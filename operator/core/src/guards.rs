@@ -3,7 +3,7 @@
 //! A *guard* is middleware that may authenticate or authorize requests.
 
 use serde_json::Value;
-use trilby_diagnostics::lint::{Effect, encrypts_state, nearest, problems};
+use trilby_diagnostics::lint::{Effect, encrypts_state, nearest, problems, restricted_stores};
 use trilby_model::Kind;
 
 /// The fields of a Configuration that list middleware.
@@ -31,6 +31,8 @@ pub enum Protection {
     OptionalSecretStore,
     /// The Configuration has middleware.
     Pipeline,
+    /// The Configuration has no middleware, but restricts a secret store.
+    SecretScopes,
     /// No sidecar may get the resource, for this cause.
     Ineffective(Box<str>),
 }
@@ -45,6 +47,12 @@ impl Protection {
         match found.find(|problem| problem.effect == Effect::Unprotected) {
             Some(problem) => Self::Ineffective(problem.to_string().into()),
             None if handlers(spec).next().is_some() => Self::Pipeline,
+            None if restricted_stores(&spec["secrets"]["scopes"])
+                .next()
+                .is_some() =>
+            {
+                Self::SecretScopes
+            }
             None if encrypts_state(spec) => Self::Encryption,
             None if is_guard(spec) => Self::Guard,
             None if is_secret_store(spec) && spec["ignoreErrors"] == true => {

@@ -3,9 +3,10 @@
 //! daprd skips a missing encryption key and missing middleware without an error.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde_json::Value;
-use trilby_diagnostics::lint::{BUILT_IN_STORE, is_encryption_key};
+use trilby_diagnostics::lint::{BUILT_IN_STORE, is_encryption_key, nearest, restricted_stores};
 use trilby_model::Kind;
 use trilby_sidecar::NO_BUILT_IN_STORE;
 
@@ -31,6 +32,38 @@ pub fn exposure(configuration: &Resource, components: &[&Resource]) -> Option<St
         }
         _ => None,
     }
+}
+
+/// Returns the cause if a secret store among `components` would be unrestricted, because a scope in
+/// `configuration` misspells its name. `namespace` has the Components of all apps, because a scope can
+/// name a store that only another app loads.
+pub fn misspelled_scope(
+    configuration: &Resource,
+    namespace: &[Arc<Resource>],
+    components: &[&Resource],
+) -> Option<String> {
+    let scopes = &configuration.to_value()["spec"]["secrets"]["scopes"];
+    components
+        .iter()
+        .find_map(|store| misspelling(scopes, namespace, store))
+}
+
+fn misspelling(scopes: &Value, namespace: &[Arc<Resource>], store: &Resource) -> Option<String> {
+    let name = store.name();
+    let mut all = scopes.as_array()?.iter();
+    if all.any(|scope| scope["storeName"] == name) {
+        return None;
+    }
+    let (index, written) = restricted_stores(scopes).find(|(_, written)| {
+        nearest(written, [name].into_iter()).is_some()
+            && *written != BUILT_IN_STORE
+            && namespace.iter().all(|other| other.name() != *written)
+            && is_secret_store(&store.to_value()["spec"])
+    })?;
+    Some(format!(
+        "spec.secrets.scopes[{index}].storeName: there is no Component {written:?}, so the secret \
+         store {name:?} would be unrestricted; correct the name, or add a scope for that store"
+    ))
 }
 
 /// Returns true if a sidecar with `configuration` would skip the guard called `name`.

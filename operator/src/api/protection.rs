@@ -11,7 +11,10 @@ use trilby_identity_core::Workload;
 use trilby_model::Kind;
 use trilby_operator_core::{
     change::EventType,
-    protection::{Protection, exposure, ignored_keys, pipeline_needs, require_keys, skips_guard},
+    protection::{
+        Protection, exposure, ignored_keys, misspelled_scope, pipeline_needs, require_keys,
+        skips_guard,
+    },
     resource::{Resource, placeholder},
     rolling_restart::MAX_ROLLING_RESTART,
 };
@@ -32,7 +35,10 @@ impl Api {
         app: &Workload,
         configuration: &Resource,
     ) -> Result<(), Status> {
-        if *configuration.protection() == Protection::Pipeline {
+        if matches!(
+            configuration.protection(),
+            Protection::Pipeline | Protection::SecretScopes
+        ) {
             self.available(Kind::Component).await?;
         }
         let Some(cause) = self.exposure(app, configuration) else {
@@ -62,7 +68,8 @@ impl Api {
                 }
             } else if let Some(cause) = self.exposure(app, &configuration) {
                 return Ok(Some(configuration.placeholder(&cause)));
-            } else if configuration.generation() > Some(1)
+            } else if *configuration.protection() == Protection::Pipeline
+                && configuration.generation() > Some(1)
                 && configuration.written() > Some(now() - MAX_ROLLING_RESTART)
             {
                 return Ok(Some(configuration.placeholder(RESTARTING)));
@@ -92,11 +99,12 @@ impl Api {
         }
     }
 
-    /// Returns true if an event would take a guard away from a running sidecar.
+    /// Returns true if an event would take a guard away from a running sidecar, or give it a secret
+    /// store without its scope.
     ///
     /// The deletion of a guard is never sent, because the sidecar may not have restarted with the
     /// current Configuration yet. The next list unloads a guard that is no longer needed.
-    pub(super) async fn removes_guard(
+    pub(super) async fn weakens_protection(
         &self,
         app: &Workload,
         resource: &Resource,
@@ -110,7 +118,10 @@ impl Api {
         }
         let configurations = self.protective_configurations(app).await;
         configurations.iter().any(|configuration| {
+            let namespace = || self.stores.of(Kind::Component).list(&app.namespace);
             self.with_components(app, |all| skips_guard(configuration, all, resource.name()))
+                || event != EventType::Deleted
+                    && misspelled_scope(configuration, &namespace(), &[resource]).is_some()
         })
     }
 
@@ -164,10 +175,14 @@ impl Api {
 
     /// Returns the cause if the app would run unprotected with `configuration`.
     pub(super) fn exposure(&self, app: &Workload, configuration: &Resource) -> Option<String> {
-        self.with_components(app, |components| exposure(configuration, components))
+        let namespace = self.stores.of(Kind::Component).list(&app.namespace);
+        self.with_components(app, |components| {
+            exposure(configuration, components)
+                .or_else(|| misspelled_scope(configuration, &namespace, components))
+        })
     }
 
-    /// Returns the app's Configurations that have middleware or an ineffective access rule.
+    /// Returns the app's Configurations that have middleware, secret scopes or an ineffective access rule.
     async fn protective_configurations(&self, app: &Workload) -> Vec<Arc<Resource>> {
         // An operator that has just started must not take an empty store for the cluster's state.
         for kind in [Kind::Configuration, Kind::Component] {

@@ -105,7 +105,7 @@ fn stream(
             let Some((event_type, resource)) = subscriber.visible(&change) else {
                 continue;
             };
-            if !subscriber.may_read(&resource).await || subscriber.keeps_guard(&resource, event_type).await {
+            if !subscriber.may_read(&resource).await || subscriber.keeps_protection(&resource, event_type).await {
                 continue;
             }
             if !subscriber.may_send(&change, event_type).await {
@@ -263,14 +263,11 @@ impl Subscriber {
         );
     }
 
-    /// Returns true if the event must be dropped, so that the sidecar keeps checking requests.
-    async fn keeps_guard(&self, resource: &Resource, event: EventType) -> bool {
-        let keeps = Box::pin(self.api.removes_guard(&self.app, resource, event)).await;
+    /// Returns true if the event must be dropped, so that the sidecar stays protected.
+    async fn keeps_protection(&self, resource: &Resource, event: EventType) -> bool {
+        let keeps = Box::pin(self.api.weakens_protection(&self.app, resource, event)).await;
         if keeps {
-            self.log_skip(
-                resource,
-                "the sidecar would lose middleware that checks requests",
-            );
+            self.log_skip(resource, "the sidecar would lose a guard or a secret scope");
         }
         keeps
     }

@@ -70,6 +70,46 @@ async fn configuration_waits_for_its_guard() {
     assert_eq!(next(&mut events).await.1["metadata"]["name"], "secure");
 }
 
+fn denying(store: &str) -> Fixture {
+    let fixture = Fixture::new(json!([pod("shop", "p", "secure")]));
+    let scopes = json!([{"storeName": store, "defaultAccess": "deny"}]);
+    let fields = json!({"spec": {"secrets": {"scopes": scopes}}});
+    fixture.add(Kind::Configuration, "secure", fields);
+    fixture
+}
+
+fn secret_store() -> Value {
+    json!({"spec": {"type": "secretstores.local.env"}})
+}
+
+#[tokio::test]
+async fn sidecar_does_not_start_with_a_scope_that_misspells_its_secret_store() {
+    let fixture = denying("valut");
+    fixture.add(Kind::Component, "vault", secret_store());
+    let refusal = fixture.configuration("secure").await.unwrap_err();
+    assert!(refusal.message().contains("scopes[0]"), "{refusal}");
+}
+
+#[tokio::test]
+async fn scope_for_the_store_of_another_app_stops_no_sidecar() {
+    let fixture = denying("vault-a");
+    let mut of_other_app = secret_store();
+    of_other_app["scopes"] = json!(["other"]);
+    fixture.add(Kind::Component, "vault-a", of_other_app);
+    fixture.add(Kind::Component, "vault-b", secret_store());
+    fixture.configuration("secure").await.unwrap();
+    assert_eq!(fixture.components().await.unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn running_sidecar_does_not_get_a_secret_store_that_its_scope_misspells() {
+    let fixture = denying("valut");
+    let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
+    fixture.add(Kind::Component, "vault", secret_store());
+    assert!(is_quiet_for(&mut events, QUIET).await);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["secure"]);
+}
+
 #[tokio::test]
 async fn sidecar_does_not_start_with_a_denial_that_has_no_effect() {
     let fixture = Fixture::new(json!([pod("shop", "p", "secure")]));
