@@ -21,15 +21,21 @@ use crate::status::{has_secret_store, skipped_handlers};
 const INVALID_KEY: &str = "not found in the secret store";
 
 /// Returns the cause if a sidecar with `configuration` would run unprotected. `components` are those
-/// in the app's scope.
-pub fn exposure(configuration: &Resource, components: &[&Resource]) -> Option<String> {
+/// of `namespace` that are in the app's scope.
+pub fn exposure(
+    configuration: &Resource,
+    namespace: &[Arc<Resource>],
+    components: &[&Resource],
+) -> Option<String> {
+    let misspelled = || misspelled_scope(configuration, namespace, components);
     match configuration.protection() {
         Protection::Ineffective(cause) => Some(cause.to_string()),
         Protection::Pipeline => {
             let skipped = skipped_handlers(&configuration.to_value()["spec"], components);
             let guard = skipped.into_iter().find(|handler| handler.is_guard);
-            guard.map(|handler| handler.text)
+            guard.map(|handler| handler.text).or_else(misspelled)
         }
+        Protection::SecretScopes => misspelled(),
         _ => None,
     }
 }
@@ -194,7 +200,7 @@ mod tests {
         });
         let object = json!({"metadata": {"name": "c", "namespace": "default"}, "spec": spec});
         let configuration = Resource::new(Kind::Configuration, object).unwrap();
-        let cause = exposure(&configuration, &[&component_with("login", &component)]);
+        let cause = exposure(&configuration, &[], &[&component_with("login", &component)]);
         assert_eq!(cause.is_some(), is_exposed, "{cause:?}");
     }
 
@@ -230,7 +236,7 @@ mod tests {
             component_with("unused", &typed("secretstores.local.env")),
         ];
         let all = all.each_ref();
-        assert_eq!(exposure(&configuration, &all).is_some(), is_exposed);
+        assert_eq!(exposure(&configuration, &[], &all).is_some(), is_exposed);
         if !is_exposed {
             let needed = all.map(|component| pipeline_needs(&configuration, &all, component));
             assert_eq!(needed, [true, true, true, false]);

@@ -28,6 +28,12 @@ const RESTARTING: &str = "sidecars may still use the middleware of its previous 
 const DELETED: &str =
     "the operator withholds all Components, because the app's Configuration does not exist";
 
+fn visible<'a>(components: &'a [Arc<Resource>], app: &Workload) -> Vec<&'a Resource> {
+    let all = components.iter().map(Arc::as_ref);
+    all.filter(|component| component.is_visible_to(&app.app_id))
+        .collect()
+}
+
 impl Api {
     /// Refuses a sidecar that would run unprotected with `configuration`.
     pub(super) async fn admit(
@@ -118,10 +124,10 @@ impl Api {
         }
         let configurations = self.protective_configurations(app).await;
         configurations.iter().any(|configuration| {
-            let namespace = || self.stores.of(Kind::Component).list(&app.namespace);
-            self.with_components(app, |all| skips_guard(configuration, all, resource.name()))
+            let namespace = self.stores.of(Kind::Component).list(&app.namespace);
+            skips_guard(configuration, &visible(&namespace, app), resource.name())
                 || event != EventType::Deleted
-                    && misspelled_scope(configuration, &namespace(), &[resource]).is_some()
+                    && misspelled_scope(configuration, &namespace, &[resource]).is_some()
         })
     }
 
@@ -176,10 +182,7 @@ impl Api {
     /// Returns the cause if the app would run unprotected with `configuration`.
     pub(super) fn exposure(&self, app: &Workload, configuration: &Resource) -> Option<String> {
         let namespace = self.stores.of(Kind::Component).list(&app.namespace);
-        self.with_components(app, |components| {
-            exposure(configuration, components)
-                .or_else(|| misspelled_scope(configuration, &namespace, components))
-        })
+        exposure(configuration, &namespace, &visible(&namespace, app))
     }
 
     /// Returns the app's Configurations that have middleware, secret scopes or an ineffective access rule.
@@ -210,9 +213,7 @@ impl Api {
 
     fn with_components<T>(&self, app: &Workload, read: impl FnOnce(&[&Resource]) -> T) -> T {
         let components = self.stores.of(Kind::Component).list(&app.namespace);
-        let mut visible: Vec<&Resource> = components.iter().map(Arc::as_ref).collect();
-        visible.retain(|component| component.is_visible_to(&app.app_id));
-        read(&visible)
+        read(&visible(&components, app))
     }
 
     /// Publishes an Event, because the status of a resource cannot show a cause that depends on the app.
