@@ -4,15 +4,17 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
+    time::Duration,
 };
 
 use serde_json::json;
 use tempfile::TempDir;
-use trilby_test_process::{CommandLine, Process, free_ports};
+use trilby_test_process::{CommandLine, Process, free_ports, output, until};
 use trilby_test_tools::ApiServer;
 
 use super::service::{Service, program};
 
+const STATUS_TIMEOUT: Duration = Duration::from_secs(90);
 const ALLOW_ROOT: (&str, &str) = ("DAPR_UNSAFE_SKIP_CONTAINER_UID_GID_CHECK", "true");
 
 pub(super) struct ControlPlane {
@@ -54,6 +56,16 @@ impl ControlPlane {
     pub(super) fn restart_operator(&mut self) {
         assert_eq!(self.operator.interrupt(), Some(0));
         self.operator = operator(&self.api, self.folder.path(), self.operator.port());
+    }
+
+    /// Waits until the status of a resource contains `text`, which shows that the operator has seen it.
+    /// A daprd that starts earlier can lack the resource.
+    pub(super) fn await_status(&self, resource: &str, text: &str) {
+        let has_status = || {
+            let object = output(self.api.kubectl().args(["get", resource, "--output=json"]))?;
+            Ok(object.contains(text).then_some(()))
+        };
+        until("the operator writes a status", STATUS_TIMEOUT, has_status).unwrap();
     }
 
     /// Starts a daprd in the namespace `default`. Returns the process and its HTTP port.

@@ -13,7 +13,7 @@ use std::{
 
 use serde_json::{Value, json};
 use trilby_test_http::{Http, local_url};
-use trilby_test_process::{Process, output, until};
+use trilby_test_process::{Process, until};
 
 use super::control_plane::ControlPlane;
 
@@ -92,7 +92,7 @@ fn daprd_never_stores_plain_text_in_an_encrypted_store() {
             annotation.unwrap_or("false"),
         );
     }
-    await_status(&cluster, "component/no-built-in-store", "SecretsResolved");
+    cluster.await_status("component/no-built-in-store", "SecretsResolved");
     let outcomes = cases.map(|(app, ..)| {
         let (mut daprd, port) = cluster.daprd(app, &[]);
         let state = json!([{"key": "card", "value": CARD}]).to_string();
@@ -125,17 +125,13 @@ fn daprd_never_starts_without_middleware_that_checks_requests() {
     };
     require("middleware.http.routeralias");
     add_pod(&cluster, "app", "dapr.io/config", "secure");
-    await_status(&cluster, "configuration/secure", "MiddlewareNotFound");
+    cluster.await_status("configuration/secure", "MiddlewareNotFound");
     let (mut running, running_port) = cluster.daprd("app", &["--config=secure"]);
     assert!(starts(&mut running, running_port), "{}", running.log());
     await_later_change(&cluster, &running, "first");
 
     require("middleware.http.bearer");
-    await_status(
-        &cluster,
-        "configuration/secure",
-        "requests would pass unchecked",
-    );
+    cluster.await_status("configuration/secure", "requests would pass unchecked");
     let (mut new, port) = cluster.daprd("app", &["--config=secure"]);
     assert!(!starts(&mut new, port), "daprd runs without its middleware");
     assert!(
@@ -165,20 +161,6 @@ fn await_later_change(cluster: &ControlPlane, daprd: &Process, name: &str) {
     let line = format!("Component updated: {name} ");
     let is_loaded = || Ok(daprd.log().contains(&line).then_some(()));
     until("daprd loads another Component", TIMEOUT, is_loaded).unwrap();
-}
-
-/// Waits until the status of a resource contains `text`.
-fn await_status(cluster: &ControlPlane, resource: &str, text: &str) {
-    let has_status = || {
-        let object = output(
-            cluster
-                .api
-                .kubectl()
-                .args(["get", resource, "--output=json"]),
-        )?;
-        Ok(object.contains(text).then_some(()))
-    };
-    until("the operator writes a status", TIMEOUT, has_status).unwrap();
 }
 
 /// Waits until daprd is ready or has exited. Returns true if it is ready.

@@ -24,12 +24,14 @@ fn daprd_sends_the_rotated_header_of_an_http_endpoint() {
     let api = &cluster.api;
     apply_token(api, "old");
     apply_endpoint(api, serve_token_echo());
+    cluster.await_status("httpendpoint/echo", "SecretsResolved");
     let (mut daprd, http) = cluster.daprd("app", &[]);
 
     await_token(&mut daprd, http, "old");
     apply_token(api, "new");
     await_token(&mut daprd, http, "new");
-    assert_eq!(daprd.log().matches("triggering SIGHUP").count(), 1);
+    let log = daprd.log();
+    assert_eq!(log.matches("triggering SIGHUP").count(), 1, "{log}");
 }
 
 /// Waits until a call through daprd reaches the endpoint with `token`.

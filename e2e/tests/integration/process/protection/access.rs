@@ -28,7 +28,7 @@ fn await_pod_watch(cluster: &ControlPlane, app: &str) {
     let mut store = component("state.in-memory", &json!([]));
     store["scopes"] = json!([app]);
     apply(cluster, "Component", "store", store);
-    await_status(cluster, "component/store", "all apps in scopes exist");
+    cluster.await_status("component/store", "all apps in scopes exist");
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn denial_without_a_verb_applies_to_http_calls() {
     apply(&cluster, "Configuration", "secure", json!({"spec": spec}));
     add_pod(&cluster, "caller", "dapr.io/config", "secure");
     add_pod(&cluster, "orders", "dapr.io/config", "secure");
-    await_status(&cluster, "configuration/secure", "NoProblem");
+    cluster.await_status("configuration/secure", "NoProblem");
     let app = serve_app();
     let (mut orders, port) = cluster.daprd("orders", &["--config=secure", &app]);
     assert!(starts(&mut orders, port), "{}", orders.log());

@@ -13,7 +13,7 @@ fn require_login(cluster: &ControlPlane) {
         json!({"appHttpPipeline": {"handlers": handlers}, "nameResolution": resolver(cluster)});
     apply(cluster, "Configuration", "secure", json!({"spec": spec}));
     add_pod(cluster, "app", "dapr.io/config", "secure");
-    await_status(cluster, "configuration/secure", "all referenced Components");
+    cluster.await_status("configuration/secure", "all referenced Components");
 }
 
 fn guard(mut routes: Value) -> Value {
