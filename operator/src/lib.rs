@@ -19,6 +19,7 @@ mod caches;
 mod canaries;
 mod crd_update;
 mod flags;
+mod function_outputs;
 mod metrics;
 mod namespaces;
 mod object;

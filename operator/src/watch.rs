@@ -3,19 +3,20 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use futures::StreamExt;
+use futures::{StreamExt, stream::FuturesUnordered};
 use kube::Client;
 use kube::api::ListParams;
 use trilby_k8s::{Event, Object, is_missing, watch_optional};
-use trilby_operator_core::resource::Resource;
+use trilby_operator_core::{function_outputs::revision_selector, resource::Resource};
 
+use crate::function_outputs::delete_after_triggers;
 use crate::object::api;
 use crate::store::Store;
 
 /// Keeps a store in sync with the API server. Never returns.
 pub(crate) async fn follow(client: Client, store: Arc<Store>, namespace: Option<String>) {
     let kind = store.kind();
-    let api = api(client, kind.resource_type(), namespace.as_deref());
+    let api = api(client.clone(), kind.resource_type(), namespace.as_deref());
     // Skip an invalid object, so that it does not hide the valid ones.
     let read = move |object: Object| {
         let resource = Resource::new(kind, object.content);
@@ -31,12 +32,23 @@ pub(crate) async fn follow(client: Client, store: Arc<Store>, namespace: Option<
     );
     let params = ListParams::default();
     let mut events = pin!(watch_optional(api, kind.name(), params, is_missing, read));
-    while let Some(event) = events.next().await {
+    let mut deletions = FuturesUnordered::new();
+    loop {
+        let event = tokio::select! {
+            Some(()) = deletions.next() => continue,
+            Some(event) = events.next() => event,
+            else => return,
+        };
         match event {
             None => store.set_missing(),
             Some(Event::Reset(resources)) => store.reset(resources),
             Some(Event::Apply(resource)) => store.apply(resource),
-            Some(Event::Delete(resource)) => store.delete(&resource),
+            Some(Event::Delete(resource)) => match revision_selector(&resource) {
+                Some(pods) => {
+                    deletions.push(delete_after_triggers(&client, &store, resource, pods))
+                }
+                None => store.delete(&resource),
+            },
         }
     }
 }

@@ -12,7 +12,8 @@ pub mod preface;
 mod problem;
 
 pub use function::{
-    ENABLE, FUNCTION_CONTEXTS, SERVICE_MODE, SERVING, STANDALONE, function_app_id, wants_dapr,
+    ENABLE, FUNCTION_CONTEXT, FUNCTION_CONTEXTS, SERVICE_MODE, SERVING, STANDALONE,
+    function_app_id, wants_dapr,
 };
 pub use mode::{MODE, Mode, ModeError};
 pub use names::Names;

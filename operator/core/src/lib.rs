@@ -22,6 +22,7 @@ pub mod canary;
 pub mod change;
 pub mod change_queue;
 pub mod denials;
+pub mod function_outputs;
 pub mod gate;
 mod guards;
 pub mod index;

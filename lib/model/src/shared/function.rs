@@ -28,8 +28,10 @@ pub const STANDALONE: &str = "standalone";
 /// Dapr.
 const DAPR_FIELDS: [&str; 4] = ["/triggers/dapr", "/triggers/inputs", "/outputs", "/states"];
 
+/// Environment variable of a function's container that describes the function, as JSON.
+pub const FUNCTION_CONTEXT: &str = "FUNC_CONTEXT";
 /// Environment variables of a function's container that contain the function's name.
-pub const FUNCTION_CONTEXTS: [&str; 2] = ["FUNC_CONTEXT", "FUNC_CONTEXT_V1BETA2"];
+pub const FUNCTION_CONTEXTS: [&str; 2] = [FUNCTION_CONTEXT, "FUNC_CONTEXT_V1BETA2"];
 
 /// The Dapr settings in the `OpenFunction` annotations of a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

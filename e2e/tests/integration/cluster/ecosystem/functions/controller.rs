@@ -1,7 +1,7 @@
 //! Stands in for the controllers of `OpenFunction`, which cannot be installed. Creates the same objects
 //! in the same order (`OpenFunction`: `pkg/core/serving` and `controllers/core`).
 
-use std::path::Path;
+use std::{path::Path, thread::sleep, time::Duration};
 
 use serde_json::{Value, json};
 use trilby_e2e::{Apps, modes::rolled_out};
@@ -120,6 +120,12 @@ impl<'a> Function<'a> {
         let patch = format!("--patch={}", json!({"status": {"serving": status}}));
         kube.run(&["patch", "function", "function", "--type=merge", &patch])
             .unwrap();
+        if revision > 1 {
+            // The garbage collector deletes in any order, and this one is the worst.
+            let output = format!("component/revision-{}-ledger", revision - 1);
+            kube.run(&["delete", &output]).unwrap();
+            sleep(Duration::from_secs(1));
+        }
         let others = format!("--field-selector=metadata.name!={name}");
         kube.run(&["delete", "servings.core.openfunction.io", &others])
             .unwrap();
