@@ -13,7 +13,7 @@ use trilby_model::{
     shared::{FUNCTION_CONTEXT, SERVING},
 };
 
-use crate::resource::Resource;
+use crate::{resource::Resource, status::is_actor_store};
 
 /// How long sidecars keep a deleted output. daprd waits up to 30 s for the running events of a trigger
 /// (Dapr: `pkg/runtime/subscription/subscription.go`).
@@ -36,8 +36,10 @@ struct Reference {
 
 /// Returns the label selector for the pods of the revision that owns `resource`, or `None` if the
 /// resource is not a Component of a revision.
+///
+/// Also returns `None` for an actor state store. A daprd that starts with those of two revisions exits.
 pub fn revision_selector(resource: &Resource) -> Option<String> {
-    if resource.kind() != Kind::Component {
+    if resource.kind() != Kind::Component || is_actor_store(resource) {
         return None;
     }
     let object = resource.to_value();
@@ -67,6 +69,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::fixtures::component_with;
+
+    #[rstest]
+    #[case::of_revision(SERVING, "false", Some("openfunction.io/serving=one"))]
+    #[case::actor_store(SERVING, "true", None)]
+    #[case::of_no_revision("app", "false", None)]
+    fn label_identifies_the_revision(
+        #[case] label: &str,
+        #[case] has_actors: &str,
+        #[case] expected: Option<&str>,
+    ) {
+        let metadata = json!([{"name": "actorStateStore", "value": has_actors}]);
+        let spec = json!({"type": "state.redis", "metadata": metadata});
+        let fields = json!({"metadata": {"labels": {label: "one"}}, "spec": spec});
+        let selector = revision_selector(&component_with("store", &fields));
+        assert_eq!(selector.as_deref(), expected);
+    }
 
     #[rstest]
     #[case::output("ledger", true)]
