@@ -60,16 +60,35 @@ fn misspelling(scopes: &Value, namespace: &[Arc<Resource>], store: &Resource) ->
     if all.any(|scope| scope["storeName"] == name) {
         return None;
     }
+    let is_store = |component: &Resource| is_secret_store(&component.to_value()["spec"]);
     let (index, written) = restricted_stores(scopes).find(|(_, written)| {
         nearest(written, [name].into_iter()).is_some()
+            && stem(written) != stem(name)
             && *written != BUILT_IN_STORE
-            && namespace.iter().all(|other| other.name() != *written)
-            && is_secret_store(&store.to_value()["spec"])
+            && is_store(store)
+            && !namespace
+                .iter()
+                .any(|other| other.name() == *written && is_store(other))
     })?;
     Some(format!(
-        "spec.secrets.scopes[{index}].storeName: there is no Component {written:?}, so the secret \
+        "spec.secrets.scopes[{index}].storeName: there is no secret store {written:?}, so the \
          store {name:?} would be unrestricted; correct the name, or add a scope for that store"
     ))
+}
+
+/// Removes the suffix that distinguishes a name from its siblings, as in `vault2` or `vault-eu`.
+fn stem(name: &str) -> &str {
+    match name.rsplit_once('-') {
+        Some((stem, suffix)) if suffix.len() <= 2 => stem,
+        _ => name.trim_end_matches(|character: char| character.is_ascii_digit()),
+    }
+}
+
+/// Returns true if a secret scope of `configuration` restricts the store called `name`. daprd reads the
+/// scopes only while its runtime starts, but loads a new store at once.
+pub fn restricts(configuration: &Resource, name: &str) -> bool {
+    let scopes = &configuration.to_value()["spec"]["secrets"]["scopes"];
+    restricted_stores(scopes).any(|(_, store)| store == name)
 }
 
 /// Returns true if a sidecar with `configuration` would skip the guard called `name`.

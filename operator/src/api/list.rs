@@ -52,7 +52,7 @@ impl Api {
     ) -> Result<Response<T>, Status> {
         let store = self.available(kind).await?;
         if kind == Kind::HttpEndpoint {
-            self.restarts.record_endpoint_list(caller.address);
+            self.restarts.record_read(caller.address, kind);
         }
         let app = &caller.app;
         let mut resources = store.map_or_else(Vec::new, |store| store.list(&app.namespace));

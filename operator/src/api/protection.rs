@@ -2,7 +2,7 @@
 //!
 //! Every decision follows from the current resources and pods, so a new operator makes the same one.
 
-use std::sync::Arc;
+use std::{net::SocketAddr, sync::Arc};
 
 use serde_json::Value;
 use tonic::Status;
@@ -13,7 +13,7 @@ use trilby_operator_core::{
     change::EventType,
     protection::{
         Protection, exposure, ignored_keys, misspelled_scope, pipeline_needs, require_keys,
-        skips_guard,
+        restricts, skips_guard,
     },
     resource::{Resource, placeholder},
     rolling_restart::MAX_ROLLING_RESTART,
@@ -24,7 +24,8 @@ use super::Api;
 use super::caller::{Caller, Stage};
 use super::render::RenderError;
 
-const RESTARTING: &str = "sidecars may still use the middleware of its previous version";
+const RESTARTING: &str =
+    "sidecars may still use the middleware or the secret scopes of its previous version";
 const DELETED: &str =
     "the operator withholds all Components, because the app's Configuration does not exist";
 
@@ -32,6 +33,12 @@ fn visible<'a>(components: &'a [Arc<Resource>], app: &Workload) -> Vec<&'a Resou
     let all = components.iter().map(Arc::as_ref);
     all.filter(|component| component.is_visible_to(&app.app_id))
         .collect()
+}
+
+/// Returns true if some sidecars may not have restarted since the Configuration changed.
+fn is_rolling_out(configuration: &Resource) -> bool {
+    configuration.generation() > Some(1)
+        && configuration.written() > Some(now() - MAX_ROLLING_RESTART)
 }
 
 impl Api {
@@ -74,9 +81,9 @@ impl Api {
                 }
             } else if let Some(cause) = self.exposure(app, &configuration) {
                 return Ok(Some(configuration.placeholder(&cause)));
-            } else if *configuration.protection() == Protection::Pipeline
-                && configuration.generation() > Some(1)
-                && configuration.written() > Some(now() - MAX_ROLLING_RESTART)
+            } else if (*configuration.protection() == Protection::Pipeline
+                && is_rolling_out(&configuration))
+                || self.may_lack(caller.address, &configuration)
             {
                 return Ok(Some(configuration.placeholder(RESTARTING)));
             }
@@ -113,6 +120,7 @@ impl Api {
     pub(super) async fn weakens_protection(
         &self,
         app: &Workload,
+        address: SocketAddr,
         resource: &Resource,
         event: EventType,
     ) -> bool {
@@ -125,10 +133,20 @@ impl Api {
         let configurations = self.protective_configurations(app).await;
         configurations.iter().any(|configuration| {
             let namespace = self.stores.of(Kind::Component).list(&app.namespace);
+            let lacks_scope = || {
+                misspelled_scope(configuration, &namespace, &[resource]).is_some()
+                    || (self.may_lack(address, configuration)
+                        && restricts(configuration, resource.name()))
+            };
             skips_guard(configuration, &visible(&namespace, app), resource.name())
-                || event != EventType::Deleted
-                    && misspelled_scope(configuration, &namespace, &[resource]).is_some()
+                || (event != EventType::Deleted && lacks_scope())
         })
+    }
+
+    /// Returns true if the sidecar at `address` may run with an earlier version of `configuration`.
+    fn may_lack(&self, address: SocketAddr, configuration: &Resource) -> bool {
+        let read = self.restarts.last_read(address, Kind::Configuration);
+        is_rolling_out(configuration) && read < configuration.received()
     }
 
     /// Returns true if a sidecar of the app would be refused after a restart.

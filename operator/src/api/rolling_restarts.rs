@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use trilby_identity_core::Workload;
+use trilby_model::Kind;
 use trilby_operator_core::resource::Resource;
 use trilby_operator_core::rolling_restart::{MAX_ROLLING_RESTART, Replicas};
 
@@ -19,8 +20,8 @@ use super::caller::Caller;
 pub(super) struct RollingRestarts {
     start: Instant,
     apps: Mutex<HashMap<Workload, Replicas>>,
-    /// When each connection last listed the `HTTPEndpoint`s.
-    endpoint_lists: Mutex<HashMap<SocketAddr, Timestamp>>,
+    /// When each connection last read a kind that daprd reads only while its runtime starts.
+    reads: Mutex<HashMap<(SocketAddr, Kind), Timestamp>>,
 }
 
 /// Handle for one update stream of an app replica. A stream needs this handle only if its updates
@@ -41,20 +42,25 @@ impl Default for RollingRestarts {
         Self {
             start: Instant::now(),
             apps: Mutex::default(),
-            endpoint_lists: Mutex::default(),
+            reads: Mutex::default(),
         }
     }
 }
 
 impl RollingRestarts {
-    /// Records that the connection from `address` lists the `HTTPEndpoint`s now.
-    pub(super) fn record_endpoint_list(&self, address: SocketAddr) {
-        let mut lists = self.endpoint_lists.lock();
+    /// Records that the connection from `address` reads the resources of `kind` now.
+    pub(super) fn record_read(&self, address: SocketAddr, kind: Kind) {
+        let mut reads = self.reads.lock();
         let now = trilby_runtime::now();
-        if lists.len() == lists.capacity() {
-            lists.retain(|_, listed| *listed >= now - MAX_ROLLING_RESTART);
+        if reads.len() == reads.capacity() {
+            reads.retain(|_, read| *read >= now - MAX_ROLLING_RESTART);
         }
-        lists.insert(address, now);
+        reads.insert((address, kind), now);
+    }
+
+    /// Returns the time of the last [recorded](Self::record_read) read, unless it has expired.
+    pub(super) fn last_read(&self, address: SocketAddr, kind: Kind) -> Option<Timestamp> {
+        self.reads.lock().get(&(address, kind)).copied()
     }
 
     /// Registers a stream until the returned handle is dropped.
@@ -88,8 +94,7 @@ impl Replica {
     /// If the replica listed the resource from another operator, only a recent rotation counts. An
     /// operator sends the pending writes of such resources before it exits.
     pub(super) fn may_lack(&self, resource: &Resource) -> bool {
-        let lists = self.restarts.endpoint_lists.lock();
-        let listed = lists.get(&self.address).copied();
+        let listed = self.restarts.last_read(self.address, Kind::HttpEndpoint);
         let changed = match listed {
             Some(_) => resource.rotated().max(resource.received()),
             None => resource.rotated(),

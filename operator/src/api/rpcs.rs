@@ -180,6 +180,7 @@ operator! {
         let name = &request.get_ref().name;
         let reading = async {
             self.authorize_configuration(&caller.app, name).await?;
+            self.restarts.record_read(caller.address, Kind::Configuration);
             self.get(&caller.app, Kind::Configuration, name).await
         };
         let response = self.disconnect_if_slow(&caller, reading).await?;

@@ -265,7 +265,11 @@ impl Subscriber {
 
     /// Returns true if the event must be dropped, so that the sidecar stays protected.
     async fn keeps_protection(&self, resource: &Resource, event: EventType) -> bool {
-        let keeps = Box::pin(self.api.weakens_protection(&self.app, resource, event)).await;
+        let keeps = Box::pin(
+            self.api
+                .weakens_protection(&self.app, self.address, resource, event),
+        )
+        .await;
         if keeps {
             self.log_skip(resource, "the sidecar would lose a guard or a secret scope");
         }

@@ -8,7 +8,7 @@ use trilby_diagnostics::Reason;
 use trilby_diagnostics::lint::{BUILT_IN_STORE, restricted_stores};
 use trilby_model::Kind;
 
-use crate::guards::{Protection, handlers, is_guard_type};
+use crate::guards::{Protection, handlers, is_guard_type, is_secret_store};
 use crate::resource::Resource;
 use crate::secret_stores::secret_stores;
 
@@ -42,14 +42,20 @@ pub fn missing_components(resource: &Resource, components: &[&Resource]) -> Vec<
 }
 
 fn missing_stores(spec: &Value, components: &[&Resource]) -> Vec<(Reason, String)> {
-    let names = components.iter().copied().map(Resource::name);
-    let existing: BTreeSet<_> = names.chain([BUILT_IN_STORE]).collect();
-    let missing =
-        restricted_stores(&spec["secrets"]["scopes"]).filter(|(_, name)| !existing.contains(name));
+    let scopes = &spec["secrets"]["scopes"];
+    let restricted: BTreeSet<_> = restricted_stores(scopes).map(|(_, name)| name).collect();
+    let stores = components.iter().filter(|component| {
+        restricted.contains(component.name()) && is_secret_store(&component.to_value()["spec"])
+    });
+    let existing: BTreeSet<_> = stores
+        .map(|store| store.name())
+        .chain([BUILT_IN_STORE])
+        .collect();
+    let missing = restricted_stores(scopes).filter(|(_, name)| !existing.contains(name));
     let texts = missing.map(|(index, name)| {
         format!(
-            "spec.secrets.scopes[{index}].storeName: there is no Component {name:?}, so this scope \
-             protects no secret"
+            "spec.secrets.scopes[{index}].storeName: there is no secret store {name:?}, so this \
+             scope protects no secret"
         )
     });
     texts
@@ -181,10 +187,12 @@ mod tests {
         Some((MiddlewareNotFound, "spec.appHttpPipeline.handlers[0]: ")))]
     #[case::other_version(Kind::Configuration, json!({"httpPipeline": handler("v2", "middleware.http.bearer")}),
         Some((MiddlewareNotFound, "spec.httpPipeline.handlers[0]: ")))]
-    #[case::store(Kind::Configuration, denying("a"), None)]
+    #[case::store(Kind::Configuration, denying("vault"), None)]
+    #[case::not_a_store(Kind::Configuration, denying("a"),
+        Some((PolicyWithoutTarget, "spec.secrets.scopes[0].storeName: there is no secret store \"a\"")))]
     #[case::built_in_store(Kind::Configuration, denying("kubernetes"), None)]
     #[case::no_store(Kind::Configuration, denying("b"),
-        Some((PolicyWithoutTarget, "spec.secrets.scopes[0].storeName: there is no Component \"b\"")))]
+        Some((PolicyWithoutTarget, "spec.secrets.scopes[0].storeName: there is no secret store \"b\"")))]
     #[case::broker(Kind::Subscription, json!({"pubsubname": "a"}), None)]
     #[case::no_broker(Kind::Subscription, json!({"pubsubname": "b"}),
         Some((PubsubNotFound, "spec.pubsubname: there is no Component \"b\"")))]
@@ -202,7 +210,11 @@ mod tests {
             let spec = json!({"type": "middleware.http.bearer", "version": version});
             component_with(name, &json!({"spec": spec, "scopes": [name]}))
         };
-        let components = [middleware("a", "v1"), middleware("v2", "v2")];
+        let vault = component_with(
+            "vault",
+            &json!({"spec": {"type": "secretstores.local.env"}}),
+        );
+        let components = [middleware("a", "v1"), middleware("v2", "v2"), vault];
         let object = json!({"metadata": {"name": "r", "namespace": "default"}, "spec": spec, "scopes": ["a"]});
         let resource = Resource::new(kind, object).unwrap();
         let missing = missing_components(&resource, &components.each_ref());

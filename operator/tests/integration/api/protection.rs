@@ -110,6 +110,43 @@ async fn running_sidecar_does_not_get_a_secret_store_that_its_scope_misspells() 
     assert_eq!(fixture.withheld(Kind::Component).await, ["secure"]);
 }
 
+#[rstest]
+#[case("vault1", "vault2")]
+#[case("vault", "vault-2")]
+#[case("vault-eu", "vault-us")]
+#[tokio::test]
+async fn scope_for_a_missing_sibling_stops_no_sidecar(#[case] scope: &str, #[case] store: &str) {
+    let fixture = denying(scope);
+    fixture.add(Kind::Component, store, secret_store());
+    fixture.configuration("secure").await.unwrap();
+}
+
+#[tokio::test]
+async fn component_of_another_type_does_not_hide_a_misspelled_scope() {
+    let fixture = denying("aws-sns");
+    let binding = json!({"spec": {"type": "bindings.aws.sns"}});
+    fixture.add(Kind::Component, "aws-sns", binding);
+    fixture.add(Kind::Component, "aws-ssm", secret_store());
+    let refusal = fixture.configuration("secure").await.unwrap_err();
+    assert!(refusal.message().contains("scopes[0]"), "{refusal}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn running_sidecar_gets_a_secret_store_only_after_its_new_scope() {
+    let fixture = denying("other");
+    let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
+    let scopes = json!([{"storeName": "vault", "defaultAccess": "deny"}]);
+    let metadata = json!({"generation": 2, "creationTimestamp": trilby_runtime::now()});
+    let changed = json!({"metadata": metadata, "spec": {"secrets": {"scopes": scopes}}});
+    fixture.add(Kind::Configuration, "secure", changed);
+    fixture.add(Kind::Component, "vault", secret_store());
+    assert_eq!(fixture.withheld(Kind::Component).await, ["secure"]);
+    assert!(is_quiet_for(&mut events, QUIET).await);
+
+    fixture.configuration("secure").await.unwrap();
+    assert!(fixture.withheld(Kind::Component).await.is_empty());
+}
+
 #[tokio::test]
 async fn sidecar_does_not_start_with_a_denial_that_has_no_effect() {
     let fixture = Fixture::new(json!([pod("shop", "p", "secure")]));
