@@ -45,7 +45,7 @@ pub(crate) async fn follow(client: Client, store: Arc<Store>, namespace: Option<
             Some(Event::Apply(resource)) => store.apply(resource),
             Some(Event::Delete(resource)) => match revision_selector(&resource) {
                 Some(pods) => {
-                    deletions.push(delete_after_triggers(&client, &store, resource, pods))
+                    deletions.push(delete_after_triggers(&client, &store, resource, pods));
                 }
                 None => store.delete(&resource),
             },
