@@ -17,6 +17,17 @@ struct Highlight {
     table: String,
     /// The first cell of the reported row.
     row: String,
+    /// Set if the table has Dapr's figure in another row, instead of another column.
+    control: Option<Control>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Control {
+    /// The first cell of the row with Dapr's figure.
+    row: String,
+    /// The title of the column with both figures.
+    column: String,
 }
 
 /// Returns the label, Trilby's figure and Dapr's figure for each row of a region.
@@ -25,11 +36,15 @@ pub(super) fn rows(region: &str, results: &Results) -> Result<Vec<[String; 3]>> 
     let is_shown = |highlight: &Highlight| highlight.regions.iter().any(|name| name == region);
     let row = |highlight: Highlight| {
         let table = results.table(&highlight.suite, &highlight.table);
-        let figure = |column| {
-            let found = table.and_then(|(_, lines)| cell(lines, &highlight.row, column));
-            found.unwrap_or("Not measured").to_owned()
+        let cells = match &highlight.control {
+            Some(Control { row, column }) => [(&highlight.row, &**column), (row, column)],
+            None => [(&highlight.row, "Trilby"), (&highlight.row, "Dapr")],
         };
-        [highlight.label.clone(), figure("Trilby"), figure("Dapr")]
+        let [trilby, dapr] = cells.map(|(row, column)| {
+            let found = table.and_then(|(_, lines)| cell(lines, row, column));
+            found.unwrap_or("Not measured").to_owned()
+        });
+        [highlight.label, trilby, dapr]
     };
     Ok(all.into_iter().filter(is_shown).map(row).collect())
 }

@@ -1,5 +1,12 @@
 # The figures of the regions `highlights NAME`. `highlights.rs` describes the fields.
 
+- regions: [readme]
+  label: "MiB for 1 / 6 / 30 pods: a shared Deployment, against sidecars"
+  suite: models
+  table: figures
+  row: Shared Deployment
+  control: {row: Sidecars, column: "Memory, MiB"}
+
 - regions: [readme, large-cluster]
   label: Peak memory with 2,000 simulated sidecars
   suite: large-cluster
