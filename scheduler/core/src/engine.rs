@@ -28,6 +28,7 @@
 //! The jobs of an unfinished restore are *held*. They are queued when the restore has finished.
 
 mod entry;
+mod excuses;
 mod summary;
 mod write;
 
@@ -40,11 +41,11 @@ use std::{
 use jiff::Timestamp;
 use trilby_model::NamespacedName;
 
-use self::entry::Entry;
 pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger};
 pub(crate) use self::entry::{State, stored_metadata};
 pub use self::summary::{JobState, JobStatus, OVERDUE_AFTER, Snapshot, Summary};
 pub use self::write::{Change, Version, Write};
+use self::{entry::Entry, excuses::Excuses};
 use crate::{
     backlog::{Backlogs, Share},
     job::Outcome,
@@ -88,8 +89,7 @@ pub struct Engine {
     /// Counts the staged jobs and the unresolved triggers. The trigger of a deleted job counts too,
     /// because the app may still be running that job.
     backlogs: Backlogs,
-    /// For each actor type that has lost a host, the time until which that host may keep its actors.
-    excuses: HashMap<String, Timestamp>,
+    pub(crate) excuses: Excuses,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -103,12 +103,6 @@ enum Phase {
 // === impl Engine ===
 
 impl Engine {
-    /// Keeps retrying the failing reminders of `consumer` (an actor type) until the given time, even
-    /// if the retries of their failure policies are used up.
-    pub(crate) fn excuse_failures(&mut self, consumer: String, until: Timestamp) {
-        self.excuses.insert(consumer, until);
-    }
-
     /// Stops firing jobs. Call this as soon as another replica might own this replica's jobs.
     pub fn stop(&mut self) {
         self.phase = Phase::Stopped;
@@ -305,8 +299,8 @@ impl Engine {
         self.backlogs.complete(&trigger.app, now);
         let entry = self.jobs.get_mut(&trigger.version.name);
         let entry = entry.filter(|entry| entry.has_delivered(trigger))?;
-        let excuse = self.excuses.get(trigger.consumer());
-        let change = entry.resolve(now, outcome, excuse.is_some_and(|until| now < *until));
+        let is_excused = self.excuses.covers(now, trigger.consumer());
+        let change = entry.resolve(now, outcome, is_excused);
         if entry.state == State::Staged {
             self.staged.insert(trigger.version.name.clone());
             self.backlogs.add(&entry.app);
@@ -375,7 +369,7 @@ impl Engine {
     /// Frees the memory of apps that no longer have jobs.
     pub fn sweep(&mut self, now: Timestamp) {
         self.backlogs.sweep(now);
-        self.excuses.retain(|_, until| now < *until);
+        self.excuses.sweep(now);
     }
 
     /// Returns a summary of the jobs of each app and actor type, keyed by

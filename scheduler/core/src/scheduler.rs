@@ -28,7 +28,6 @@ use crate::{
     engine::{Change, Engine, Summary, Trigger, Version, Write, WriteResult},
     horizon::{Horizon, Stage},
     job::Outcome,
-    name,
     streams::{Output, StreamId, Streams, Subscription, TargetType},
 };
 
@@ -247,6 +246,8 @@ impl Scheduler {
                     }
                     self.reconnection_pause.start(now);
                     self.workflow_pause.begin_load(now);
+                    let until = self.end_of_hold(now);
+                    self.jobs.engine.excuses.record_change(until);
                 }
             }
             PartitionEvent::QuorumLost => self.jobs.engine.stop(),
@@ -376,13 +377,16 @@ impl Scheduler {
     fn lose(&mut self, now: Timestamp, stream: StreamId) {
         let consumers = self.streams.close(now, stream);
         self.count_streams(now, &consumers);
-        let until = now.checked_add(self.reminder_retry_time);
-        let until = until.unwrap_or(Timestamp::MAX);
+        let until = self.end_of_hold(now);
         for consumer in consumers {
-            if !name::is_app(&consumer) {
-                self.jobs.engine.excuse_failures(consumer, until);
-            }
+            self.jobs.engine.excuses.record_lost_host(consumer, until);
         }
+    }
+
+    /// Returns the time until which placement may hold a host that is lost now.
+    fn end_of_hold(&self, now: Timestamp) -> Timestamp {
+        let until = now.checked_add(self.reminder_retry_time);
+        until.unwrap_or(Timestamp::MAX)
     }
 
     /// Processes the outputs of the streams until they produce no more. Then requests the reads

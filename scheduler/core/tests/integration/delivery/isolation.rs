@@ -3,7 +3,8 @@
 use jiff::SignedDuration;
 use rstest::rstest;
 use trilby_scheduler_core::{
-    Event, JobMetadata, Outcome, Spec, StreamId, engine::JobState, streams::GateMetric,
+    Event, JobMetadata, Outcome, PartitionEvent, Quorum, Spec, StreamId, engine::JobState,
+    streams::GateMetric,
 };
 
 use crate::delivery::fixture::{Fixture, job, limited, reminder, subscription};
@@ -107,10 +108,42 @@ fn only_reminders_are_retried_while_their_host_may_be_held(
     let ended = replica.open(subscription("app", &["type"]));
     replica.handle(end(ended));
     replica.put("failing", failing);
+    assert_eq!(fail_every_attempt(&mut replica), expected_attempts);
+}
+
+#[rstest]
+#[case::reminder(reminder("type", None), 3, 5, 24)]
+#[case::long_after(reminder("type", None), 3, 120, 4)]
+#[case::only_replica(reminder("type", None), 1, 5, 4)]
+#[case::job(job("app"), 3, 5, 4)]
+fn reminders_are_retried_if_a_change_of_replicas_may_hide_a_lost_host(
+    #[case] failing: (JobMetadata, Spec),
+    #[case] replicas: usize,
+    #[case] seconds_after_change: i64,
+    #[case] expected_attempts: usize,
+) {
+    let mut replica = Fixture::with_reminder_retry_time(SignedDuration::from_mins(2));
+    replica.open(subscription("app", &["type"]));
+    let quorum = Quorum {
+        hosts: vec![String::new(); replicas],
+        ..Quorum::default()
+    };
+    replica.handle(PartitionEvent::Quorum {
+        quorum,
+        revision: 0,
+    });
+    replica.handle(PartitionEvent::Loaded);
+    replica.wait(seconds_after_change);
+    replica.put("failing", failing);
+    assert_eq!(fail_every_attempt(&mut replica), expected_attempts);
+}
+
+/// Fails a delivery every five seconds until none follows. Returns the number of attempts.
+fn fail_every_attempt(replica: &mut Fixture) -> usize {
     while let Some((stream, id, _)) = replica.sent.pop() {
         replica.acknowledge(stream, id, Outcome::Failed);
         replica.write();
         replica.wait(5);
     }
-    assert_eq!(replica.outcomes.len(), expected_attempts);
+    replica.outcomes.len()
 }
