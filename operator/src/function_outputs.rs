@@ -87,7 +87,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn new_component_with_the_same_name_is_kept() {
-        let (client, store) = (client(200), Store::new(Kind::Component));
+        let client = client(200);
+        let store = Store::new(Kind::Component);
         store.apply(component("output", "1"));
         let deleting =
             delete_after_triggers(&client, &store, component("output", "1"), "a=b".into());

@@ -39,12 +39,12 @@ struct Reference {
 ///
 /// Also returns `None` for an actor state store. A daprd that starts with those of two revisions exits.
 pub fn revision_selector(resource: &Resource) -> Option<String> {
-    if resource.kind() != Kind::Component || is_actor_store(resource) {
+    if resource.kind() != Kind::Component {
         return None;
     }
     let object = resource.to_value();
     let revision = object["metadata"]["labels"][SERVING].as_str()?;
-    Some(format!("{SERVING}={revision}"))
+    (!is_actor_store(resource)).then(|| format!("{SERVING}={revision}"))
 }
 
 /// Returns true if the function in `pod` writes to the Component, and gets no events from it.

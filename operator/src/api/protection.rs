@@ -1,6 +1,7 @@
 //! Keeps sidecars from running without the encryption and the middleware that their resources ask for.
 //!
-//! Every decision follows from the current resources and pods, so a new operator makes the same one.
+//! The decisions follow from the current resources and pods, and from what each sidecar has read from
+//! this operator.
 
 use std::{net::SocketAddr, sync::Arc};
 
