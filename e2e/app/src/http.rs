@@ -14,11 +14,11 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::{conn::auto::Builder, graceful::GracefulShutdown};
 use hyper_util::service::TowerToHyperService;
 use serde_json::{Value, json};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
 type Shared = State<Arc<App>>;
@@ -104,6 +104,7 @@ fn control_routes() -> Router<Arc<App>> {
         .route("/sleep/{millis}", any(sleep))
         .route("/load", post(load))
         .route("/dial/{address}", get(dial))
+        .route("/resolve/{host}", get(resolve))
 }
 
 /// Returns the routes that the sidecar calls.
@@ -244,12 +245,19 @@ async fn dial(Path(address): Path<SocketAddr>) -> Json<bool> {
     Json(matches!(connected, Ok(Ok(_))))
 }
 
+/// Returns the addresses that the pod's DNS servers have for `host`, or none if the lookup fails.
+async fn resolve(Path(host): Path<String>) -> Json<Vec<IpAddr>> {
+    let addresses = lookup_host((host, 0)).await.into_iter().flatten();
+    Json(addresses.map(|address| address.ip()).collect())
+}
+
 async fn subscriptions(State(app): Shared) -> Json<Vec<Value>> {
     let subscribe = |topic| json!({"pubsubname": app.pubsub, "topic": topic, "route": "/events"});
     Json(app.topics.iter().map(subscribe).collect())
 }
 
-/// Records a pub/sub event. Requests redelivery if the event cannot be recorded.
+/// Records a pub/sub event. Returns `RETRY` if the event cannot be recorded. Without an inbound
+/// retry policy, `pubsub.redis` then discards the event.
 async fn event(State(app): Shared, Json(event): Json<Value>) -> Json<Value> {
     let status = match app.record(event).await {
         Ok(()) => "SUCCESS",

@@ -115,6 +115,13 @@ async fn records_events_of_subscribed_topics() {
 }
 
 #[tokio::test]
+async fn resolves_host_names() {
+    let (_, addresses) = send(&app(&[]), "GET", "/resolve/localhost", "").await;
+    let addresses = addresses.as_array().unwrap();
+    assert!(addresses.contains(&json!("127.0.0.1")), "{addresses:?}");
+}
+
+#[tokio::test]
 async fn returns_bad_gateway_without_sidecar() {
     let (status, _) = send(&app(&["--dapr-http-port=1"]), "GET", "/metadata", "").await;
     assert_eq!(status, StatusCode::BAD_GATEWAY);

@@ -1,10 +1,10 @@
 //! Tests the impact of a Component that fails to load. With canary rollouts, the failure must stop
 //! only one replica of an app, not all replicas.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::Value;
-use trilby_e2e::Apps;
+use trilby_e2e::{Apps, modes::describe_namespace, pod};
 use trilby_test_process::until;
 
 use crate::cluster::{
@@ -30,10 +30,16 @@ fn unloadable_component_crashes_only_one_sidecar() {
         wait_for_ready_sidecars(apps, 2);
         wait_for_event(apps, "ChangeHeld");
         wait_for_event(apps, "SidecarCrashing");
+        wait_for_dns(apps);
         let url = [format!("{DAPR}/invoke/back/method/hello")];
         let outcome = load::call(apps, "front", &url, RATE, SECONDS);
-        assert_eq!(outcome["failed"], 0, "{outcome}");
-        assert_eq!(ready(apps), 2);
+        assert_eq!(
+            outcome["failed"],
+            0,
+            "{outcome}\n{}",
+            describe_namespace(apps)
+        );
+        assert_eq!(ready(apps).len(), 2);
         let args = ["delete", "component", "unreachable"];
         apps.kube.run(&args).unwrap();
         wait_for_ready_sidecars(apps, 3);
@@ -43,7 +49,7 @@ fn unloadable_component_crashes_only_one_sidecar() {
 /// Waits until exactly `expected` sidecars are ready. The timeout is long because the restart
 /// backoff of a crashing container grows to minutes.
 fn wait_for_ready_sidecars(apps: &Apps<'_>, expected: usize) {
-    let has_expected_count = || Ok((ready(apps) == expected).then_some(()));
+    let has_expected_count = || Ok((ready(apps).len() == expected).then_some(()));
     until(
         &format!("{expected} sidecars are ready"),
         Duration::from_mins(6),
@@ -62,10 +68,30 @@ fn wait_for_event(apps: &Apps<'_>, reason: &str) {
     .unwrap();
 }
 
-/// Returns the number of ready sidecars of `back`.
-fn ready(apps: &Apps<'_>) -> usize {
+/// Waits until `front` resolves `back` only to the ready sidecars. DNS follows the status of a pod
+/// with a delay, and daprd retries a refused call only at the same address.
+fn wait_for_dns(apps: &Apps<'_>) {
+    let front = pod(apps.kube, "front").unwrap();
+    until(
+        "DNS returns only the ready sidecars",
+        Duration::from_mins(2),
+        || {
+            let response = apps.kube.call(&front, "resolve/back-dapr", None)?;
+            let resolved: BTreeSet<String> = serde_json::from_str(&response)?;
+            Ok((resolved == ready(apps)).then_some(()))
+        },
+    )
+    .unwrap();
+}
+
+/// Returns the addresses of the ready sidecars of `back`.
+fn ready(apps: &Apps<'_>) -> BTreeSet<String> {
     let pods = apps.kube.pods("app=back").unwrap();
-    pods.iter().filter(|pod| has_ready_sidecar(pod)).count()
+    pods.iter()
+        .filter(|pod| has_ready_sidecar(pod))
+        .filter_map(|pod| pod["status"]["podIP"].as_str())
+        .map(str::to_owned)
+        .collect()
 }
 
 fn has_ready_sidecar(pod: &Value) -> bool {
