@@ -1,15 +1,16 @@
 //! Tests how a shared instance delivers events and invocations to the app's pods.
 
-use std::{collections::BTreeMap, thread, time::Duration};
+use std::{collections::BTreeMap, fs, path::Path, thread, time::Duration};
 
 use rstest::rstest;
 use serde_json::{Value, json};
+use tempfile::NamedTempFile;
 use trilby_e2e::{
     Apps,
     modes::{TestApp, rolled_out},
     pod,
 };
-use trilby_test_process::until;
+use trilby_test_process::{Process, until};
 
 use super::{SHARED, broker, broker_with_timeout, instances, ledger, live};
 use crate::cluster::{
@@ -29,6 +30,10 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Checks that no event is lost during rolling restarts of the app and its shared instance, if it has
 /// one. Duplicates are allowed, because the broker redelivers unacknowledged events.
+///
+/// `pubsub.redis` discards an event whose delivery fails, unless daprd has stopped the subscription
+/// or the event has timed out. A sidecar therefore loses events if it needs more than its lead of one
+/// second to stop, so a failure lists the delivery errors of the replaced pods.
 #[rstest]
 #[case::instance(SHARED, &["deployment/orders-in", "deployment/orders-in-shared"])]
 #[case::sidecars(Some("sidecar"), &["deployment/orders-in"; 2])]
@@ -45,8 +50,9 @@ fn no_event_is_lost_during_rolling_restarts(
             ..TestApp::new("orders-in", mode)
         };
         app.up(apps).unwrap();
+        let log = NamedTempFile::new().unwrap();
         let batches = thread::scope(|scope| {
-            let rollouts = scope.spawn(|| restart(apps, workloads));
+            let rollouts = scope.spawn(|| restart(apps, workloads, log.path()));
             let mut batches = 0;
             while !rollouts.is_finished() {
                 let outcome = publish(apps, batches);
@@ -60,21 +66,42 @@ fn no_event_is_lost_during_rolling_restarts(
             let counts = ledger(apps);
             Ok((counts.len() == expected).then_some(counts))
         };
-        let counts = until("all events have arrived", TIMEOUT, all)
-            .unwrap_or_else(|error| panic!("{error:#}: {} of {expected}", ledger(apps).len()));
+        let counts = until("all events have arrived", TIMEOUT, all).unwrap_or_else(|error| {
+            let arrived = ledger(apps).len();
+            let discards = discards(log.path());
+            panic!("{error:#}: {arrived} of {expected}\n{discards}")
+        });
         let twice = counts.values().filter(|count| **count > 1).count();
         println!("{expected} events at {RATE} per second: none lost, {twice} redelivered");
     });
 }
 
-/// Replaces the pods of each workload in turn. Waits until the old pods are gone.
-fn restart(apps: &Apps<'_>, workloads: &[&str]) {
+/// Replaces the pods of each workload in turn, and appends their logs to `log`. Waits until the old
+/// pods are gone.
+fn restart(apps: &Apps<'_>, workloads: &[&str], log: &Path) {
+    let mut followers = Vec::new();
     for workload in workloads {
+        let mut logs = apps.kube.kubectl(&["logs", workload, "--follow"]);
+        logs.args(["--all-pods", "--all-containers", "--ignore-errors"]);
+        logs.arg("--max-log-requests=20");
+        followers.push(Process::start(&mut logs, log).unwrap());
         thread::sleep(Duration::from_secs(5));
         apps.kube.run(&["rollout", "restart", workload]).unwrap();
         rolled_out(apps, workload).unwrap();
     }
     wait_for_terminations(apps.kube);
+}
+
+/// Returns the lines of `log` in which daprd reports a failed delivery that Redis does not repeat.
+fn discards(log: &Path) -> String {
+    let log = fs::read_to_string(log).unwrap();
+    let is_discard = |line: &&str| {
+        line.contains("Error processing Redis message")
+            && !line.contains("context canceled")
+            && !line.contains("context deadline exceeded")
+    };
+    let lines: Vec<_> = log.lines().filter(is_discard).collect();
+    lines.join("\n")
 }
 
 /// Publishes one batch of numbered events. Each number starts with a fixed-length prefix for the
