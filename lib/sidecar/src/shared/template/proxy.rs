@@ -37,21 +37,19 @@ const CERTIFICATE_PATH: &str = "/var/run/secrets/trilby.dev/api-tls";
 /// Key of the certificate in a `kubernetes.io/tls` Secret.
 pub(super) const TLS_CERT: &str = "tls.crt";
 pub(super) const TLS_KEY: &str = "tls.key";
-/// How long the startup probe waits for the proxy to start, in seconds. The proxy normally starts
-/// in under a second, but can take much longer on a busy node.
-const START_SECONDS: i32 = 60;
 /// Failure threshold of the readiness probe. One slow response on a busy node should not make the
 /// pod unready. A terminating pod becomes unready regardless of this probe.
 const READY_FAILURES: i32 = 3;
 
+/// Returns the proxy's container. A startup probe would delay daprd by a second, and is unnecessary.
+/// If daprd calls the app through the proxy, daprd waits until the proxy listens.
 pub(super) fn container(daprd: &Daprd<'_>, config: &SidecarConfig) -> Container {
     let instance = daprd.instance;
     Container {
         args: Some(args(daprd)),
         env: Some(env(daprd)),
         ports: Some(ports()),
-        startup_probe: Some(probe(START_SECONDS)),
-        readiness_probe: Some(probe(READY_FAILURES)),
+        readiness_probe: Some(readiness_probe()),
         liveness_probe: Some(liveness_probe(PROXY_HEALTH_PORT)),
         lifecycle: Some(drain()),
         resources: instance.proxy_resources.clone(),
@@ -209,12 +207,11 @@ fn app(daprd: &Daprd<'_>) -> Vec<String> {
     args
 }
 
-/// Returns a `/healthz` probe that runs every second and fails after `failures` attempts.
-fn probe(failures: i32) -> Probe {
+fn readiness_probe() -> Probe {
     Probe {
         http_get: Some(http_get(PROXY_HEALTH_PORT, "/healthz")),
         period_seconds: Some(1),
-        failure_threshold: Some(failures),
+        failure_threshold: Some(READY_FAILURES),
         ..Probe::default()
     }
 }

@@ -123,10 +123,6 @@ fn daprd_listens_to_apps_on_loopback_and_calls_the_proxy() {
 #[test]
 fn the_proxy_starts_first_and_stops_last() {
     let pods = pods(App::Pods(Some(8080)), &[]);
-    let probe = |failures: i32| {
-        json!({"httpGet": {"path": "/healthz", "port": 3511}, "periodSeconds": 1,
-            "failureThreshold": failures})
-    };
     let expected = json!({
         "name": "proxy", "image": "proxy:test", "imagePullPolicy": "Always",
         "restartPolicy": "Always", "command": ["/proxy"],
@@ -151,7 +147,8 @@ fn the_proxy_starts_first_and_stops_last() {
                 {"containerName": "proxy", "resource": "limits.memory", "divisor": "1"}}}],
         "ports": [{"name": "proxy-health", "containerPort": 3511},
             {"name": "proxy-metrics", "containerPort": 9091}],
-        "startupProbe": probe(60), "readinessProbe": probe(3),
+        "readinessProbe": {"httpGet": {"path": "/healthz", "port": 3511}, "periodSeconds": 1,
+            "failureThreshold": 3},
         "livenessProbe": {"httpGet": {"path": "/livez", "port": 3511}, "periodSeconds": 5,
             "timeoutSeconds": 10, "failureThreshold": 3, "terminationGracePeriodSeconds": 2},
         "lifecycle": {"preStop": {"exec": {"command": ["/proxy", "--drain"]}}},
