@@ -41,6 +41,8 @@ enum Mode {
         #[arg(long)]
         hop: bool,
     },
+    /// Time installations, changes of the deployment model and cold starts. Requires root
+    Operations,
     /// Restore a PostgreSQL database to ten points in time, and fail if a workflow stalls
     Recovery,
     /// Measure restarts, backups and a recovery of a scheduler with many jobs. Requires root
@@ -55,7 +57,10 @@ enum Mode {
 impl Bench {
     /// Returns true if the benchmark starts the local cluster.
     pub(crate) const fn needs_cluster(&self) -> bool {
-        matches!(self.mode, Some(Mode::Models { hop: false }))
+        matches!(
+            self.mode,
+            Some(Mode::Models { hop: false } | Mode::Operations)
+        )
     }
 }
 
@@ -64,6 +69,9 @@ pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
     let arguments = match &bench.mode {
         Some(Mode::Models { hop: true }) => return hop(workspace),
         Some(Mode::Models { hop: false }) => return models(workspace),
+        Some(Mode::Operations) => {
+            return local::run_on_new_cluster(workspace, "bench", "operations", false);
+        }
         Some(Mode::Recovery) => vec!["recovery".into()],
         Some(Mode::Scale { options }) => return scale(workspace, options),
         None => {

@@ -49,6 +49,8 @@ pub(crate) enum Mode {
     Models,
     /// Compare the CPU time of the proxy with that of `HAProxy`
     Hop,
+    /// Time installations, changes of the deployment model and cold starts on the running local cluster
+    Operations,
     /// Restore a PostgreSQL database with workflow state and jobs to ten points in time, and fail
     /// if a workflow stalls
     Recovery,

@@ -8,6 +8,7 @@
 //!
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
 //! models: one app in each deployment model, on the local cluster -> two tables and a plot
+//! operations: installs, changes of model and cold starts, on the local cluster -> a table
 //! recovery: Trilby on PostgreSQL, restored to points in time -> the workflows that stall
 //! scale: restarts, backups and recovery of a scheduler with a million jobs, on the testbed
 //! large-cluster: both charts in a large cluster with simulated sidecars, for `cargo xtask parity`
@@ -28,6 +29,7 @@ mod load;
 mod manifests;
 mod measure;
 mod models;
+mod operations;
 mod poll;
 mod report;
 mod scale;
@@ -56,6 +58,7 @@ async fn main() -> Result<ExitCode> {
         Some(Mode::Compare) => interruptible(compare::run(&flags.workspace)).await,
         Some(Mode::Models) => models::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
         Some(Mode::Hop) => models::hop::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
+        Some(Mode::Operations) => operations::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
         Some(Mode::Recovery) => interruptible(workloads::recovery::run(&flags)).await,
         Some(Mode::Scale(args)) => sandboxed(scale::run(args)).await,
         Some(Mode::LargeCluster(args)) => {

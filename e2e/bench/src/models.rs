@@ -19,6 +19,7 @@ use trilby_cluster::Cluster;
 use trilby_e2e::{Apps, Images, Install, Kube};
 use trilby_test_process::summary;
 
+pub(crate) use measure::seconds_until_listening;
 use model::Model;
 
 const NAMESPACE: &str = "models";

@@ -81,6 +81,16 @@ impl Images {
         })
     }
 
+    /// Returns the flags of Helm that select these images, in Trilby's chart and in Dapr's.
+    pub fn helm_flags(&self) -> [String; 3] {
+        [
+            ("global.registry", &self.registry),
+            ("global.tag", &self.tag),
+            ("dapr_sidecar_injector.image.name", &self.daprd),
+        ]
+        .map(|(key, value)| format!("--set-string={key}={value}"))
+    }
+
     /// Returns the environment variables that pass local images to a test.
     pub fn environment(&self) -> [(&str, &str); 2] {
         [
@@ -179,11 +189,6 @@ impl Install<'_> {
             disks::provision(&kube, self.workspace)?;
         }
         let chart = self.workspace.join("charts/dapr");
-        let values = [
-            format!("global.registry={}", self.images.registry),
-            format!("global.tag={}", self.images.tag),
-            format!("dapr_sidecar_injector.image.name={}", self.images.daprd),
-        ];
         let mut helm = kube.helm(&["upgrade", "--install", "dapr", "--create-namespace"]);
         helm.args(["--labels", DEMO_LABEL]);
         helm.arg(chart).args(["--wait", "--timeout=4m", "--set"]);
@@ -193,7 +198,7 @@ impl Install<'_> {
         ));
         // As in docs/guides/revisions.md. Helm 4 refuses CRDs that kubectl has applied last.
         helm.args(kube.revision().map(|_| "--skip-crds"));
-        helm.args(values.iter().flat_map(|value| ["--set-string", value]));
+        helm.args(self.images.helm_flags());
         let has_firewall = kube.is_local() && Cluster::has_firewall();
         helm.args(has_firewall.then_some("--set=global.networkPolicy.enabled=true"));
         helm.args(extra_values.iter().flat_map(|value| ["--set", value]));

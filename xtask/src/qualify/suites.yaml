@@ -106,6 +106,10 @@
   command: bench models
   images: {target/models/plots.svg: docs/models.svg}
 
+- name: operations
+  description: "[Installations, changes of model and cold starts](../benchmarks.md), each next to a control"
+  command: bench operations
+
 - name: large-cluster
   description: "[20,000 pods](../benchmarks.md#a-large-cluster) on both control planes"
   command: parity --large-cluster

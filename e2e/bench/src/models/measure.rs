@@ -100,7 +100,7 @@ fn new_pods(apps: &Apps<'_>, known: &mut BTreeSet<String>) -> Result<Vec<String>
 
 /// Takes the time from the app's first log line, because the kubelet updates a pod's status only once
 /// a second.
-fn seconds_until_listening(apps: &Apps<'_>, pod: &str, since: Timestamp) -> Result<f64> {
+pub(crate) fn seconds_until_listening(apps: &Apps<'_>, pod: &str, since: Timestamp) -> Result<f64> {
     let arguments = ["logs", pod, "--container=app", "--timestamps"];
     let log = apps.kube.run(&arguments)?;
     let (time, _) = log.split_once(' ').context("the app has logged nothing")?;
