@@ -37,7 +37,7 @@ impl Daprd {
     pub(crate) async fn stop(self) -> bool {
         let upstream = Upstream::for_daprd(STOP_TIMEOUT).with_token(self.token.0);
         let request = own_request(Method::POST, "/v1.0/shutdown");
-        let sent = upstream.send(self.http.into(), &request, ReplayBody::empty());
+        let sent = upstream.send(self.http.into(), request, ReplayBody::empty());
         let response = timeout(STOP_TIMEOUT, sent).await;
         let is_accepted = matches!(response, Ok(Ok(response)) if response.status().is_success());
         if !is_accepted {

@@ -386,7 +386,8 @@ impl Handler for GuardedPort {
             return heartbeats.response();
         }
         let protocol = RequestProtocol::of(&request);
-        let may_close = !self.guard.is_called_by_address(&request);
+        let is_relay = matches!(self.clients, Clients::Relays(..));
+        let may_close = is_relay && !self.guard.is_called_by_address(&request);
         let mut response = self
             .guard
             .respond(&client, &self.clients, request, protocol)

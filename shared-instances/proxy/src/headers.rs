@@ -6,8 +6,14 @@ use http::{
 };
 use trilby_proxy_core::route::TOKEN;
 
-const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
-const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
+/// The headers that are hop-by-hop whatever their value.
+static HOP_BY_HOP: [HeaderName; 5] = [
+    CONNECTION,
+    HeaderName::from_static("keep-alive"),
+    HeaderName::from_static("proxy-connection"),
+    TRANSFER_ENCODING,
+    UPGRADE,
+];
 
 /// Removes hop-by-hop headers (RFC 9110, section 7.6.1), with these exceptions:
 ///
@@ -16,24 +22,19 @@ const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection")
 ///   hop.
 /// - Transfer codings other than `chunked`, because the proxy does not decode them.
 pub(crate) fn strip(headers: &mut HeaderMap) {
-    let codings = codings(headers);
-    for name in named_by_connection(headers) {
-        headers.remove(name);
+    if headers.get(TE).is_some_and(|te| te != "trailers") {
+        headers.remove(TE);
     }
-    for name in [
-        CONNECTION,
-        KEEP_ALIVE,
-        PROXY_CONNECTION,
-        TRANSFER_ENCODING,
-        UPGRADE,
-    ] {
+    // Most messages have none, and one pass over their names costs less than the lookups.
+    if !headers.keys().any(|name| HOP_BY_HOP.contains(name)) {
+        return;
+    }
+    let codings = codings(headers);
+    for name in named_by_connection(headers).iter().chain(&HOP_BY_HOP) {
         headers.remove(name);
     }
     if let Some(codings) = codings {
         headers.insert(TRANSFER_ENCODING, codings);
-    }
-    if headers.get(TE).is_some_and(|te| te != "trailers") {
-        headers.remove(TE);
     }
 }
 

@@ -52,7 +52,7 @@ impl Heartbeats {
         let request = own_request(Method::GET, "/v1.0/healthz/outbound");
         let draining = &self.lifetime.draining;
         loop {
-            let sent = upstream.send(daprd.into(), &request, ReplayBody::empty());
+            let sent = upstream.send(daprd.into(), request.clone(), ReplayBody::empty());
             let status = match timeout(CHECK_TIMEOUT, sent).await {
                 Ok(Ok(response)) if !response.status().is_success() => Some(Status::Down),
                 // A stopping daprd closes its gRPC port first, and serves HTTP until all streams have closed.

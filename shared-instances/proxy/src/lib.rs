@@ -22,6 +22,7 @@
 //!
 //! The decision logic, which performs no I/O, is in `trilby-proxy-core`.
 
+mod batched_writes;
 mod body;
 pub mod concurrency;
 mod config;

@@ -220,7 +220,7 @@ impl Replicas {
         body: ReplayBody,
     ) -> Sent {
         daprd::prepare(&mut parts, &self.settings.daprd_token);
-        let response = upstream.send(to.into(), &parts, body).await?;
+        let response = upstream.send(to.into(), parts, body).await?;
         daprd::log_error(&response);
         Ok(response.map(Body::new))
     }

@@ -9,11 +9,12 @@ use std::{
     pin::pin,
     sync::{
         Arc,
-        atomic::{AtomicU8, Ordering},
+        atomic::{AtomicBool, AtomicU8, Ordering},
     },
     time::Duration,
 };
 
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http::{
     HeaderValue, Request, Response, StatusCode, Version, header::CONNECTION, request::Parts,
 };
@@ -30,10 +31,11 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{Instrument, field::Empty};
-use trilby_net::{Listener, Socket, http2::Windows};
+use trilby_net::{Call, Listener, Socket, http2::Windows};
 use trilby_proxy_core::age;
 
 use crate::{
+    batched_writes::BatchedWrites,
     body::{Body, GuardedBody},
     header_limits, headers,
     metrics::Side,
@@ -197,32 +199,31 @@ impl<H: Handler> Server<H> {
     {
         let connection = Arc::new(connection);
         let state = Arc::new(ConnectionState::default());
-        let service = service_fn(|request| {
-            let call = client.call();
-            let response = self.respond(&connection, &state, request);
-            async { Ok::<_, !>(response.await.map(|body| GuardedBody::boxed(body, call))) }
-        });
+        let service =
+            service_fn(|request| self.respond(&connection, &state, client.call(), request));
         let builder = self.builder(client.address().ip());
+        let stream = BatchedWrites::new(ShortReads(stream), state.is_http2.clone());
         let mut served =
-            pin!(builder.serve_connection_with_upgrades(TokioIo::new(ShortReads(stream)), service));
-        let mut expired = pin!(state.dismissed.run_until_cancelled(self.expired(&state)));
-        let mut stopping = pin!(self.lifetime.stopping.cancelled());
-        let mut is_expired = false;
-        let mut is_stopping = false;
+            pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
+        let expired = state.dismissed.run_until_cancelled(self.expired(&state));
+        // This task wakes for every request, but a set polls only the futures that were woken.
+        let mut shutdowns = FuturesUnordered::from_iter([
+            expired.map(|_| state.expire()).left_future(),
+            self.lifetime
+                .stopping
+                .cancelled()
+                .map(|()| true)
+                .right_future(),
+        ]);
         loop {
             tokio::select! {
                 result = &mut served => {
                     return result.unwrap_or_else(|error| tracing::debug!(error, "failed to serve connection"));
                 }
-                _ = &mut expired, if !is_expired => {
-                    is_expired = true;
-                    if state.expire() {
+                Some(may_close) = shutdowns.next() => {
+                    if may_close {
                         served.as_mut().graceful_shutdown();
                     }
-                }
-                () = &mut stopping, if !is_stopping => {
-                    is_stopping = true;
-                    served.as_mut().graceful_shutdown();
                 }
             }
         }
@@ -274,8 +275,9 @@ impl<H: Handler> Server<H> {
         &self,
         connection: &Arc<H::Connection>,
         state: &Arc<ConnectionState>,
+        call: Call,
         mut request: Request<Incoming>,
-    ) -> impl Future<Output = Response<Body>> + Send + use<H> {
+    ) -> impl Future<Output = Result<Response<Body>, !>> + Send + use<H> {
         // Strip first, so that a client cannot remove the proxy's headers by listing them in
         // `connection`.
         headers::strip(request.headers_mut());
@@ -296,7 +298,8 @@ impl<H: Handler> Server<H> {
         let handler = self.handler.clone();
         let connection = connection.clone();
         let state = state.clone();
-        async move {
+        // The future has several KiB, which hyper would copy each time that it moves them.
+        Box::pin(async move {
             let mut response = handler.call(connection, request).await;
             if response.extensions().get::<CloseConnection>().is_some() {
                 state.dismiss();
@@ -306,8 +309,8 @@ impl<H: Handler> Server<H> {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(CONNECTION, close);
             }
-            response
-        }
+            Ok(response.map(|body| GuardedBody::boxed(body, call)))
+        })
         .instrument(span)
     }
 }
@@ -337,21 +340,24 @@ impl KeepConnection {
 #[derive(Debug, Default)]
 struct ConnectionState {
     flags: AtomicU8,
+    is_http2: Arc<AtomicBool>,
     /// Canceled when a response has made the connection expire.
     dismissed: CancellationToken,
 }
 
 const HTTP1: u8 = 1;
-const HTTP2: u8 = 2;
-const EXPIRED: u8 = 4;
-const KEPT: u8 = 8;
+const EXPIRED: u8 = 2;
+const KEPT: u8 = 4;
 
 // === impl ConnectionState ===
 
 impl ConnectionState {
     fn set_version(&self, http1: bool) {
-        let version = if http1 { HTTP1 } else { HTTP2 };
-        self.flags.fetch_or(version, Ordering::Relaxed);
+        if http1 {
+            self.flags.fetch_or(HTTP1, Ordering::Relaxed);
+        } else {
+            self.is_http2.store(true, Ordering::Relaxed);
+        }
     }
 
     fn keep(&self) {
@@ -363,7 +369,7 @@ impl ConnectionState {
     }
 
     fn has_called(&self) -> bool {
-        self.flags.load(Ordering::Relaxed) & (HTTP1 | HTTP2) != 0
+        self.flags.load(Ordering::Relaxed) & HTTP1 != 0 || self.is_http2.load(Ordering::Relaxed)
     }
 
     /// Marks the connection as expired. Returns true if it can be shut down now, without waiting

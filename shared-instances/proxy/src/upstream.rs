@@ -154,10 +154,9 @@ impl Upstream {
     pub(crate) async fn send(
         &self,
         to: Destination,
-        parts: &Parts,
+        mut parts: Parts,
         body: ReplayBody,
     ) -> Result<Response<Incoming>, SendError> {
-        let mut parts = parts.clone();
         match to {
             Destination::Direct(address) => {
                 if let Some(token) = &self.token {

@@ -256,7 +256,7 @@ impl AppConfig {
     async fn poll(&self, endpoint: Destination, parts: &Parts) -> Option<Digest> {
         let body = ReplayBody::without_content(&parts.headers);
         let request = async {
-            let response = self.upstream.send(endpoint, parts, body).await?;
+            let response = self.upstream.send(endpoint, parts.clone(), body).await?;
             let response = self.read_config(endpoint, parts, response).await?;
             let status = response.head.status;
             let failed = || format!("the app returned an error (HTTP status {status})").into();

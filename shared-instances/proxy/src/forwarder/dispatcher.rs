@@ -123,7 +123,7 @@ impl Dispatcher {
                     let (parts, slots) = self.limit(permit.destination(), parts, route).await;
                     let upstream = self.connection(permit.connection());
                     match upstream
-                        .send(permit.destination(), &parts, body.clone())
+                        .send(permit.destination(), parts.into_owned(), body.clone())
                         .await
                     {
                         Ok(response) => {
@@ -201,7 +201,7 @@ impl Dispatcher {
         };
         let upstream = self.connection(permit.connection());
         let response = upstream
-            .send(permit.destination(), parts, body)
+            .send(permit.destination(), parts.clone(), body)
             .await
             .ok()?;
         Some(Delivered {
@@ -243,7 +243,9 @@ impl Dispatcher {
     }
 
     async fn deactivate(&self, endpoint: Destination, request: &Parts) -> Result<(), BoxError> {
-        let sending = self.upstream.send(endpoint, request, ReplayBody::empty());
+        let sending = self
+            .upstream
+            .send(endpoint, request.clone(), ReplayBody::empty());
         let status = timeout(DEACTIVATION_TIMEOUT, sending).await??.status();
         if !status.is_success() {
             return Err(format!("the app returned status {status}").into());

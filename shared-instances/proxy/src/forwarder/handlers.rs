@@ -36,7 +36,7 @@ pub(super) async fn ask(
     let request = own_request_like(event, sources::request_method(&path), &path);
     let asking = async {
         let body = ReplayBody::without_content(&request.headers);
-        let response = match upstream.send(endpoint, &request, body).await {
+        let response = match upstream.send(endpoint, request.clone(), body).await {
             Ok(response) => response,
             Err(SendError::NotSent) => return Ok(None),
             Err(SendError::Broken(error)) => return Err(error),

@@ -136,7 +136,7 @@ impl Checks {
         let body = ReplayBody::without_content(&request.headers);
         let mut failure = Outcome::NoResponse;
         let check = async {
-            let response = upstream.send(endpoint, &request, body).await?;
+            let response = upstream.send(endpoint, request, body).await?;
             failure = Outcome::Unhealthy;
             require_success(response, self.protocol).await
         };

@@ -179,7 +179,7 @@ impl FairShare {
         // An app can stream its response for any length of time.
         let reservation = reservation.filter(|_| kind != Kind::Duplex);
         let metered = |body: Body| {
-            let body = Body::new(Unread::new(body, self.unread.clone(), client));
+            let body = Unread::new(body, self.unread.clone(), client);
             let body = meter.unwrap_or_else(new_meter).response(body);
             GuardedBody::boxed(body, reservation)
         };
@@ -294,7 +294,7 @@ impl FairShare {
         let started = Instant::now();
         let check = self.replicas.upstream();
         // Only the latency matters. The call itself reports a daprd that is down.
-        let _ = timeout(CHECK_TIMEOUT, check.send(to, &request, ReplayBody::empty())).await;
+        let _ = timeout(CHECK_TIMEOUT, check.send(to, request, ReplayBody::empty())).await;
         self.pace.lock().checked(started.elapsed(), Instant::now());
     }
 }

@@ -68,12 +68,12 @@ impl Meter {
     }
 
     pub(super) fn request(self: &Arc<Self>, body: ReplayBody) -> Body {
-        Body::new(self.clone().response(Body::new(body)))
+        Body::new(self.clone().response(body))
     }
 
     pub(super) fn response(
         self: Arc<Self>,
-        body: Body,
+        body: impl HttpBody<Data = Bytes, Error = axum::Error> + Unpin,
     ) -> impl HttpBody<Data = Bytes, Error = axum::Error> + Unpin {
         body.inspect_frame(move |frame| {
             let bytes = frame.data_ref().map_or(0, Bytes::len);

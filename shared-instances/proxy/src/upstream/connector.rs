@@ -18,6 +18,7 @@ use trilby_runtime::BoxError;
 
 use super::losses::{Losses, UntilLost};
 use crate::{
+    batched_writes::BatchedWrites,
     short_reads::ShortReads,
     tls::{self, ClientTls, RelayKeys},
 };
@@ -90,7 +91,7 @@ impl Connector {
 }
 
 impl Service<Uri> for Connector {
-    type Response = TokioIo<UntilLost<ShortReads<TokioIo<Stream>>>>;
+    type Response = TokioIo<UntilLost<BatchedWrites<ShortReads<TokioIo<Stream>>>>>;
     type Error = BoxError;
     type Future = BoxFuture<'static, Result<Self::Response, BoxError>>;
 
@@ -106,8 +107,10 @@ impl Service<Uri> for Connector {
                 .map_or("", |authority| authority.as_str());
             let to = connector.address.map_or_else(|| authority.parse(), Ok)?;
             let lost = connector.losses.as_ref().map(|losses| losses.of(to));
-            let stream = TokioIo::new(connector.connect(to).await?);
-            Ok(TokioIo::new(UntilLost::new(ShortReads(stream), lost)))
+            let is_http2 = Arc::new(connector.http2.into());
+            let stream = ShortReads(TokioIo::new(connector.connect(to).await?));
+            let stream = BatchedWrites::new(stream, is_http2);
+            Ok(TokioIo::new(UntilLost::new(stream, lost)))
         })
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use http::{
-    HeaderValue, Request, Response, Uri, Version,
+    Extensions, HeaderValue, Request, Response, Uri, Version,
     header::{HOST, TRANSFER_ENCODING},
     request::Parts,
     uri::{Authority, PathAndQuery, Scheme},
@@ -165,12 +165,14 @@ impl Pool {
     pub(crate) async fn send(
         &self,
         to: SocketAddr,
-        parts: Parts,
+        mut parts: Parts,
         body: ReplayBody,
     ) -> Result<Response<Incoming>, SendError> {
         if parts.version != Version::HTTP_2 {
             return self.attempt(to, parts, body).await;
         }
+        // Each attempt would copy them, and none sends them.
+        parts.extensions = Extensions::new();
         Ok(self.send_recorded(to, &parts, &body).await?.0)
     }
 

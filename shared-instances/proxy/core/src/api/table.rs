@@ -278,11 +278,11 @@ impl Entry {
 }
 
 fn matches(route: &str, method: &str, segments: &[&str]) -> bool {
-    let Some((methods, path)) = route.split_once(" /") else {
+    let Some((methods, path)) = route.split_once(' ') else {
         return false;
     };
     let mut segments = segments.iter();
-    let has_path = path.split('/').all(|pattern| {
+    let has_path = path.trim_start_matches('/').split('/').all(|pattern| {
         let segment = segments.next();
         segment.is_some_and(|segment| accepts(pattern, segment))
     });

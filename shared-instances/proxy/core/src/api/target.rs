@@ -13,10 +13,10 @@ use super::refusal::Refusal;
 
 /// Header in which an app can specify the app ID to invoke (Dapr:
 /// `pkg/api/http/directmessaging.go`).
-const TARGET_APP_ID: &str = "dapr-app-id";
+static TARGET_APP_ID: HeaderName = HeaderName::from_static("dapr-app-id");
 /// Header that names the target of a proxied gRPC call. It takes precedence over [`TARGET_APP_ID`]
 /// (Dapr: `pkg/messaging/grpc_proxy.go`).
-const CALLEE_APP_ID: &str = "dapr-callee-app-id";
+static CALLEE_APP_ID: HeaderName = HeaderName::from_static("dapr-callee-app-id");
 /// Header in which daprd sends the caller's app ID (Dapr: `pkg/messaging/v1/util.go`).
 pub(crate) const CALLER_APP_ID: &str = "dapr-caller-app-id";
 /// Header in which daprd sends the caller's namespace (Dapr: `pkg/messaging/v1/util.go`).
@@ -72,9 +72,9 @@ impl Target {
 
 /// Returns the targets in the headers (Dapr: `pkg/api/http/directmessaging.go`).
 pub(crate) fn in_headers(headers: &HeaderMap) -> impl Iterator<Item = String> {
-    let values = |name| headers.get_all(name).iter().map(HeaderValue::as_bytes);
-    let named = values(TARGET_APP_ID).chain(values(CALLEE_APP_ID));
-    let basic = values(AUTHORIZATION.as_str()).filter_map(basic_auth_target);
+    let values = |name: &HeaderName| headers.get_all(name).iter().map(HeaderValue::as_bytes);
+    let named = values(&TARGET_APP_ID).chain(values(&CALLEE_APP_ID));
+    let basic = values(&AUTHORIZATION).filter_map(basic_auth_target);
     named
         .map(<[u8]>::to_vec)
         .chain(basic)
@@ -94,8 +94,8 @@ pub(crate) fn in_path(decoded: &str) -> Option<(&str, &str)> {
 
 /// Removes the headers that name a target.
 pub(super) fn remove_targets(headers: &mut HeaderMap) {
-    headers.remove(TARGET_APP_ID);
-    headers.remove(CALLEE_APP_ID);
+    headers.remove(&TARGET_APP_ID);
+    headers.remove(&CALLEE_APP_ID);
     let mut credentials = headers.get_all(AUTHORIZATION).iter();
     if credentials.any(|value| basic_auth_target(value.as_bytes()).is_some()) {
         headers.remove(AUTHORIZATION);
@@ -124,9 +124,9 @@ pub(super) fn is_forged(header: &HeaderName) -> bool {
 fn basic_auth_target(value: &[u8]) -> Option<Vec<u8>> {
     let encoded = value.trim_ascii().strip_prefix(b"Basic ")?;
     let credentials = LENIENT_BASE64.decode(encoded).ok()?;
-    let (user, password) = credentials.split_at_checked(TARGET_APP_ID.len())?;
+    let (user, password) = credentials.split_at_checked(TARGET_APP_ID.as_str().len())?;
     let password = password.strip_prefix(b":")?;
-    let is_target = user.eq_ignore_ascii_case(TARGET_APP_ID.as_bytes());
+    let is_target = user.eq_ignore_ascii_case(TARGET_APP_ID.as_ref());
     is_target.then(|| password.to_vec())
 }
 
