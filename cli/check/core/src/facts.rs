@@ -12,6 +12,7 @@ mod pod;
 mod pod_request;
 mod probes;
 mod queries;
+mod scope_index;
 mod secret_keys;
 mod service;
 mod sharing;
@@ -38,6 +39,7 @@ pub(crate) use metrics::Metrics;
 pub use pod::{Container, PodFacts, Sharing};
 pub use pod_request::{LogRequest, LoopbackPort, PodEndpoint, PodRequest, PodResponse};
 pub(crate) use probes::ProbeResult;
+pub(crate) use scope_index::ScopeIndex;
 pub use service::Service;
 pub(crate) use service::{
     INJECTOR, OPERATOR, PLACEMENT, REQUIRED_SERVICES, SCHEDULER, SENTRY, SHARED_INSTANCES,
@@ -188,7 +190,7 @@ impl Facts {
         self.insert(source, &key, object);
     }
 
-    fn insert(&mut self, source: FactSource, key: &ObjectKey, object: Value) -> bool {
+    fn insert(&mut self, source: FactSource, key: &ObjectKey, mut object: Value) -> bool {
         if !source.is_relevant(&key.name) {
             return false;
         }
@@ -212,6 +214,7 @@ impl Facts {
                 replace(&mut self.workloads, key, WorkloadFacts::read(key, object));
             }
             FactSource::Pods => {
+                remove_managed_fields(&mut object);
                 let pod = serde_json::from_value(object).ok();
                 let pod = pod.and_then(|pod| PodFacts::read(key, &pod));
                 if pod.as_ref().is_none_or(|pod| !pod.is_ready()) {
@@ -224,11 +227,19 @@ impl Facts {
                 replace(&mut self.resources, key, Resource::new(kind, object));
             }
             _ if source.has_templates() && Service::read(key, &object).is_none() => {
+                remove_managed_fields(&mut object);
                 replace(&mut self.workloads, key, WorkloadFacts::read(key, object));
             }
             _ => replace(&mut self.others, key, Some(object)),
         }
         true
+    }
+}
+
+/// Removes the largest part of a pod or a workload before the object is converted or copied.
+fn remove_managed_fields(object: &mut Value) {
+    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+        metadata.remove("managedFields");
     }
 }
 

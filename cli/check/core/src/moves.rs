@@ -1,7 +1,7 @@
 //! Determines which apps with sidecars can move to a shared instance, and how much memory they would
 //! save. These results are no findings, because a sidecar is no problem.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use trilby_config::{Quantity, truthy};
@@ -99,12 +99,10 @@ impl Move {
     fn new(namespace: String, app: String, workloads: Vec<Workload>) -> Self {
         let mut counts = workloads.iter().map(|workload| workload.pods);
         let pods = counts.try_fold(0, |sum, count| Some(count?.saturating_add(sum)));
-        let mut obstacles = Vec::new();
-        for obstacle in workloads.iter().flat_map(|workload| &workload.obstacles) {
-            if !obstacles.contains(obstacle) {
-                obstacles.push(obstacle.clone());
-            }
-        }
+        let mut seen = BTreeSet::new();
+        let obstacles = workloads.iter().flat_map(|workload| &workload.obstacles);
+        let obstacles = obstacles.filter(|obstacle| seen.insert(*obstacle));
+        let obstacles = obstacles.cloned().collect();
         Self {
             namespace,
             app,

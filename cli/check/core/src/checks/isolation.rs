@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use trilby_config::GoDuration;
 use trilby_diagnostics::Reason::{ActorsMayRunTwice, NoActorLease, TenantLimitsDisabled};
+use trilby_model::Kind;
 use trilby_operator_core::status::is_actor_store;
 
 use super::installation::actor_store;
@@ -53,16 +54,14 @@ pub(super) fn leases(facts: &Facts, findings: &mut Findings) {
     if !services.any(|service| service.is_trilby() && service.name == PLACEMENT) {
         return;
     }
+    let stores = facts.by_scope(Kind::Component, is_actor_store);
     let mut reported = BTreeSet::new();
     for (key, pod) in facts.pods() {
         let (Some(daprd), Some(app_id)) = (pod.sidecar(), pod.app_id.as_deref()) else {
             continue;
         };
-        let can_host = || {
-            let mut components = facts.components_in(&key.namespace);
-            components.any(|store| is_actor_store(store) && store.is_visible_to(app_id))
-        };
-        if !daprd.has_lease && can_host() && reported.insert(&pod.owner) {
+        let can_host = stores.has_any_for(&key.namespace, app_id);
+        if !daprd.has_lease && can_host && reported.insert(&pod.owner) {
             let message = format!("the sidecar runs {}", daprd.image);
             findings.add(NoActorLease, &pod.owner, message);
         }

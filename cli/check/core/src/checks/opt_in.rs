@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use trilby_config::truthy;
 use trilby_diagnostics::Reason::{CanaryDisabled, NoShutdownDelay};
-use trilby_model::shared::MODE;
+use trilby_model::{Kind, shared::MODE};
 
 use crate::Facts;
 use crate::facts::{INJECTOR, OPERATOR};
@@ -62,10 +62,10 @@ pub(super) fn canary(facts: &Facts, findings: &mut Findings) {
             *replicas.entry((&*key.namespace, app_id)).or_default() += 1;
         }
     }
-    let would_benefit = replicas.into_iter().any(|((namespace, app_id), count)| {
-        let mut components = facts.components_in(namespace);
-        count > 1 && components.any(|component| component.is_visible_to(app_id))
-    });
+    let components = facts.by_scope(Kind::Component, |_| true);
+    let would_benefit = replicas
+        .into_iter()
+        .any(|((namespace, app_id), count)| count > 1 && components.has_any_for(namespace, app_id));
     for operator in facts.services().filter(|service| service.name == OPERATOR) {
         if would_benefit && operator.is_trilby() && operator.switch("enable-canary").is_none() {
             let message = "apps with several replicas load Components without a canary";

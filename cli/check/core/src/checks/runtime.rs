@@ -12,7 +12,7 @@ use trilby_model::Kind;
 use trilby_operator_core::status::is_actor_store;
 
 use super::subscriptions::{Topics, topics};
-use crate::facts::{Metadata, Metrics, ProbeResult};
+use crate::facts::{Metadata, Metrics, ProbeResult, ScopeIndex};
 use crate::finding::Findings;
 use crate::{Facts, ObjectKey, PodFacts, Service};
 
@@ -30,11 +30,12 @@ const MAX_NAMED_WORKFLOWS: usize = 10;
 pub(super) fn sidecars(facts: &Facts, findings: &mut Findings) {
     let explained = findings.explained();
     let declared = topics(facts);
+    let actor_stores = facts.by_scope(Kind::Component, is_actor_store);
     for (key, pod, result) in facts.app_probe_results() {
         match result {
             ProbeResult::Sidecar(metadata) => {
                 not_loaded(facts, (key, pod), metadata, &explained, findings);
-                actor_store(facts, pod, metadata, findings);
+                actor_store(&actor_stores, pod, metadata, findings);
                 subscriptions(facts, &declared, pod, metadata, findings);
             }
             ProbeResult::Failed(cause) => {
@@ -74,12 +75,14 @@ fn not_loaded(
     }
 }
 
-fn actor_store(facts: &Facts, pod: &PodFacts, metadata: &Metadata, findings: &mut Findings) {
+fn actor_store<'a>(
+    stores: &ScopeIndex<'a>,
+    pod: &'a PodFacts,
+    metadata: &Metadata,
+    findings: &mut Findings,
+) {
     let app = pod.app_id.as_deref().unwrap_or_default();
-    let mut components = facts.components_in(&pod.owner.namespace);
-    if metadata.has_actors
-        && !components.any(|component| component.is_visible_to(app) && is_actor_store(component))
-    {
+    if metadata.has_actors && !stores.has_any_for(&pod.owner.namespace, app) {
         let message = format!("app {app} uses actors or workflows but has no actor state store");
         findings.add(ActorStoreMissing, &pod.owner, message);
     }

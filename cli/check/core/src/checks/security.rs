@@ -1,6 +1,6 @@
 //! Checks authentication and access control for apps and their sidecars.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use serde_json::Value;
@@ -20,7 +20,7 @@ use super::sidecars::{injected_releases, releases};
 use crate::facts::PLACEMENT;
 use crate::finding::Findings;
 use crate::vulnerabilities::has_writable_metadata;
-use crate::{FactSource, Facts, ObjectKey, WorkloadFacts};
+use crate::{FactSource, Facts, ObjectKey};
 
 pub(super) fn settings(facts: &Facts, findings: &mut Findings) {
     let fallbacks = facts.fallbacks();
@@ -104,22 +104,22 @@ pub(super) fn callers(facts: &Facts, findings: &mut Findings) {
 
 /// Reports access policies with a condition that a sidecar in their scope ignores.
 pub(super) fn access_conditions(facts: &Facts, findings: &mut Findings) {
+    let policies = facts.by_scope(Kind::WorkflowAccessPolicy, |_| true);
+    let sidecars = facts.pods().filter_map(|(key, pod)| {
+        let release = Release::of(&pod.sidecar()?.image)?;
+        Some((release, pod.app_id.as_deref()?, &*key.namespace))
+    });
+    let outdated = sidecars.filter(|(release, ..)| *release < REQUIRES_SINCE);
+    let mut oldest = BTreeMap::new();
+    for (release, app_id, namespace) in outdated.collect::<BTreeSet<_>>() {
+        for policy in policies.visible_to(namespace, app_id) {
+            let entry = oldest.entry((namespace, policy.name()));
+            entry.or_insert((release, app_id));
+        }
+    }
     for (key, policy) in facts.resources() {
-        let Some(field) = first_requirement(policy) else {
-            continue;
-        };
-        let pods = facts
-            .pods()
-            .filter(|(pod, _)| pod.namespace == key.namespace);
-        let releases = pods.filter_map(|(_, pod)| {
-            let app_id = pod
-                .app_id
-                .as_deref()
-                .filter(|id| policy.is_visible_to(id))?;
-            Some((Release::of(&pod.sidecar()?.image)?, app_id))
-        });
-        if let Some((release, app_id)) = releases.min()
-            && release < REQUIRES_SINCE
+        if let Some(field) = first_requirement(policy)
+            && let Some((release, app_id)) = oldest.get(&(&*key.namespace, &*key.name))
         {
             let message = format!("{field}: app {app_id:?} runs daprd {release}, which ignores it");
             findings.add(AccessConditionIgnored, key, message);
@@ -130,35 +130,31 @@ pub(super) fn access_conditions(facts: &Facts, findings: &mut Findings) {
 /// Reports secret stores that workloads can read without restriction. An app's Configuration limits
 /// which secrets of a store the app can read.
 pub(super) fn secrets(facts: &Facts, findings: &mut Findings) {
-    let apps: Vec<_> = facts.with_configuration(limited_stores).collect();
-    let components = facts.specs(Kind::Component);
-    for (key, _) in components.filter(|(_, spec)| is_secret_store(spec)) {
-        let store = &facts.resources[key];
-        let sees = |app: &WorkloadFacts| store.is_visible_to(app.app_id().unwrap_or_default());
-        let neighbors = apps
-            .iter()
-            .filter(|(app, ..)| app.namespace == key.namespace);
-        let readers = neighbors.filter(|(_, app, limited)| {
-            sees(app)
-                && !limited
-                    .as_ref()
-                    .is_some_and(|stores| stores.contains(&key.name))
-        });
-        let readers = readers.count();
-        if readers > 0 {
-            let message = format!("{readers} workloads can read every secret in this store");
-            findings.add(SecretsUnrestricted, key, message);
+    let stores = facts.by_scope(Kind::Component, |component| {
+        is_secret_store(&component.to_value()["spec"])
+    });
+    let mut readers = BTreeMap::<_, usize>::new();
+    for (key, workload, limited) in facts.with_configuration(limited_stores) {
+        let app_id = workload.app_id().unwrap_or_default();
+        for store in stores.visible_to(&key.namespace, app_id) {
+            let name = store.name();
+            if !limited.as_ref().is_some_and(|names| names.contains(name)) {
+                *readers.entry((store.namespace(), name)).or_default() += 1;
+            }
         }
+    }
+    for ((namespace, name), readers) in readers {
+        let key = ObjectKey::new(Kind::Component.name(), namespace, name);
+        let message = format!("{readers} workloads can read every secret in this store");
+        findings.add(SecretsUnrestricted, &key, message);
     }
 }
 
 /// Returns the secret stores for which a Configuration spec defines secret scopes.
-fn limited_stores(spec: &Value) -> Rc<[SmolStr]> {
+fn limited_stores(spec: &Value) -> Rc<BTreeSet<SmolStr>> {
     let scopes = spec["secrets"]["scopes"].as_array().into_iter().flatten();
-    scopes
-        .filter_map(|scope| scope["storeName"].as_str())
-        .map(SmolStr::from)
-        .collect()
+    let names = scopes.filter_map(|scope| scope["storeName"].as_str());
+    Rc::new(names.map(SmolStr::from).collect())
 }
 
 /// Reports namespaces that have sidecars with writable metadata but no `NetworkPolicy`. The rules of

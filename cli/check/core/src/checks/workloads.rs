@@ -116,14 +116,15 @@ pub(super) fn middleware(facts: &Facts, findings: &mut Findings) {
 /// Reports apps whose daprd would ignore the encryption keys of a state store.
 pub(super) fn encryption(facts: &Facts, findings: &mut Findings) {
     let encrypts = |component: &&Resource| *component.protection() == Protection::Encryption;
-    let mut components = facts.components();
-    components.retain(|_, all| all.iter().any(encrypts));
+    let encrypted = facts.by_scope(Kind::Component, |component| encrypts(&component));
+    let components = facts.by_scope(Kind::Component, |_| true);
     for (key, workload, defaults) in facts.with_defaults() {
-        let Some((all, app)) = components.get(&*key.namespace).zip(workload.app_id()) else {
+        let app = workload.app_id();
+        let Some(app) = app.filter(|app| encrypted.has_any_for(&key.namespace, app)) else {
             continue;
         };
-        let mut visible = all.clone();
-        visible.retain(|component| component.is_visible_to(app));
+        let mut visible: Vec<_> = components.visible_to(&key.namespace, app).collect();
+        visible.sort_by_key(|component| component.name());
         let has_store = !workload
             .setting(NO_BUILT_IN_STORE, &defaults)
             .is_some_and(truthy);

@@ -13,7 +13,7 @@ use trilby_operator_core::resource::Resource;
 use trilby_sentry_core::ca::KnownRoots;
 use trilby_sidecar::{Defaults, is_setting};
 
-use super::{Coverage, INJECTOR, SCHEDULER, service::ROLLOUTS, workload::Settings};
+use super::{Coverage, INJECTOR, SCHEDULER, ScopeIndex, service::ROLLOUTS, workload::Settings};
 use crate::{FactSource, Facts, ObjectKey, PodFacts, Service, WorkloadFacts};
 
 impl Facts {
@@ -204,6 +204,17 @@ impl Facts {
                 .push(resource);
         }
         components
+    }
+
+    /// Returns the resources of one kind that `is_selected` accepts, by the apps that load them.
+    pub(crate) fn by_scope(
+        &self,
+        kind: Kind,
+        is_selected: impl Fn(&Resource) -> bool,
+    ) -> ScopeIndex<'_> {
+        let all = self.resources.values();
+        all.filter(|resource| resource.kind() == kind && is_selected(resource))
+            .collect()
     }
 
     /// Returns the Components of one namespace.

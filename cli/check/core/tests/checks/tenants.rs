@@ -1,6 +1,8 @@
 //! Tests the handling of tenant-controlled input. Administrators see this input in their terminals
 //! and in the console.
 
+mod large_inputs;
+
 use rstest::rstest;
 use serde_json::{Map, Value, json};
 
@@ -68,4 +70,15 @@ fn ignores_tenant_copies_of_the_control_plane() {
     );
     assert_eq!(facts.roots().count(), 1);
     assert_eq!(cluster.report().findings, []);
+}
+
+#[test]
+fn repeated_scope_counts_a_reader_of_a_secret_store_once() {
+    let mut cluster = Cluster::healthy();
+    let spec = json!({"type": "secretstores.local.env", "version": "v1"});
+    let store = json!({"spec": spec, "scopes": ["checkout", "checkout"]});
+    cluster.patch("Component shop/vault", &store);
+    let findings = cluster.report().findings;
+    assert_eq!(findings.len(), 1, "{findings:?}");
+    assert!(findings[0].message.starts_with("1 workloads can read"));
 }

@@ -1,6 +1,6 @@
 //! The Resources pages: the list of Dapr resources, and the details of one resource.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use trilby_check_core::{Finding, ObjectKey};
@@ -30,7 +30,7 @@ pub(crate) fn resources(view: View<'_>, query: &Query) -> Content {
             Tone::Warning => "Warning",
             _ => "OK",
         };
-        let users = users(&apps, resource).count();
+        let users = users(&apps, resource).len();
         let kind = resource.to_value()["spec"]["type"].take();
         vec![
             Cell::of(&key.name).link(view.link(key)),
@@ -68,13 +68,18 @@ fn tone(findings: &BTreeMap<&ObjectKey, &Finding>, key: &ObjectKey) -> Tone {
     tone.unwrap_or(Tone::Good)
 }
 
-/// Returns the apps whose sidecars can load `resource`.
-fn users<'a>(
-    apps: &BTreeMap<&str, &'a [AppSummary]>,
-    resource: &Resource,
-) -> impl Iterator<Item = &'a AppSummary> {
+/// Returns the apps whose sidecars can load `resource`, sorted by app ID.
+fn users<'a>(apps: &BTreeMap<&str, &'a [AppSummary]>, resource: &Resource) -> Vec<&'a AppSummary> {
     let in_namespace = apps.get(resource.namespace()).copied().unwrap_or_default();
-    in_namespace.iter().filter(|app| app.uses(resource))
+    let scopes: BTreeSet<_> = resource.scopes().iter().collect();
+    if scopes.is_empty() {
+        let users = in_namespace.iter().filter(|app| app.uses(resource));
+        return users.collect();
+    }
+    let positions = scopes
+        .into_iter()
+        .filter_map(|id| in_namespace.binary_search_by(|app| (*app.id).cmp(id)).ok());
+    positions.map(|position| &in_namespace[position]).collect()
 }
 
 pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) -> Option<Content> {
@@ -85,7 +90,7 @@ pub(crate) fn resource(view: View<'_>, kind: Kind, namespace: &str, name: &str) 
         .findings()
         .filter(|finding| finding.objects().any(|object| object == key));
     let mut parts: Vec<Part> = findings_part(view, findings).into_iter().collect();
-    let rows = users(&apps, resource).map(|app| {
+    let rows = users(&apps, resource).into_iter().map(|app| {
         let id = &app.id;
         vec![
             Cell::of(id).link(app::path(namespace, id)),
