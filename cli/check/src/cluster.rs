@@ -8,14 +8,14 @@ use futures::{StreamExt, TryStreamExt, stream};
 use http::Request;
 use indicatif::{ProgressBar, ProgressStyle};
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{ApiResource, DynamicObject, ListParams};
-use kube::core::GroupVersionKind;
-use kube::{Api, Client, Error};
+use kube::api::{ApiResource, ListParams};
+use kube::core::{DynamicResourceScope, GroupVersionKind};
+use kube::{Api, Client, Error, Resource};
 use serde_json::Value;
 use tokio::time::timeout;
 use trilby_check_core::{FactSource, Facts};
 use trilby_cli_support::Cluster;
-use trilby_k8s::{is_forbidden, is_missing, list};
+use trilby_k8s::{Object, is_forbidden, is_missing, list};
 use trilby_runtime::chain;
 
 use crate::flags::Flags;
@@ -34,7 +34,10 @@ pub(crate) fn progress() -> ProgressBar {
 }
 
 /// Returns an API handle for the objects of `source`, limited to `namespace` if one is given.
-pub fn objects(client: Client, source: FactSource, namespace: Option<&str>) -> Api<DynamicObject> {
+pub fn objects<K>(client: Client, source: FactSource, namespace: Option<&str>) -> Api<K>
+where
+    K: Resource<DynamicType = ApiResource, Scope = DynamicResourceScope>,
+{
     let known = source.resource_type();
     let kind = GroupVersionKind::gvk(known.group, known.version, known.kind);
     let resource = ApiResource::from_gvk_with_plural(&kind, known.plural);
@@ -63,9 +66,9 @@ pub(crate) async fn facts(
     let sources: Vec<FactSource> = if let Some(name) = &flags.namespace {
         // Read the Namespace for its ignore annotation. A user who is not allowed to read it
         // sees more findings.
-        let api = objects(client.clone(), FactSource::Namespaces, None);
+        let api: Api<Object> = objects(client.clone(), FactSource::Namespaces, None);
         match with_timeout(flags, api.get_opt(name)).await {
-            Ok(Some(namespace)) => drop(facts.apply(FactSource::Namespaces, value(namespace))),
+            Ok(Some(namespace)) => drop(facts.apply(FactSource::Namespaces, namespace.content)),
             // When files are checked, their namespace may not have been created yet.
             Ok(None) if flags.filename.is_empty() => {
                 return Err(format!("namespace {name} not found; check --namespace"));
@@ -163,10 +166,10 @@ async fn read(
         label_selector: labels.map(str::to_owned),
         ..ListParams::default()
     };
-    let api = objects(client.clone(), source, flags.namespace.as_deref());
+    let api: Api<Object> = objects(client.clone(), source, flags.namespace.as_deref());
     let mut objects = pin!(list(api, params));
     while let Some(object) = with_timeout(flags, objects.try_next()).await? {
-        apply(value(object));
+        apply(object.content);
     }
     Ok(())
 }
@@ -178,10 +181,6 @@ async fn with_timeout<T>(
 ) -> Result<T, Error> {
     let timed_out = |_| Error::Service("request timed out (see --timeout)".into());
     timeout(flags.timeout(), request).await.map_err(timed_out)?
-}
-
-fn value(object: DynamicObject) -> Value {
-    serde_json::to_value(object).unwrap_or_default()
 }
 
 /// Returns the API server's message for an API error, or the error chain for any other error.

@@ -14,13 +14,15 @@ use crate::flags::{Flags, Format};
 
 /// Writes all reports to standard output. Colors are used only on a terminal.
 pub(crate) fn write(reports: &[Report], flags: &Flags) -> io::Result<()> {
-    let mut output = anstream::stdout().lock();
+    // Standard output would make a system call for each line.
+    let mut output = Vec::new();
     match flags.output {
         Format::Text => text::write(&mut output, reports, flags),
         Format::Json => writeln!(output, "{:#}", json!({"reports": reports})),
         Format::Sarif => writeln!(output, "{:#}", sarif::render(reports, flags.shown())),
         Format::Junit => writeln!(output, "{}", junit::render(reports, flags).into_string()),
-    }
+    }?;
+    anstream::stdout().write_all(&output)
 }
 
 /// Formats a finding as one line with its object, message and remedy.

@@ -9,17 +9,15 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use jiff::Timestamp;
-use kube::api::DynamicObject;
 use kube::runtime::watcher::{Config, Error, Event};
 use kube::{Api, Client};
 use parking_lot::RwLock;
-use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use trilby_check::Pods;
 use trilby_check_core::{FactSource, Facts, ObjectKey, Report, check};
 use trilby_console_core::{AppIndex, Rights, View};
-use trilby_k8s::{events, is_missing};
+use trilby_k8s::{Object, events, is_missing};
 use trilby_runtime::{Health, LoopMonitor, Target, chain, now};
 use trilby_traffic::{History, Round};
 
@@ -49,6 +47,8 @@ pub(crate) struct Cluster {
     state: RwLock<ClusterState>,
     /// Notified when the state has changed and the checks must run again.
     changed: Notify,
+    /// Notified when the last initial list request has succeeded or failed.
+    loaded: Notify,
     /// Signaled after each run of the checks.
     checked: watch::Sender<()>,
     /// The health check for startup. It passes once every initial list request has succeeded or
@@ -94,6 +94,7 @@ impl Cluster {
         Self {
             state: RwLock::new(state),
             changed: Notify::new(),
+            loaded: Notify::new(),
             checked: watch::Sender::new(()),
             complete: health.target("lists"),
             readers: health.monitor("cluster-state"),
@@ -127,12 +128,18 @@ impl Cluster {
     }
 
     fn change(&self, change: impl FnOnce(&mut ClusterState)) {
-        change(&mut self.state.write());
+        let mut state = self.state.write();
+        let was_loading = !state.loading.is_empty();
+        change(&mut state);
+        if was_loading && state.loading.is_empty() {
+            self.loaded.notify_one();
+        }
+        drop(state);
         self.changed.notify_one();
     }
 
     /// Watches `source` and applies its events to the state. Runs until it is canceled.
-    pub(crate) async fn follow(self: Arc<Self>, source: FactSource, objects: Api<DynamicObject>) {
+    pub(crate) async fn follow(self: Arc<Self>, source: FactSource, objects: Api<Object>) {
         let (fields, labels) = source.selectors();
         let config = Config {
             field_selector: fields.map(str::to_owned),
@@ -145,12 +152,12 @@ impl Cluster {
             match event {
                 Ok(Event::Init) => listed.clear(),
                 Ok(Event::InitApply(object)) => {
-                    listed.insert(self.apply(source, &object));
+                    listed.insert(self.apply(source, object));
                 }
                 Ok(Event::InitDone) => self.complete(source, &mem::take(&mut listed)),
-                Ok(Event::Apply(object)) => drop(self.apply(source, &object)),
+                Ok(Event::Apply(object)) => drop(self.apply(source, object)),
                 Ok(Event::Delete(object)) => {
-                    let (key, _) = read(source, &object);
+                    let key = key_of(source, &object);
                     self.change(|state| state.facts.delete(&key));
                 }
                 // The API server does not serve this kind, so treat the list as empty.
@@ -162,9 +169,9 @@ impl Cluster {
         }
     }
 
-    fn apply(&self, source: FactSource, object: &DynamicObject) -> ObjectKey {
-        let (key, object) = read(source, object);
-        if self.state.write().facts.apply(source, object) {
+    fn apply(&self, source: FactSource, object: Object) -> ObjectKey {
+        let key = key_of(source, &object);
+        if self.state.write().facts.apply(source, object.content) {
             self.changed.notify_one();
         }
         key
@@ -293,15 +300,20 @@ impl Cluster {
             // The checks hold only the read lock, so pages can still be served while they run.
             let report = self.with(|state| check(&state.report.name, &state.facts, &[]));
             self.publish(report, is_loaded);
-            sleep((started.elapsed() * CHECK_PAUSE_FACTOR).clamp(MIN_CHECK_PAUSE, MAX_CHECK_PAUSE))
-                .await;
+            let pause = started.elapsed() * CHECK_PAUSE_FACTOR;
+            let pause = pause.clamp(MIN_CHECK_PAUSE, MAX_CHECK_PAUSE);
+            if is_loaded {
+                sleep(pause).await;
+            } else {
+                // The report is incomplete, and pages warn of that only while lists are pending.
+                let _ = timeout(pause, self.loaded.notified()).await;
+            }
         }
     }
 }
 
-fn read(source: FactSource, object: &DynamicObject) -> (ObjectKey, Value) {
-    let object = serde_json::to_value(object).unwrap_or_default();
-    (ObjectKey::of(source.resource_type().kind, &object), object)
+fn key_of(source: FactSource, object: &Object) -> ObjectKey {
+    ObjectKey::of(source.resource_type().kind, &object.content)
 }
 
 // === impl ClusterState ===
@@ -325,5 +337,25 @@ impl ClusterState {
             .map(|source| source.resource_type().plural);
         let pending = pending.collect::<Vec<_>>().join(", ");
         (!pending.is_empty()).then(|| format!("Loading cluster data. Waiting for: {pending}."))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::poll;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn checks_run_without_a_pause_after_the_last_list() {
+        let health = Health::default();
+        let cluster = Arc::new(Cluster::new("prod", &[FactSource::Pods], &health));
+        let mut checks = pin!(cluster.clone().run_checks());
+        cluster.change(|_| {});
+        assert!(poll!(&mut checks).is_pending());
+        assert!(!cluster.with(|state| state.is_checked));
+        cluster.complete(FactSource::Pods, &BTreeSet::new());
+        assert!(poll!(&mut checks).is_pending());
+        assert!(cluster.with(|state| state.is_checked));
     }
 }

@@ -14,6 +14,7 @@ use trilby_check::{PodAccess, Pods, objects};
 use trilby_check_core::FactSource;
 use trilby_console_core::LoopbackAccess;
 use trilby_identity::FileCertificate;
+use trilby_k8s::Object;
 use trilby_net::{Accept, Listener};
 use trilby_runtime::{BoxError, Process};
 
@@ -106,7 +107,7 @@ pub async fn start(
 /// Fails if the API server reports that a namespace does not exist. Its lists would succeed and be
 /// empty. Other errors are left to the watches, whose errors the pages show.
 pub(crate) async fn require_namespace(client: &Client, name: &str) -> Result<(), BoxError> {
-    let namespaces = objects(client.clone(), FactSource::Namespaces, None);
+    let namespaces = objects::<Object>(client.clone(), FactSource::Namespaces, None);
     match timeout(NAMESPACE_TIMEOUT, namespaces.get_opt(name)).await {
         Ok(Ok(None)) => Err(format!("namespace {name} not found; check --namespace").into()),
         _ => Ok(()),
