@@ -59,13 +59,10 @@ pub async fn run(flags: &Flags) -> Result<u8> {
 
 async fn list(client: &Client, namespace: Option<&str>) -> Result<String> {
     let params = ListParams::default();
-    let keys = scoped_api::<ApiKey>(client.clone(), namespace)
-        .list(&params)
-        .await;
+    let keys = scoped_api::<ApiKey>(client.clone(), namespace);
+    let instances = scoped_api::<SharedInstance>(client.clone(), namespace);
+    let (keys, instances) = tokio::join!(keys.list(&params), instances.list(&params));
     let keys = keys.map_err(|error| failed("list the API keys", error))?;
-    let instances = scoped_api::<SharedInstance>(client.clone(), namespace)
-        .list(&params)
-        .await;
     // A user who may not read the instances still sees the keys.
     let instances = instances.map(|instances| instances.items).ok();
     Ok(text::table(

@@ -1,5 +1,7 @@
 //! Formats keys and their environment variables.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context, Result};
 use k8s_openapi::{api::core::v1::Secret, jiff::Timestamp};
 use kube::ResourceExt;
@@ -18,6 +20,9 @@ const HEADER: [&str; 7] = [
     "CLIENTS",
 ];
 
+/// The names of the connected clients, by the namespace and the name of their key.
+type Clients<'a> = BTreeMap<(Option<&'a str>, Option<&'a str>), Vec<&'a str>>;
+
 /// Returns a table of keys. `instances` is `None` if the connected clients are unknown.
 pub(crate) fn table(
     keys: &[ApiKey],
@@ -27,7 +32,8 @@ pub(crate) fn table(
     if keys.is_empty() {
         return "No API keys found. To create one, run `trilby key create`.\n".to_owned();
     }
-    let rows = keys.iter().map(|key| row(key, instances, now));
+    let clients = instances.map(clients);
+    let rows = keys.iter().map(|key| row(key, clients.as_ref(), now));
     let rows: Vec<_> = [HEADER.map(str::to_owned)]
         .into_iter()
         .chain(rows)
@@ -49,11 +55,7 @@ pub(crate) fn table(
     rows.iter().map(line).collect()
 }
 
-fn row(
-    key: &ApiKey,
-    instances: Option<&[SharedInstance]>,
-    now: Timestamp,
-) -> [String; HEADER.len()] {
+fn row(key: &ApiKey, clients: Option<&Clients<'_>>, now: Timestamp) -> [String; HEADER.len()] {
     let time = |time: Option<Timestamp>| {
         time.map_or("never".to_owned(), |time| {
             time.strftime("%Y-%m-%dT%H:%MZ").to_string()
@@ -70,24 +72,26 @@ fn row(
         key.state(now).to_owned(),
         time(key.expires_at()),
         time(last_used.map(|used| used.0)),
-        instances.map_or("unknown".to_owned(), |instances| clients(key, instances)),
+        clients.map_or("unknown".to_owned(), |clients| client_names(key, clients)),
     ]
 }
 
-fn clients(key: &ApiKey, instances: &[SharedInstance]) -> String {
-    let in_namespace = instances
-        .iter()
-        .filter(|instance| instance.namespace() == key.namespace());
-    let clients = in_namespace
-        .filter_map(|instance| instance.status.as_ref())
-        .flat_map(|status| &status.clients);
-    let own = clients.filter(|client| client.key == key.metadata.name);
-    let names: Vec<_> = own.map(|client| client.name.as_str()).collect();
-    if names.is_empty() {
-        "none".to_owned()
-    } else {
-        names.join(",")
+fn clients(instances: &[SharedInstance]) -> Clients<'_> {
+    let mut clients = Clients::new();
+    for instance in instances {
+        let namespace = instance.metadata.namespace.as_deref();
+        for client in instance.status.iter().flat_map(|status| &status.clients) {
+            let names = clients.entry((namespace, client.key.as_deref()));
+            names.or_default().push(&client.name);
+        }
     }
+    clients
+}
+
+fn client_names(key: &ApiKey, clients: &Clients<'_>) -> String {
+    let metadata = &key.metadata;
+    let names = clients.get(&(metadata.namespace.as_deref(), metadata.name.as_deref()));
+    names.map_or("none".to_owned(), |names| names.join(","))
 }
 
 /// Returns the variables in a key's Secret.

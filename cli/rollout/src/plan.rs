@@ -1,7 +1,7 @@
 //! `trilby rollout plan`: runs the controller's planning on a snapshot of the cluster.
 
 use anyhow::{Context, Result};
-use futures::TryStreamExt;
+use futures::{TryStreamExt, future::join_all};
 use jiff::SignedDuration;
 use kube::{Api, Client, api::ListParams};
 use trilby_crds::sidecar_rollout::SidecarRollout;
@@ -52,30 +52,27 @@ pub(crate) async fn show(
 }
 
 async fn read(client: &Client, namespace: &str) -> Result<Cluster> {
+    let lists = join_all(Source::ALL.map(|source| items(client, namespace, source))).await;
     let mut cluster = Cluster::default();
-    for source in Source::ALL {
-        let resource = source.resource_type();
-        let api: Api<Object> = match source.object_name() {
-            Some(_) => Api::namespaced_with(client.clone(), namespace, &resource.into()),
-            None => Api::all_with(client.clone(), &resource.into()),
-        };
-        let (field_selector, label_selector) = source.selectors();
-        let objects = list(
-            api,
-            ListParams {
-                field_selector,
-                label_selector,
-                ..ListParams::default()
-            },
-        );
-        let items: Result<Vec<_>, _> = objects
-            .map_ok(|object| Item::read(source, &object.content))
-            .try_collect()
-            .await;
-        cluster.reset(
-            source,
-            items.with_context(|| format!("failed to list {}", resource.plural))?,
-        );
+    for (source, items) in Source::ALL.into_iter().zip(lists) {
+        cluster.reset(source, items?);
     }
     Ok(cluster)
+}
+
+async fn items(client: &Client, namespace: &str, source: Source) -> Result<Vec<Item>> {
+    let resource = source.resource_type();
+    let api: Api<Object> = match source.object_name() {
+        Some(_) => Api::namespaced_with(client.clone(), namespace, &resource.into()),
+        None => Api::all_with(client.clone(), &resource.into()),
+    };
+    let (field_selector, label_selector) = source.selectors();
+    let params = ListParams {
+        field_selector,
+        label_selector,
+        ..ListParams::default()
+    };
+    let items = list(api, params).map_ok(|object| Item::read(source, &object.content));
+    let items: Result<_, _> = items.try_collect().await;
+    items.with_context(|| format!("failed to list {}", resource.plural))
 }
