@@ -10,6 +10,7 @@ use crate::{
     build::{self, Profile},
     helpers::run_command,
     local,
+    parity::IPROUTE,
 };
 
 /// Arguments of `cargo xtask bench`.
@@ -43,6 +44,13 @@ enum Mode {
     },
     /// Time installations, changes of the deployment model and cold starts. Requires root
     Operations,
+    /// Time `trilby check`, the console and other commands in large clusters. Requires root
+    #[command(disable_help_flag = true)]
+    Cli {
+        /// Options to pass to the benchmark, such as --help
+        #[arg(allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
     /// Restore a PostgreSQL database to ten points in time, and fail if a workflow stalls
     Recovery,
     /// Measure restarts, backups and a recovery of a scheduler with many jobs. Requires root
@@ -72,6 +80,7 @@ pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
         Some(Mode::Operations) => {
             return local::run_on_new_cluster(workspace, "bench", "operations", false);
         }
+        Some(Mode::Cli { options }) => return cli(workspace, options),
         Some(Mode::Recovery) => vec!["recovery".into()],
         Some(Mode::Scale { options }) => return scale(workspace, options),
         None => {
@@ -129,6 +138,15 @@ fn hop(workspace: &Path) -> Result<()> {
     let mut bench = Command::new(Profile::Dev.folder(workspace).join("bench"));
     bench.arg("--workspace").arg(workspace).arg("hop");
     run_command(&mut bench, "see the output above")
+}
+
+/// Times the commands that read a cluster. `bench` only waits for them, so it needs no optimization.
+fn cli(workspace: &Path, options: &[String]) -> Result<()> {
+    debian::ensure(&[IPROUTE], Progress)?;
+    Tools::ensure(workspace, &[Group::Kubernetes], Progress)?;
+    build::programs(workspace, Profile::Release, "trilby", &["trilby"], Progress)?;
+    let arguments = [&["cli".into()], options].concat();
+    build_and_run(workspace, Profile::Dev, &["bench"], &arguments)
 }
 
 /// Runs the scale benchmark (docs/testing/method.md), which needs no Kubernetes.

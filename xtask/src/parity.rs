@@ -18,7 +18,7 @@ use crate::{
 
 const REMEDY: &str = "see the rows marked WORSE";
 /// The program that sets up the sandbox's network, and its Debian package.
-const IPROUTE: (&str, &str) = ("/usr/sbin/ip", "iproute2");
+pub(crate) const IPROUTE: (&str, &str) = ("/usr/sbin/ip", "iproute2");
 
 /// Arguments of `cargo xtask parity`.
 #[derive(Debug, Args)]

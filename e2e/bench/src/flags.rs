@@ -4,7 +4,11 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Parser, Subcommand};
 
-use crate::{large_cluster::LargeClusterFlags, scale, service::Service};
+use crate::{
+    large_cluster::{LargeClusterFlags, cli::CliFlags},
+    scale,
+    service::Service,
+};
 
 /// Benchmark Trilby's release binaries against Dapr's, and write .cache/bench/results.json
 #[derive(Debug, Parser)]
@@ -58,6 +62,8 @@ pub(crate) enum Mode {
     Scale(scale::Flags),
     /// Compare both control planes in a large cluster, and fail if Trilby misses a goal
     LargeCluster(LargeClusterFlags),
+    /// Time `trilby check`, the console and other commands in clusters of several sizes
+    Cli(CliFlags),
 }
 
 // === impl Flags ===

@@ -14,6 +14,7 @@
 mod admin;
 mod audit;
 mod chart;
+pub(crate) mod cli;
 mod issuer;
 mod journal;
 mod kubelet;
@@ -70,15 +71,21 @@ struct Paths {
     trilby: Option<PathBuf>,
 }
 
+impl Paths {
+    fn new(workspace: &Path, trilby: Option<PathBuf>) -> Result<Self> {
+        let workspace = workspace.canonicalize()?;
+        Ok(Self {
+            output: workspace.join("target/large-cluster"),
+            dapr_chart: DaprRelease::Control.module(&workspace)?.chart(),
+            trilby,
+            workspace,
+        })
+    }
+}
+
 /// Runs the scenario and prints its tables. Fails if Trilby misses a goal or is worse than Dapr.
 pub(crate) async fn run(workspace: &Path, flags: &LargeClusterFlags) -> Result<()> {
-    let workspace = workspace.canonicalize()?;
-    let paths = Paths {
-        output: workspace.join("target/large-cluster"),
-        dapr_chart: DaprRelease::Control.module(&workspace)?.chart(),
-        trilby: flags.trilby.clone(),
-        workspace,
-    };
+    let paths = Paths::new(workspace, flags.trilby.clone())?;
     let comparison = Box::pin(compare(&paths, flags));
     let code = sandboxed(LocalSet::new().run_until(comparison)).await?;
     ensure!(

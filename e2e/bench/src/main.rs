@@ -12,6 +12,7 @@
 //! recovery: Trilby on PostgreSQL, restored to points in time -> the workflows that stall
 //! scale: restarts, backups and recovery of a scheduler with a million jobs, on the testbed
 //! large-cluster: both charts in a large cluster with simulated sidecars, for `cargo xtask parity`
+//! cli: the commands that read a cluster and the pages of the console, in large clusters -> a table
 //! ```
 //!
 //! Each child process is killed when the value that owns it is dropped, so an error or a signal
@@ -64,6 +65,7 @@ async fn main() -> Result<ExitCode> {
         Some(Mode::LargeCluster(args)) => {
             interruptible(large_cluster::run(&flags.workspace, args)).await
         }
+        Some(Mode::Cli(args)) => large_cluster::cli::run(&flags.workspace, args).await,
         None => interruptible(report::run(&flags)).await,
     }
 }

@@ -114,6 +114,10 @@
   description: "[20,000 pods](../benchmarks.md#a-large-cluster) on both control planes"
   command: parity --large-cluster
 
+- name: cli
+  description: "[`trilby check` and the console](../benchmarks.md#a-large-cluster) with up to 21,000 pods"
+  command: bench cli
+
 - name: scale
   description: "[Restarts with 100,000 jobs](method.md#a-large-job-store) on both control planes"
   command: bench scale --jobs 100000
