@@ -41,7 +41,12 @@ enum Mode {
         /// Only compare the proxy's CPU time per request with that of haproxy, without the cluster
         #[arg(long)]
         hop: bool,
+        /// Only measure that hop, and a state call on a shared instance next to a sidecar
+        #[arg(long, conflicts_with = "hop")]
+        calls: bool,
     },
+    /// Run the workloads with 1 ms between the scheduler's replicas and 2 ms for each fsync. Requires root
+    Delays,
     /// Time installations, changes of the deployment model and cold starts. Requires root
     Operations,
     /// Time `trilby check`, the console and other commands in large clusters. Requires root
@@ -67,19 +72,26 @@ impl Bench {
     pub(crate) const fn needs_cluster(&self) -> bool {
         matches!(
             self.mode,
-            Some(Mode::Models { hop: false } | Mode::Operations)
+            Some(Mode::Models { hop: false, .. } | Mode::Operations)
         )
     }
 }
 
 /// Builds the binaries and runs the benchmark.
 pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
+    let on_cluster = |mode| local::run_on_new_cluster(workspace, "bench", mode, false);
     let arguments = match &bench.mode {
-        Some(Mode::Models { hop: true }) => return hop(workspace),
-        Some(Mode::Models { hop: false }) => return models(workspace),
-        Some(Mode::Operations) => {
-            return local::run_on_new_cluster(workspace, "bench", "operations", false);
+        Some(Mode::Models { hop: true, .. }) => return hop(workspace),
+        Some(Mode::Models { calls: true, .. }) => {
+            hop(workspace)?;
+            return on_cluster("state-call");
         }
+        Some(Mode::Models { .. }) => return on_cluster("models"),
+        Some(Mode::Delays) => {
+            debian::ensure(&[IPROUTE, ("/usr/bin/strace", "strace")], Progress)?;
+            vec!["delays".into()]
+        }
+        Some(Mode::Operations) => return on_cluster("operations"),
         Some(Mode::Cli { options }) => return cli(workspace, options),
         Some(Mode::Recovery) => vec!["recovery".into()],
         Some(Mode::Scale { options }) => return scale(workspace, options),
@@ -120,11 +132,6 @@ fn start(workspace: &Path, arguments: &[String]) -> Result<()> {
     build_and_run(workspace, Profile::Release, &["bench"], arguments)
 }
 
-fn models(workspace: &Path) -> Result<()> {
-    hop(workspace)?;
-    local::run_on_new_cluster(workspace, "bench", "models", false)
-}
-
 /// Measures one hop through the proxy. `bench` only starts other programs, so it needs no optimization.
 fn hop(workspace: &Path) -> Result<()> {
     let packages = [
@@ -161,7 +168,7 @@ fn scale(workspace: &Path, options: &[String]) -> Result<()> {
         &[Group::Daprd, Group::Etcd, Group::Originals],
         Progress,
     )?;
-    debian::ensure(&[("/usr/sbin/ip", "iproute2")], Progress)?;
+    debian::ensure(&[IPROUTE], Progress)?;
     if has("--postgres") {
         // The benchmark has no access to the network.
         trilby_test_postgres::ensure(workspace)?;

@@ -43,6 +43,21 @@ pub(crate) fn format_value(value: f64) -> String {
     format!("{value:.decimals$}")
 }
 
+/// Measures the `subjects` in turn, `rounds` times. Returns the medians of each subject's figures.
+pub(crate) fn interleaved_medians<S, const N: usize>(
+    rounds: usize,
+    subjects: &[S; N],
+    measure: impl Fn(&S) -> Result<Vec<Figure>>,
+) -> Result<[Vec<Figure>; N]> {
+    let mut results = [const { Vec::new() }; N];
+    for _ in 0..rounds {
+        for (subject, results) in subjects.iter().zip(&mut results) {
+            results.push(measure(subject)?);
+        }
+    }
+    Ok(results.map(|rounds| Figure::medians(&rounds)))
+}
+
 // === impl Figure ===
 
 impl Figure {
@@ -64,15 +79,25 @@ impl Figure {
         Self::new(measure, "MiB", mebibytes)
     }
 
-    /// Returns the median of each measured value across repeated runs. `rounds` has one list of
-    /// values per run. All lists must contain the same measurements in the same order.
+    /// Returns the median of each value of the first run, across the runs that have measured it.
+    /// `rounds` has one list of values per run.
     pub(crate) fn medians(rounds: &[Vec<Self>]) -> Vec<Self> {
-        let combine = |(index, figure): (usize, &Self)| Self {
-            value: median(rounds.iter().map(|round| round[index].value)),
-            ..figure.clone()
+        let combine = |figure: &Self| {
+            let all = rounds.iter().flatten();
+            let repeats = all.filter(|other| other.measure == figure.measure);
+            Self {
+                value: median(repeats.map(|repeat| repeat.value)),
+                ..figure.clone()
+            }
         };
-        let first_round = rounds.first().into_iter().flatten();
-        first_round.enumerate().map(combine).collect()
+        rounds.first().into_iter().flatten().map(combine).collect()
+    }
+
+    /// Returns a Markdown row with this value, that of `control`, their ratio and the goal for it.
+    pub(crate) fn row_with_goal(&self, control: &Self, goal: f64) -> String {
+        let values = [self.value, control.value, self.value / control.value];
+        let cells = values.map(format_value).join(" | ");
+        format!("| {} | {cells} | {goal} |", self.measure)
     }
 
     /// Returns two measured values: resident memory and anonymous memory. The text `when` is
@@ -152,6 +177,15 @@ mod tests {
         let round = |[a, b]: [f64; 2]| vec![Figure::new("a", "ms", a), Figure::new("b", "ms", b)];
         let rounds = [[1.0, 5.0], [2.0, 9.0], [3.0, 4.0]].map(round);
         assert_eq!(Figure::medians(&rounds), round([2.0, 5.0]));
+    }
+
+    #[test]
+    fn figure_that_later_rounds_lack_keeps_its_value() {
+        let figure = |measure, value| Figure::new(measure, "ms", value);
+        let first = vec![figure("once", 7.0), figure("repeated", 1.0)];
+        let repeats = [2.0, 3.0].map(|value| vec![figure("repeated", value)]);
+        let medians = Figure::medians(&[&[first], &repeats[..]].concat());
+        assert_eq!(medians, [figure("once", 7.0), figure("repeated", 2.0)]);
     }
 
     #[test]

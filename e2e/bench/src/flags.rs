@@ -32,7 +32,7 @@ pub(crate) struct Flags {
     #[arg(long, default_value_t = 20, default_value_if("quick", "true", "5"))]
     seconds: u64,
     /// Run each load test of a single service for this many seconds
-    #[arg(long, default_value_t = 5, default_value_if("quick", "true", "3"),
+    #[arg(long, default_value_t = 3,
           value_parser = clap::value_parser!(u64).range(1..))]
     load_seconds: u64,
     /// Start each service this many times to measure its median startup time
@@ -51,8 +51,12 @@ pub(crate) enum Mode {
     Compare,
     /// Compare the deployment models on the running local cluster
     Models,
+    /// Compare a state call on a shared instance with one to a sidecar, on the running local cluster
+    StateCall,
     /// Compare the CPU time of the proxy with that of `HAProxy`
     Hop,
+    /// Run the workloads with delays between the scheduler's replicas and for each `fsync`
+    Delays,
     /// Time installations, changes of the deployment model and cold starts on the running local cluster
     Operations,
     /// Restore a PostgreSQL database with workflow state and jobs to ten points in time, and fail

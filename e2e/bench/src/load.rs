@@ -2,7 +2,7 @@
 
 pub(crate) mod callers;
 mod disseminate;
-mod jobs;
+pub(crate) mod jobs;
 mod new_pods;
 mod resources;
 mod review;

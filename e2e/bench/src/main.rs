@@ -8,6 +8,7 @@
 //!
 //! compare: the same stage, both injectors, the pods of compare/cases.yaml -> their differences
 //! models: one app in each deployment model, on the local cluster -> two tables and a plot
+//! delays: the workloads with a slow network between the schedulers, and slow volumes -> a table
 //! operations: installs, changes of model and cold starts, on the local cluster -> a table
 //! recovery: Trilby on PostgreSQL, restored to points in time -> the workflows that stall
 //! scale: restarts, backups and recovery of a scheduler with a million jobs, on the testbed
@@ -58,7 +59,11 @@ async fn main() -> Result<ExitCode> {
     match &flags.mode {
         Some(Mode::Compare) => interruptible(compare::run(&flags.workspace)).await,
         Some(Mode::Models) => models::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
+        Some(Mode::StateCall) => {
+            models::run_state_call(&flags.workspace).map(|()| ExitCode::SUCCESS)
+        }
         Some(Mode::Hop) => models::hop::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
+        Some(Mode::Delays) => sandboxed(workloads::delays::run(&flags.workspace)).await,
         Some(Mode::Operations) => operations::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
         Some(Mode::Recovery) => interruptible(workloads::recovery::run(&flags)).await,
         Some(Mode::Scale(args)) => sandboxed(scale::run(args)).await,

@@ -11,7 +11,7 @@ use crate::{
     figures::{Figure, Row, median},
     flags::Flags,
     launch::{interrupt, stop},
-    load,
+    load::{self, jobs},
     service::{Implementation, Service},
     stage::Stage,
     usage,
@@ -20,6 +20,9 @@ use crate::{
 /// Delay between a service becoming healthy and the measurement of its idle resource usage. The
 /// service finishes its startup work in this time.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
+/// How many times the scheduler's calls are measured. Both implementations spend most of their time
+/// in etcd, so a single run cannot tell them apart.
+const SCHEDULER_ROUNDS: usize = 3;
 
 /// Runs all measurements of a service and returns the report rows.
 pub(crate) async fn service(stage: &Stage, service: Service, flags: &Flags) -> Result<Vec<Row>> {
@@ -27,7 +30,7 @@ pub(crate) async fn service(stage: &Stage, service: Service, flags: &Flags) -> R
     progress("measuring startup time");
     let starts = starts(stage, service, flags.starts).await?;
     let mut figures =
-        starts.map(|start| vec![Figure::millis("time from start until healthy", start)]);
+        starts.map(|start| vec![Figure::millis("time from start until ready", start)]);
     for (implementation, figures) in Implementation::BOTH.into_iter().zip(&mut figures) {
         progress(&format!(
             "measuring {} when idle and under load",
@@ -36,7 +39,16 @@ pub(crate) async fn service(stage: &Stage, service: Service, flags: &Flags) -> R
         figures.push(size(stage, service, implementation)?);
         figures.extend(run(stage, service, implementation, flags).await?);
     }
-    let [trilby, dapr] = figures;
+    let mut rounds = figures.map(|first| vec![first]);
+    if service == Service::Scheduler && !flags.quick {
+        for round in 1..SCHEDULER_ROUNDS {
+            progress("repeating the calls");
+            for (implementation, rounds) in Implementation::BOTH.into_iter().zip(&mut rounds) {
+                rounds.push(jobs::repeat_calls(stage, implementation, round, flags.load()).await?);
+            }
+        }
+    }
+    let [trilby, dapr] = rounds.map(|rounds| Figure::medians(&rounds));
     Row::pair(service.name(), trilby, &dapr)
 }
 
@@ -47,13 +59,17 @@ async fn starts(stage: &Stage, service: Service, count: u8) -> Result<[Duration;
     for _ in 0..count {
         for (implementation, times) in Implementation::BOTH.into_iter().zip(&mut times) {
             let (launch, site) = stage.launch(service, implementation)?;
-            let (mut running, elapsed) = launch.start_healthy(site.healthz).await?;
+            let (mut running, elapsed) = if service == Service::Scheduler {
+                // Dapr's scheduler reports that it is healthy before it serves.
+                jobs::start_accepting(stage, &launch, &site).await?
+            } else {
+                launch.start_healthy(site.healthz).await?
+            };
             times.push(elapsed);
             if implementation == Implementation::Trilby {
                 interrupt(running).await?;
             } else {
-                // Dapr's scheduler is healthy before its gRPC server runs, and exits with status 1
-                // if the signal arrives in between.
+                // Dapr's services can exit with status 1 if the signal arrives during their start.
                 stop(&mut running).await?;
             }
         }

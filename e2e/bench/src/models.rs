@@ -4,13 +4,14 @@
 //! The app grows, which gives the start times and the memory. It then shrinks
 //! again while a second app in the same model measures calls.
 //!
-//! `hop` measures the proxy alone, and needs no cluster.
+//! `state_call` compares two models side by side. `hop` measures the proxy alone, and needs no cluster.
 
 pub(crate) mod hop;
 mod measure;
 mod model;
 mod plot;
 mod report;
+mod state_call;
 
 use std::{fs, path::Path};
 
@@ -27,6 +28,19 @@ const OUTPUT: &str = "target/models";
 
 /// Measures all models, and reports the figures and the goals. The cluster must be running.
 pub(crate) fn run(workspace: &Path) -> Result<()> {
+    with_control_plane(workspace, |apps| measure_models(workspace, apps))
+}
+
+/// Reports a state call on an instance next to one with a sidecar. The cluster must be running.
+pub(crate) fn run_state_call(workspace: &Path) -> Result<()> {
+    with_control_plane(workspace, |apps| {
+        apps.resources()?;
+        summary::table("state call", state_call::table(apps)?);
+        Ok(())
+    })
+}
+
+fn with_control_plane(workspace: &Path, run: impl FnOnce(&Apps<'_>) -> Result<()>) -> Result<()> {
     let kube = &Kube::local(&Cluster::new(workspace)?).in_namespace(NAMESPACE);
     let images = &Images::from_environment()?;
     Install {
@@ -36,12 +50,15 @@ pub(crate) fn run(workspace: &Path) -> Result<()> {
     }
     .up()?;
     let image = format!("{}/testapp:{}", images.registry, images.tag);
-    let apps = Apps { kube, image };
+    run(&Apps { kube, image })
+}
+
+fn measure_models(workspace: &Path, apps: &Apps<'_>) -> Result<()> {
     let mut results = Vec::new();
     for model in Model::ALL {
         eprintln!("measuring: {}", model.name());
         apps.resources()?;
-        results.push(measure::all(&apps, model)?);
+        results.push(measure::all(apps, model)?);
         apps.down()?;
     }
     summary::table("figures", report::figures(&results));

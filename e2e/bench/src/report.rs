@@ -73,7 +73,7 @@ fn load_average() -> Result<f64> {
 }
 
 /// Prints a Markdown table for each group.
-fn print_groups(rows: &[Row]) {
+pub(crate) fn print_groups(rows: &[Row]) {
     for group in rows.chunk_by(|a, b| a.service == b.service) {
         let name = group[0].service;
         println!("\n## {name}\n");

@@ -101,6 +101,10 @@
   command: bench --goals
   images: {.cache/bench/benchmarks.svg: docs/benchmarks.svg}
 
+- name: delays
+  description: "[Workflows and reminders](../benchmarks.md#with-network-and-disk-delays) with the delays of a real cluster"
+  command: bench delays
+
 - name: models
   description: "[Memory and latency](../benchmarks.md#deployment-models) of the deployment models"
   command: bench models
@@ -109,6 +113,10 @@
 - name: operations
   description: "[Installations, changes of model and cold starts](../benchmarks.md), each next to a control"
   command: bench operations
+
+- name: calls
+  description: "[The cost of a call](../benchmarks.md#calls-through-a-shared-instance) through a shared instance"
+  command: bench models --calls
 
 - name: large-cluster
   description: "[20,000 pods](../benchmarks.md#a-large-cluster) on both control planes"

@@ -54,24 +54,59 @@ pub(super) async fn run(
     flags: &Flags,
 ) -> Result<Vec<Figure>> {
     let pid = running.pid();
-    let time = flags.load();
-    let dialer = Dialer::for_app(stage, APP, "dapr-scheduler", site.port).await?;
-    schedule(&dialer, LISTED_JOBS, || LONG_DELAY).await?;
-    let listers = try_join_all((0..LISTERS).map(|_| Lister::connect(&dialer))).await?;
-    let mut figures = drive("lists of 1,000 jobs", pid, listers, time).await?;
-    for count in CALLERS {
-        let sidecars =
-            (0..count).map(|number| Sidecar::connect(&dialer, format!("{count}-{number}")));
-        let sidecars = try_join_all(sidecars).await?;
-        figures.extend(drive("jobs scheduled", pid, sidecars, time).await?);
-    }
+    let dialer = dialer(stage, site).await?;
+    let mut figures = measure_calls(pid, &dialer, flags.load()).await?;
     if flags.quick {
         return Ok(figures);
     }
     figures.extend(measure_delivery(&[(pid, dialer.clone())], DUE_JOBS, CONSUMERS).await?);
-    figures.extend(measure_restart(stage, implementation, &dialer).await?);
+    figures.extend(measure_restart(stage, implementation).await?);
     figures.extend(measure_memory(stage, implementation, &dialer).await?);
     figures.extend(replicas::run(stage, implementation, &dialer).await?);
+    Ok(figures)
+}
+
+/// Measures the calls of [`run`] once more, on a new scheduler. Each `round` has its own data.
+pub(crate) async fn repeat_calls(
+    stage: &Stage,
+    implementation: Implementation,
+    round: usize,
+    time: Duration,
+) -> Result<Vec<Figure>> {
+    let (launch, site) = launch(stage, implementation, &format!("round-{round}"))?;
+    let (running, _) = start_accepting(stage, &launch, &site).await?;
+    measure_calls(running.pid(), &dialer(stage, &site).await?, time).await
+}
+
+/// Starts a scheduler, and returns it with the time that it took to accept a job.
+pub(crate) async fn start_accepting(
+    stage: &Stage,
+    launch: &Launch,
+    site: &Site,
+) -> Result<(Process, Duration)> {
+    let dialer = dialer(stage, site).await?;
+    let started_at = Instant::now();
+    let running = launch.start()?;
+    wait_until_accepting(&dialer).await?;
+    Ok((running, started_at.elapsed()))
+}
+
+async fn dialer(stage: &Stage, site: &Site) -> Result<Dialer> {
+    Dialer::for_app(stage, APP, "dapr-scheduler", site.port).await
+}
+
+async fn measure_calls(pid: u32, dialer: &Dialer, time: Duration) -> Result<Vec<Figure>> {
+    // This wait stores one job.
+    wait_until_accepting(dialer).await?;
+    schedule(dialer, LISTED_JOBS - 1, || LONG_DELAY).await?;
+    let listers = try_join_all((0..LISTERS).map(|_| Lister::connect(dialer))).await?;
+    let mut figures = drive("lists of 1,000 jobs", pid, listers, time).await?;
+    for count in CALLERS {
+        let sidecars =
+            (0..count).map(|number| Sidecar::connect(dialer, format!("{count}-{number}")));
+        let sidecars = try_join_all(sidecars).await?;
+        figures.extend(drive("jobs scheduled", pid, sidecars, time).await?);
+    }
     Ok(figures)
 }
 
@@ -137,22 +172,13 @@ async fn measure_delivery(
 
 /// Measures how long a scheduler takes to start and accept a job. The measurement is taken twice:
 /// for the first start, and for a restart after SIGKILL.
-async fn measure_restart(
-    stage: &Stage,
-    implementation: Implementation,
-    dialer: &Dialer,
-) -> Result<[Figure; 2]> {
+async fn measure_restart(stage: &Stage, implementation: Implementation) -> Result<[Figure; 2]> {
     let mut starts = Vec::new();
     for scenario in ["start", "start after kill -9"] {
         let (launch, site) = launch(stage, implementation, "killed")?;
-        let started_at = Instant::now();
-        let running = launch.start()?;
-        wait_until_accepting(&dialer.at(site.port)).await?;
-        starts.push(Figure::millis(
-            format!("{scenario}, until a job is accepted"),
-            started_at.elapsed(),
-        ));
-        drop(running);
+        let (_running, elapsed) = start_accepting(stage, &launch, &site).await?;
+        let measure = format!("{scenario}, until a job is accepted");
+        starts.push(Figure::millis(measure, elapsed));
     }
     starts
         .try_into()

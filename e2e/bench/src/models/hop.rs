@@ -14,16 +14,16 @@
 mod protocol;
 mod servers;
 
-use std::{iter::repeat_with, path::Path};
+use std::path::Path;
 
 use anyhow::Result;
 use trilby_test_process::{summary, usage};
 
-use crate::figures::{Figure, format_value};
+use crate::figures::{Figure, interleaved_medians};
 use protocol::Protocol;
 use servers::{Files, Server};
 
-const ROUNDS: usize = 3;
+const ROUNDS: usize = 5;
 const WARM_UP_REQUESTS: u32 = 2_000;
 /// Number of requests in one run. They take many of the clock ticks in which Linux reports CPU time.
 const REQUESTS: u32 = 50_000;
@@ -45,10 +45,10 @@ pub(crate) fn run(workspace: &Path) -> Result<()> {
             Server::proxy(&proxy, &files, &backend)?,
             Server::haproxy(&files, protocol, &backend)?,
         ];
-        let measure = |peer| cpu_per_request(&files, protocol, peer);
-        let rounds = repeat_with(|| peers.iter().map(measure).collect::<Result<Vec<_>>>());
-        let medians = Figure::medians(&rounds.take(ROUNDS).collect::<Result<Vec<_>>>()?);
-        lines.push(row(&medians[0], &medians[1]));
+        let [proxy, haproxy] = interleaved_medians(ROUNDS, &peers, |peer| {
+            Ok(vec![cpu_per_request(&files, protocol, peer)?])
+        })?;
+        lines.push(proxy[0].row_with_goal(&haproxy[0], GOAL));
     }
     summary::table("hop", lines.join("\n"));
     Ok(())
@@ -61,10 +61,4 @@ fn cpu_per_request(files: &Files, protocol: Protocol, peer: &Server) -> Result<F
     let used = usage::cpu(peer.process.pid())?.saturating_sub(before);
     let micros = used.as_secs_f64() * 1e6 / f64::from(REQUESTS);
     Ok(Figure::new(protocol.name(), "µs", micros))
-}
-
-fn row(proxy: &Figure, haproxy: &Figure) -> String {
-    let values = [proxy.value, haproxy.value, proxy.value / haproxy.value];
-    let cells = values.map(format_value).join(" | ");
-    format!("| {} | {cells} | {GOAL} |", proxy.measure)
 }

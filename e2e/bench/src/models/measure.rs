@@ -31,6 +31,8 @@ const APP: &str = "measured";
 const CALLER: &str = "caller";
 const RELAY: &str = "trilby-relay";
 const PAYLOAD_BYTES: usize = 1024;
+/// Duration of each series of calls.
+const SECONDS: u32 = 3;
 /// Callers cache the address of a deleted sidecar for up to 25 seconds.
 const SETTLE_TIME: Duration = Duration::from_secs(30);
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -110,7 +112,7 @@ pub(crate) fn seconds_until_listening(apps: &Apps<'_>, pod: &str, since: Timesta
 
 /// Lets a pod save state for a second, because an unused daprd needs less memory.
 fn warm_up(apps: &Apps<'_>, pod: &str) -> Result<()> {
-    let load = sequential_calls("state/statestore", 1).to_string();
+    let load = sequential_calls("state/statestore", PAYLOAD_BYTES, 1).to_string();
     apps.kube.call(pod, "load", Some(&load)).map(drop)
 }
 
@@ -164,24 +166,32 @@ fn calls_while_shrinking(apps: &Apps<'_>, model: Model, app: &TestApp<'_>) -> Re
         if model == Model::Sidecars && pods < MAX_PODS {
             thread::sleep(SETTLE_TIME);
         }
+        let median = |from, path: &str| median_millis(apps, from, path, PAYLOAD_BYTES, SECONDS);
         calls.push(Calls {
-            state: median_millis(apps, APP, "state/statestore")?,
-            invocation: median_millis(apps, CALLER, &format!("invoke/{APP}/method/hello"))?,
+            state: median(APP, "state/statestore")?,
+            invocation: median(CALLER, &format!("invoke/{APP}/method/hello"))?,
         });
     }
     calls.reverse();
     Ok(calls)
 }
 
-fn median_millis(apps: &Apps<'_>, from: &str, path: &str) -> Result<f64> {
-    let outcome = load::run(apps, from, &sequential_calls(path, 5))?;
+/// Makes the app `from` post values of this many bytes to daprd, and returns the median duration.
+pub(super) fn median_millis(
+    apps: &Apps<'_>,
+    from: &str,
+    path: &str,
+    bytes: usize,
+    seconds: u32,
+) -> Result<f64> {
+    let outcome = load::run(apps, from, &sequential_calls(path, bytes, seconds))?;
     ensure!(outcome["failed"] == 0, "calls have failed: {outcome}");
     let median = outcome["median_us"].as_f64();
     Ok(median.context("the report has no median")? / 1000.0)
 }
 
-fn sequential_calls(path: &str, seconds: u32) -> Value {
-    let body = json!([{"key": "order-#", "value": "x".repeat(PAYLOAD_BYTES)}]).to_string();
+fn sequential_calls(path: &str, bytes: usize, seconds: u32) -> Value {
+    let body = json!([{"key": "order-#", "value": "x".repeat(bytes)}]).to_string();
     let urls = [format!("{DAPR}/{path}")];
     json!({"urls": urls, "body": body, "rate": 200, "seconds": seconds, "max_in_flight": 1})
 }

@@ -1,6 +1,6 @@
 //! Starts a control plane without mTLS: one placement replica and up to three scheduler replicas.
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, net::Ipv4Addr, path::Path, time::Duration};
 
 use anyhow::Result;
 use futures::future::try_join_all;
@@ -18,6 +18,15 @@ pub(super) enum ControlPlane {
     Trilby(usize),
     /// A single `trilby dev` process with the embedded store.
     TrilbyDev,
+}
+
+/// The network and the volumes of the scheduler's replicas.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Hardware {
+    /// The local address at which the etcd members reach each other.
+    pub(super) peer_address: Ipv4Addr,
+    /// The time that is added to each `fsync`.
+    pub(super) sync_delay: Option<Duration>,
 }
 
 /// A running control plane. It is killed when this value is dropped.
@@ -50,15 +59,14 @@ impl ControlPlane {
         self,
         workspace: &Path,
         directory: &Path,
+        hardware: Hardware,
     ) -> Result<RunningControlPlane> {
         let ports = Ports::free()?;
         let etcd = CommandLine::default();
+        let services = |replicas| services(directory, ports, replicas, &etcd, hardware);
         let (programs, commands) = match self {
-            Self::Dapr(replicas) => (DAPR_PROGRAMS, services(directory, ports, replicas, &etcd)?),
-            Self::Trilby(replicas) => (
-                TRILBY_PROGRAMS,
-                services(directory, ports, replicas, &etcd)?,
-            ),
+            Self::Dapr(replicas) => (DAPR_PROGRAMS, services(replicas)?),
+            Self::Trilby(replicas) => (TRILBY_PROGRAMS, services(replicas)?),
             Self::TrilbyDev => (TRILBY_PROGRAMS, vec![dev(directory, ports)?]),
         };
         // Trilby's scheduler looks for etcd in its own directory.
@@ -66,18 +74,46 @@ impl ControlPlane {
             workspace.join(".cache/bin/scheduler/etcd"),
             directory.join("etcd"),
         )?;
-        RunningControlPlane::start(&workspace.join(programs), directory, commands, ports).await
+        let programs = workspace.join(programs);
+        RunningControlPlane::start(&programs, directory, commands, ports, hardware).await
     }
 }
 
-async fn start(directory: &Path, (name, arguments): Command) -> Result<Process> {
+async fn start(
+    directory: &Path,
+    (name, arguments): Command,
+    hardware: Hardware,
+) -> Result<Process> {
     let [healthz, metrics] = free_ports()?;
     let arguments = arguments.monitoring_ports(healthz, metrics);
-    let launch = Launch {
+    let mut launch = Launch {
         log: directory.join(format!("{name}-{healthz}.log")),
         ..Launch::in_directory(&directory.join(name), directory, arguments)
     };
+    if let Some(delay) = hardware.sync_delay {
+        launch = with_slow_syncs(launch, delay);
+    }
     Ok(launch.start_healthy(healthz).await?.0)
+}
+
+/// Runs a program under `strace`, which stops it only for these system calls. The tracer detaches
+/// from the program's family, so its CPU time does not count.
+fn with_slow_syncs(launch: Launch, delay: Duration) -> Launch {
+    let calls = "fsync,fdatasync";
+    let tracing = CommandLine::default()
+        .with(["--daemonize", "--follow-forks", "--seccomp-bpf"])
+        .flag("output", "/dev/null")
+        .flag("trace", calls)
+        .flag(
+            "inject",
+            format!("{calls}:delay_enter={}us", delay.as_micros()),
+        )
+        .with([launch.program.display().to_string()]);
+    Launch {
+        program: "/usr/bin/strace".into(),
+        arguments: tracing.into_iter().chain(launch.arguments).collect(),
+        ..launch
+    }
 }
 
 fn dev(directory: &Path, ports: Ports) -> Result<Command> {
@@ -98,13 +134,14 @@ fn services(
     ports: Ports,
     replicas: usize,
     store: &CommandLine,
+    hardware: Hardware,
 ) -> Result<Vec<Command>> {
     let [raft] = free_ports()?;
     let replicas = (0..replicas).map(|_| free_ports());
     let replicas: Vec<[u16; 3]> = replicas.collect::<Result<_>>()?;
+    let host = hardware.peer_address;
     let peers = replicas.iter().enumerate();
-    let peers =
-        peers.map(|(id, [_, _, peer])| (format!("s{id}"), format!("http://127.0.0.1:{peer}")));
+    let peers = peers.map(|(id, [_, _, peer])| (format!("s{id}"), format!("http://{host}:{peer}")));
     let schedulers = replicas.iter().enumerate().map(|(id, &[port, etcd, _])| {
         let port = if id == 0 { ports.scheduler } else { port };
         let arguments = store
@@ -121,6 +158,16 @@ fn services(
     Ok(schedulers
         .chain([("placement", placement.port(ports.placement))])
         .collect())
+}
+
+// === impl Hardware ===
+
+impl Hardware {
+    /// The host's loopback interface and its disk.
+    pub(super) const HOST: Self = Self {
+        peer_address: Ipv4Addr::LOCALHOST,
+        sync_delay: None,
+    };
 }
 
 // === impl Ports ===
@@ -148,8 +195,9 @@ impl RunningControlPlane {
         fs::write(&url_file, database.url())?;
         let flags = CommandLine::default().postgres(&url_file, &database.ca_file());
         let ports = Ports::free()?;
-        let commands = services(directory, ports, 1, &flags)?;
-        Self::start(&workspace.join(TRILBY_PROGRAMS), directory, commands, ports).await
+        let commands = services(directory, ports, 1, &flags, Hardware::HOST)?;
+        let programs = workspace.join(TRILBY_PROGRAMS);
+        Self::start(&programs, directory, commands, ports, Hardware::HOST).await
     }
 
     /// Copies the programs into `directory`, starts them, and waits until they are healthy.
@@ -158,13 +206,14 @@ impl RunningControlPlane {
         directory: &Path,
         commands: Vec<Command>,
         ports: Ports,
+        hardware: Hardware,
     ) -> Result<Self> {
         for (name, _) in &commands {
             fs::copy(programs.join(name), directory.join(name))?;
         }
         let processes = commands
             .into_iter()
-            .map(|command| start(directory, command));
+            .map(|command| start(directory, command, hardware));
         Ok(Self {
             processes: try_join_all(processes).await?,
             ports,

@@ -9,7 +9,7 @@ use anyhow::Result;
 use tempfile::TempDir;
 
 use super::{
-    control_plane::{ControlPlane, RunningControlPlane},
+    control_plane::{ControlPlane, Hardware, RunningControlPlane},
     sidecar::{Sidecar, StateStore},
 };
 use crate::figures::Figure;
@@ -28,9 +28,15 @@ pub(super) struct Deployment {
 
 impl Deployment {
     /// Starts all processes and waits until they are healthy.
-    pub(super) async fn start(workspace: &Path, control_plane: ControlPlane) -> Result<Self> {
+    pub(super) async fn start(
+        workspace: &Path,
+        control_plane: ControlPlane,
+        hardware: Hardware,
+    ) -> Result<Self> {
         let directory = tempfile::tempdir()?;
-        let control_plane = control_plane.start(workspace, directory.path()).await?;
+        let control_plane = control_plane
+            .start(workspace, directory.path(), hardware)
+            .await?;
         let sidecar = Sidecar::start(
             workspace,
             directory.path(),
