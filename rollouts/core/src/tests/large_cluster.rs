@@ -1,6 +1,6 @@
 //! Rolls out an image to a model of 5,000 workloads, with the default settings.
 //!
-//! To see the figures in `docs/guides/sidecar-rollouts.md`, run
+//! To see the figures in `docs/reference/sidecar-rollouts.md`, run
 //! `cargo test -p trilby-rollouts-core large_cluster -- --nocapture`.
 
 mod model;
