@@ -111,7 +111,7 @@
   images: {target/models/plots.svg: docs/models.svg}
 
 - name: operations
-  description: "[Installations, changes of model and cold starts](../benchmarks.md), each next to a control"
+  description: "[Installations, changes of model and cold starts](../timings.md#installation-changes-of-model-and-cold-starts), each next to a control"
   command: bench operations
 
 - name: calls
@@ -123,7 +123,7 @@
   command: parity --large-cluster
 
 - name: cli
-  description: "[`trilby check` and the console](../benchmarks.md#a-large-cluster) with up to 21,000 pods"
+  description: "[`trilby check` and the console](../timings.md#the-cli-and-the-console) with up to 21,000 pods"
   command: bench cli
 
 - name: scale
