@@ -95,6 +95,7 @@ fn render(paths: &Paths, implementation: Implementation) -> Result<String> {
         Implementation::Dapr => helm.arg(&paths.dapr_chart),
         Implementation::Trilby => helm
             .arg(paths.workspace.join("charts/dapr"))
+            .arg("--set=dapr_placement.replicaCount=1")
             .arg("--set=dapr_scheduler.replicaCount=1"),
     };
     let rendered = output(&mut helm)?.replace(SENTRY_SERVICE, &format!("127.0.0.1:{SENTRY_PORT}"));
