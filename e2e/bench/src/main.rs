@@ -63,7 +63,7 @@ async fn main() -> Result<ExitCode> {
             models::run_state_call(&flags.workspace).map(|()| ExitCode::SUCCESS)
         }
         Some(Mode::Hop) => models::hop::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
-        Some(Mode::Delays) => sandboxed(workloads::delays::run(&flags.workspace)).await,
+        Some(Mode::Delays) => sandboxed(report::delays(&flags.workspace)).await,
         Some(Mode::Operations) => operations::run(&flags.workspace).map(|()| ExitCode::SUCCESS),
         Some(Mode::Recovery) => interruptible(workloads::recovery::run(&flags)).await,
         Some(Mode::Scale(args)) => sandboxed(scale::run(args)).await,

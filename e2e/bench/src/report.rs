@@ -34,6 +34,12 @@ pub(crate) async fn run(flags: &Flags) -> Result<()> {
     Ok(())
 }
 
+/// Runs the workloads with network and disk delays, and prints their table. No figure is a failure.
+pub(crate) async fn delays(workspace: &Path) -> Result<bool> {
+    print_groups(&workloads::delays::run(workspace).await?);
+    Ok(true)
+}
+
 /// Runs the benchmarks and returns the report rows. Also returns the host's load averages, sampled
 /// at the start and after each benchmark. Prints each result at once, because a later benchmark can
 /// fail.
@@ -73,7 +79,7 @@ fn load_average() -> Result<f64> {
 }
 
 /// Prints a Markdown table for each group.
-pub(crate) fn print_groups(rows: &[Row]) {
+fn print_groups(rows: &[Row]) {
     for group in rows.chunk_by(|a, b| a.service == b.service) {
         let name = group[0].service;
         println!("\n## {name}\n");

@@ -14,7 +14,7 @@ use super::{
     ROUNDS, compare,
     control_plane::{ControlPlane, Hardware},
 };
-use crate::{figures::Row, report};
+use crate::figures::Row;
 
 const PEER_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 /// The link between two replicas, in each direction.
@@ -27,14 +27,13 @@ const HARDWARE: Hardware = Hardware {
     sync_delay: Some(Duration::from_millis(2)),
 };
 
-/// Compares both control planes with three scheduler replicas, and reports a table.
-pub(crate) async fn run(workspace: &Path) -> Result<bool> {
+/// Compares both control planes with three scheduler replicas.
+pub(crate) async fn run(workspace: &Path) -> Result<Vec<Row>> {
     let logs = tempfile::tempdir()?;
     let _route = delay_peers(&logs.path().join("slow-route.log"))?;
     let control_planes = [ControlPlane::Dapr(3), ControlPlane::Trilby(3)];
     let [dapr, trilby] = compare(workspace, control_planes, HARDWARE, ROUNDS[1]).await?;
-    report::print_groups(&Row::pair("figures", trilby, &dapr)?);
-    Ok(true)
+    Row::pair("figures", trilby, &dapr)
 }
 
 fn delay_peers(log: &Path) -> Result<SlowRoute> {
