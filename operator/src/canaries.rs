@@ -59,6 +59,7 @@ impl Canaries {
         &self,
         app: &Workload,
         address: IpAddr,
+        is_starting: bool,
         resources: &'r [R],
     ) -> Option<&'r Resource> {
         let namespace = self.namespace(&app.namespace);
@@ -70,9 +71,14 @@ impl Canaries {
         if let Some(read) = self.read(&app.namespace, newest) {
             read.await;
         }
+        let may_load = if is_starting {
+            Namespace::may_load
+        } else {
+            Namespace::may_reload
+        };
         let withheld = changed
             .into_iter()
-            .find(|resource| !namespace.lock().may_load(&app.app_id, address, resource))?;
+            .find(|resource| !may_load(&mut namespace.lock(), &app.app_id, address, resource))?;
         let hold = namespace.lock().hold(&app.app_id, withheld);
         let reason = hold
             .as_deref()
@@ -125,10 +131,9 @@ impl Canaries {
         if entry.read.is_none() && entry.namespace.lock().is_outdated(resource, started) {
             let listing = sidecars::list(self.client.clone(), name.into());
             let namespace = Arc::clone(&entry.namespace);
-            let updating = listing.map(move |sidecars| {
-                if let Some(sidecars) = sidecars {
-                    namespace.lock().update(sidecars, started);
-                }
+            let updating = listing.map(move |sidecars| match sidecars {
+                Some(sidecars) => namespace.lock().update(sidecars, started),
+                None => namespace.lock().set_stale(),
             });
             entry.read = Some(updating.boxed().shared());
         }

@@ -46,6 +46,8 @@ pub struct Namespace {
     read: Timestamp,
     /// Time of the last attempt to list the pods, successful or not.
     tried: Timestamp,
+    /// True if the last completed attempt to list the pods has failed.
+    is_stale: bool,
 }
 
 #[derive(Debug, Default)]
@@ -66,12 +68,18 @@ impl Namespace {
     /// Replaces the status of all sidecars in the namespace.
     pub fn update(&mut self, sidecars: Vec<SidecarStatus>, now: Timestamp) {
         self.read = now;
+        self.is_stale = false;
         self.apps.values_mut().for_each(|app| app.sidecars.clear());
         for sidecar in sidecars {
             let app = self.apps.entry(sidecar.app_id.clone()).or_default();
             app.sidecars.push(sidecar);
         }
         self.apps.retain(|_, app| !app.sidecars.is_empty());
+    }
+
+    /// Records that listing the pods has failed. The known sidecars are kept.
+    pub fn set_stale(&mut self) {
+        self.is_stale = true;
     }
 
     /// Returns true if the app is known to have loaded a Component with this content. The Component
@@ -117,6 +125,12 @@ impl Namespace {
             || !app
                 .running()
                 .any(|sidecar| sidecar.address == Some(address))
+    }
+
+    /// Returns true if a running sidecar [may load](Self::may_load) a resource now. The sidecar keeps
+    /// its version while the pods cannot be listed, because a failed canary would go unnoticed.
+    pub fn may_reload(&mut self, app_id: &str, address: IpAddr, resource: &Resource) -> bool {
+        !self.is_stale && self.may_load(app_id, address, resource)
     }
 
     /// Returns the note for a warning Event if a failed sidecar holds back `resource`.
@@ -172,13 +186,16 @@ impl App {
     /// Returns true if the canary of a change at the time `written` has just become unready. A
     /// sidecar that fails to load a Component is unready for some seconds before its exit appears
     /// in the pod's status, and no other sidecar may replace it as the canary meanwhile.
+    ///
+    /// Also returns true if the sidecar that would be the canary has just become ready. Another
+    /// sidecar may have been the canary until then, and may still exit.
     fn is_canary_in_doubt(&self, written: Timestamp, now: Timestamp) -> bool {
         let next = self.ready().map(|sidecar| &sidecar.pod).min();
         let is_recent = |since| since >= written && now.duration_since(since) < EXIT_TIME;
         let is_in_doubt = |sidecar: &SidecarStatus| {
-            Some(&sidecar.pod) < next
+            Some(&sidecar.pod) <= next
                 && sidecar.started.is_some_and(|started| started <= written)
-                && sidecar.unready.is_some_and(is_recent)
+                && sidecar.unready.or(sidecar.ready).is_some_and(is_recent)
         };
         !self.has_started_with(written) && self.sidecars.iter().any(is_in_doubt)
     }

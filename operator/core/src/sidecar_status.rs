@@ -20,6 +20,8 @@ pub struct SidecarStatus {
     pub(crate) started: Option<Timestamp>,
     /// Time since which the sidecar has been unready. `None` if it is ready.
     pub(crate) unready: Option<Timestamp>,
+    /// Time at which the pod's containers became ready. `None` if any of them is unready.
+    pub(crate) ready: Option<Timestamp>,
     /// The most recent failure of the container.
     failure: Option<Failure>,
 }
@@ -68,13 +70,14 @@ impl SidecarStatus {
             return None;
         }
         let created = metadata.creation_timestamp.as_ref().map(|time| time.0);
-        let since = || unready_since(status).or(created);
+        let since = || readiness_since(status, "False").or(created);
         Some(Self {
             app_id: metadata.labels.as_ref()?.get(APP_ID)?.as_str().into(),
             pod: metadata.name.as_deref()?.into(),
             address: status.pod_ip.as_ref().and_then(|ip| ip.parse().ok()),
             started: state.and_then(|running| Some(running.started_at.as_ref()?.0)),
             unready: if is_ready { None } else { Some(since()?) },
+            ready: readiness_since(status, "True"),
             failure: container.and_then(last_failure),
         })
     }
@@ -87,9 +90,10 @@ impl SidecarStatus {
     }
 }
 
-fn unready_since(status: &PodStatus) -> Option<Timestamp> {
+/// Returns the time since which the condition `ContainersReady` has had `value`.
+fn readiness_since(status: &PodStatus, value: &str) -> Option<Timestamp> {
     let mut conditions = status.conditions.iter().flatten();
     let condition = conditions
-        .find(|condition| condition.type_ == "ContainersReady" && condition.status == "False")?;
+        .find(|condition| condition.type_ == "ContainersReady" && condition.status == value)?;
     Some(condition.last_transition_time.as_ref()?.0)
 }

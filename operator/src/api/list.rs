@@ -175,7 +175,7 @@ impl Api {
             return false;
         };
         let components = slice::from_ref(resource);
-        let withheld = canaries.first_withheld(&caller.app, caller.address.ip(), components);
+        let withheld = canaries.first_withheld(&caller.app, caller.address.ip(), false, components);
         withheld.await.is_some()
     }
 
@@ -192,7 +192,10 @@ impl Api {
         let app = &caller.app;
         let address = caller.address.ip();
         let deadline = Instant::now() + ROLLOUT_TIME.unsigned_abs();
-        while let Some(component) = canaries.first_withheld(app, address, components).await {
+        while let Some(component) = canaries
+            .first_withheld(app, address, true, components)
+            .await
+        {
             if self.stopping.is_cancelled() || Instant::now() >= deadline {
                 return Err(Status::unavailable(format!(
                     "{component:?}: {NOT_ROLLED_OUT}"

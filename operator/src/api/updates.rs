@@ -368,7 +368,7 @@ impl Subscriber {
         let changed = self.guard_change(change);
         let changed = changed.map(|time| Box::new(resource.rotated_at(time)));
         let resources = [changed.as_deref().unwrap_or(resource)];
-        let withheld = canaries.first_withheld(&self.app, self.address.ip(), &resources);
+        let withheld = canaries.first_withheld(&self.app, self.address.ip(), false, &resources);
         withheld.await.is_none()
     }
 

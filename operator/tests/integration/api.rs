@@ -39,7 +39,8 @@ struct Fixture {
     api: Api,
     stores: Stores,
     stopping: CancellationToken,
-    /// The pods in the cluster. If the value is a JSON string, listing the pods fails.
+    /// The pods in the cluster. If the value is a JSON string, listing the pods of a namespace
+    /// fails. If it is null, the pod watch fails too.
     pods: Arc<Mutex<Value>>,
     api_server: Script,
 }
@@ -72,13 +73,14 @@ impl Fixture {
         let pods = Arc::new(Mutex::new(pods));
         let known = Arc::clone(&pods);
         let api_server = scripted_api(move |_, path| match path {
+            "/api/v1/pods" if known.lock().unwrap().is_null() => (500, json!({"code": 500})),
             "/api/v1/pods" => (
                 200,
                 json!({"metadata": {"resourceVersion": "1"}, "items": []}),
             ),
             "/api/v1/namespaces/shop/pods" => {
                 let pods = known.lock().unwrap().clone();
-                let code = if pods.is_string() { 500 } else { 200 };
+                let code = if pods.is_array() { 200 } else { 500 };
                 (code, json!({"items": pods}))
             }
             "/api/v1/namespaces/shop/secrets/redis" => {
@@ -710,6 +712,18 @@ async fn a_component_written_while_the_operator_was_down_goes_to_the_canary_firs
     assert_eq!(fixture.withheld(Kind::Component).await, ["c"]);
     drop(other);
     assert_eq!(fixture.components().await.unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_starting_sidecars_skip_the_canary_while_the_pod_list_fails() {
+    let fixture = Fixture::new(json!("unavailable")).with_canaries();
+    let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
+    fixture.add(Kind::Component, "c", written_now());
+    assert!(is_quiet_for(&mut events, Duration::from_mins(1)).await);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["c"]);
+    assert_eq!(fixture.components().await.unwrap().len(), 1);
+    *fixture.pods.lock().unwrap() = ready_replicas();
+    next(&mut events).await;
 }
 
 #[tokio::test(start_paused = true)]

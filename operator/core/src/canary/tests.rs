@@ -185,6 +185,27 @@ fn canary_that_became_unready_is_not_replaced_while_it_may_still_exit(
     assert_eq!(allowed_pods(&pods, second), expected);
 }
 
+/// Pod 1 was unready when the Component changed, so pod 2 is the canary. Pod 1 recovers at second 13.
+#[rstest]
+#[case::canary_is_loading(None, 14, &[])]
+#[case::canary_is_exiting(Some(15), 25, &[])]
+#[case::canary_never_exits(None, 43, &[1, 2, 3])]
+fn recovered_sidecar_does_not_replace_a_canary_that_may_still_exit(
+    #[case] unready: Option<i64>,
+    #[case] second: i64,
+    #[case] expected: &[u8],
+) {
+    let mut pods = [pod(1, None), pod(2, unready), pod(3, None)];
+    for pod in &mut pods {
+        let sidecar = &mut pod["status"]["containerStatuses"][0];
+        sidecar["lastState"] = json!({});
+        sidecar["state"] = json!({"running": {"startedAt": at(0)}});
+    }
+    pods[0]["status"]["conditions"] =
+        json!([{"type": "ContainersReady", "status": "True", "lastTransitionTime": at(13)}]);
+    assert_eq!(allowed_pods(&pods, second), expected);
+}
+
 #[rstest]
 #[case::one(&[2], &[1])]
 #[case::all(&[2, 3], &[1])]
