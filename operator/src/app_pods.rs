@@ -111,10 +111,19 @@ impl AppPods {
     }
 
     /// Returns true if a known pod of the app references a Configuration that `matches`.
-    pub(crate) fn refer_to_any(&self, app: &Workload, matches: impl Fn(&str) -> bool) -> bool {
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the watch has not listed the pods in time.
+    pub(crate) async fn refer_to_any(
+        &self,
+        app: &Workload,
+        matches: impl Fn(&str) -> bool,
+    ) -> Result<bool, Arc<PodsError>> {
         let app = key(app);
-        self.watch
-            .any(&app, |pods| pods.configurations(&app).any(&matches))
+        within_timeout(&app, self.watch.labeled_listed().map(Ok)).await?;
+        let refer = |pods: &PodIndex| pods.configurations(&app).any(&matches);
+        Ok(self.watch.any(&app, refer))
     }
 
     /// Returns true if a pod of the app disables daprd's secret store `kubernetes`. Pods are listed

@@ -89,13 +89,18 @@ impl Api {
                 return Ok(Some(configuration.placeholder(RESTARTING)));
             }
         }
+        if caller.stage == Stage::Starting || !self.guards.lock().has_any(caller.address) {
+            return Ok(None);
+        }
         // A sidecar keeps the pipelines of a deleted Configuration until it restarts.
         let configurations = self.stores.of(Kind::Configuration);
         let is_deleted = |name: &str| configurations.get(&app.namespace, name).is_none();
-        let may_need_guards = caller.stage == Stage::Running
-            && self.guards.lock().has_any(caller.address)
-            && self.pods.refer_to_any(app, is_deleted);
-        Ok(may_need_guards.then(|| placeholder("configuration", DELETED)))
+        let cause = match self.pods.refer_to_any(app, is_deleted).await {
+            Ok(false) => return Ok(None),
+            Ok(true) => DELETED.to_owned(),
+            Err(error) => chain(&*error),
+        };
+        Ok(Some(placeholder("configuration", &cause)))
     }
 
     /// Refuses the sidecars of an app if one of its pods names a Secret with an empty token.

@@ -10,7 +10,11 @@ fn pipeline() -> Value {
 }
 
 fn secured() -> Fixture {
-    let fixture = Fixture::new(json!([pod("shop", "p", "secure")]));
+    secured_with(json!([pod("shop", "p", "secure")]))
+}
+
+fn secured_with(pods: Value) -> Fixture {
+    let fixture = Fixture::new(pods);
     fixture.add(Kind::Configuration, "secure", pipeline());
     fixture.add(
         Kind::Component,
@@ -47,16 +51,40 @@ async fn change_that_removes_a_guard_reaches_no_sidecar(#[case] changed: Value) 
     );
 }
 
+fn delete_guard_and_configuration(fixture: &Fixture) {
+    for (kind, name) in [(Kind::Configuration, "secure"), (Kind::Component, "login")] {
+        let deleted = resource(kind, name, json!({}));
+        fixture.stores.of(kind).delete(&deleted);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn guard_stays_loaded_after_it_is_deleted_with_its_configuration() {
     let fixture = secured();
     fixture.components().await.unwrap();
     let _events = fixture.watch(Kind::Component, 1).await.unwrap();
-    for (kind, name) in [(Kind::Configuration, "secure"), (Kind::Component, "login")] {
-        let deleted = resource(kind, name, json!({}));
-        fixture.stores.of(kind).delete(&deleted);
-    }
+    delete_guard_and_configuration(&fixture);
     assert_eq!(fixture.withheld(Kind::Component).await, ["configuration"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_guard_stays_loaded_while_the_first_pod_list_fails() {
+    let fixture = secured_with(Value::Null);
+    assert!(fixture.withheld(Kind::Component).await.is_empty());
+    delete_guard_and_configuration(&fixture);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["configuration"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn ineffective_guard_is_withheld_while_the_first_pod_list_fails() {
+    let fixture = secured_with(Value::Null);
+    let mut events = fixture.watch(Kind::Component, 1).await.unwrap();
+    let changed = json!({"spec": {"type": "middleware.http.uppercase"}});
+    fixture.add(Kind::Component, "login", changed);
+    assert!(is_quiet_for(&mut events, QUIET).await);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["secure"]);
+    let refusal = fixture.components().await.unwrap_err();
+    assert_eq!(refusal.code(), Code::Unavailable);
 }
 
 /// The stream opens after the change, as it does on a new operator.
