@@ -951,9 +951,9 @@ dapr_sidecar_injector:
   nativeSidecarInJobs: true
   # Number of seconds for which the containers of a pod with a sidecar keep running after the pod is
   # deleted. If `null`, the delay is 2 seconds, so that daprd stops before the app. 0 adds no delay,
-  # as with Dapr. With 25, no calls fail in a rolling update, because other sidecars cache a pod's
-  # address for 20 seconds. The delay also postpones restarts after a failed liveness probe, and uses
-  # up a shortened grace period, as on spot nodes. See docs/concepts/injection.md#shutdown.
+  # as with Dapr. 25 prevents most failed calls in a rolling update, because other sidecars cache a
+  # pod's address for 20 seconds. The delay also postpones restarts after a failed liveness probe,
+  # and uses up a shortened grace period, as on spot nodes. See docs/concepts/shutdown.md.
   shutdownDelaySeconds: null
   # Cluster-wide defaults for Dapr annotations, such as `{dapr.io/log-level: debug}`. A default
   # applies if neither the pod nor its namespace has the annotation. Every tenant can read these values.
