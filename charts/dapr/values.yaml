@@ -88,7 +88,7 @@ global:
 
   networkPolicy:
     # Create an ingress NetworkPolicy for each control plane service. See
-    # docs/guides/install.md#network-policies.
+    # docs/guides/control-plane-policies.md.
     enabled: false
     # NetworkPolicy peers that may connect to the gRPC ports of the operator, sentry, placement and
     # the scheduler. The default allows all pods in the cluster.
