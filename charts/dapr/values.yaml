@@ -180,7 +180,7 @@ global:
     # Time for which actors stay assigned to an unreachable sidecar, unless its lease lasts longer.
     # If `null`, the time is 30 seconds. `0s` moves the actors immediately, as Dapr does, so that an
     # actor can run twice. Any other value also makes `trilby.dev/tcp-keepalive` the default, which
-    # protects sidecars without a lease. See docs/guides/high-availability.md.
+    # protects sidecars without a lease. See docs/guides/actor-failover.md.
     unreachableHostTimeout: null
   reminders:
     # Name of a custom service that sidecars use for actor reminders. If empty, sidecars use their

@@ -87,7 +87,7 @@
   - - dapr.io/scheduler-host-address
     - "Addresses of the scheduler. An empty value disables jobs. Default: the control plane."
   - - trilby.dev/tcp-keepalive
-    - "`true` makes daprd [notice the loss of placement's node](../guides/high-availability.md#protect-sidecars-without-a-lease) within 30 seconds. Default: `true` if `global.actors.unreachableHostTimeout` is set."
+    - "`true` makes daprd [notice the loss of placement's node](../guides/actor-failover.md#protect-sidecars-without-a-lease) within 30 seconds. Default: `true` if `global.actors.unreachableHostTimeout` is set."
   - - dapr.io/actors-disseminate-timeout
     - "Duration of the sidecar's [lease](../concepts/actors.md#leases) from placement. Default: `15s`."
   - - dapr.io/actors-placement-startup-timeout
