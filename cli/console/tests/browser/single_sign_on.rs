@@ -16,7 +16,7 @@ use trilby_test_tools::{ApiServer, browser};
 
 use crate::support::{SCRIPTS, console, login_listener, run_browser_tests};
 
-const GUIDE: &str = include_str!("../../../../docs/guides/console.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/console-login.md");
 
 /// The guide's section on single sign-on, with the addresses and paths of this test.
 struct Recipe(String);
