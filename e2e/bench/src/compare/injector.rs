@@ -19,7 +19,7 @@ use crate::{
 ///
 /// Features that only Trilby has are disabled. With their default settings, the two injectors would
 /// patch every pod differently. docs/concepts/injection.md explains those defaults.
-const ENVIRONMENT: [(&str, &str); 6] = [
+const ENVIRONMENT: [(&str, &str); 7] = [
     ("KUBE_CLUSTER_DOMAIN", "cluster.local"),
     (
         "IGNORE_ENTRYPOINT_TOLERATIONS",
@@ -28,6 +28,7 @@ const ENVIRONMENT: [(&str, &str); 6] = [
     ),
     ("ALLOWED_SERVICE_ACCOUNTS", "team-?:deploy*"),
     ("NATIVE_SIDECAR_IN_JOBS", "false"),
+    ("SHUTDOWN_DELAY_SECONDS", "0"),
     ("SIDECAR_DROP_ALL_CAPABILITIES", "false"),
     ("SIDECAR_SECCOMP_RUNTIME_DEFAULT", "false"),
 ];
