@@ -63,6 +63,9 @@ pub(super) async fn frozen_host(run: &mut Run) -> Result<Outcome> {
     sleep(Duration::from_secs(8)).await;
     run.add_host(Node::Sidecar(2)).await?;
     signal(run.testbed.member(Node::Sidecar(0))?.pid()?, Signal::TERM)?;
+    // The new host receives no actors during a hold, so no reminder runs until about 70 s after the
+    // freeze. `finish` alone would give up at that time.
+    run.wait_until(|outcome| outcome.ran > 0).await?;
     run.finish().await
 }
 
