@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use trilby_test_http::Http;
 use trilby_test_process::{Process, Wait};
-use trilby_testbed::{DEADLINE, Node, Setup, Testbed, eventually, port};
+use trilby_testbed::{Node, Setup, Testbed, eventually, port};
 
 use crate::{
     outcome::{Outcome, unfinished},
@@ -23,6 +23,9 @@ const APP_DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/app");
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A scenario gives up when nothing new has run for this long.
 const PATIENCE: Duration = Duration::from_mins(1);
+/// Timeout for submitting a batch. It must exceed the longest `submit_seconds` plus the app's
+/// `SUBMIT_TIMEOUT`, so that a request that hangs counts as refused and does not abort the suite.
+const BATCH_TIMEOUT: Duration = Duration::from_mins(6);
 /// Time after the last completion in which a repeated execution can still arrive.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 
@@ -49,7 +52,7 @@ impl Run {
             testbed: Testbed::create(setup)?,
             dapr: paths.dapr.clone(),
             python: path::absolute(&paths.python)?,
-            http: Http::with_timeout(2 * DEADLINE),
+            http: Http::with_timeout(BATCH_TIMEOUT),
             since: Instant::now(),
         };
         let mut redis = Command::new("redis-server");
