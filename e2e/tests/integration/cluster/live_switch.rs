@@ -91,6 +91,10 @@ fn restarts(apps: &Apps<'_>, pod: &str) -> u64 {
 /// Deploys a new app and returns its name. The current control plane injects the app's sidecar.
 fn join(apps: &Apps<'_>, others: &[String], round: &str) -> String {
     let name = format!("since-{round}");
+    // The new app also publishes events, but the demo's broker is scoped to the demo's apps.
+    let unscoped = r#"--patch={"scopes": null}"#;
+    let patch = ["patch", "component", "pubsub", "--type=merge", unscoped];
+    apps.kube.run(&patch).unwrap();
     late::start(apps, &name, "dapr.io/log-level: info");
     let all = [others, std::slice::from_ref(&name)].concat();
     late::wait_until_reachable(apps, &all, &name);
