@@ -128,7 +128,7 @@ fn dapr_cli_switches_from_dapr_to_trilby_and_back() {
             images.join(" ")
         );
         during(apps, &names, || {
-            stop_placement(install);
+            releases.stop_placement();
             dapr.run(&back)
         });
         assert!(
@@ -142,14 +142,6 @@ fn dapr_cli_switches_from_dapr_to_trilby_and_back() {
         dapr.run(&format!("upgrade -k {}", dapr.values()));
         upgrade_with_helm(install);
     });
-}
-
-/// Follows "Stop placement first" in `docs/guides/migrate.md`. Dapr's chart keeps the address of a
-/// terminated placement pod in DNS, and a sidecar that dials that address waits for 20 seconds.
-fn stop_placement(install: &Install<'_>) {
-    let placement = "statefulset/dapr-placement-server";
-    let delete = ["delete", placement, "--cascade=foreground"];
-    install.kube.control_plane().run(&delete).unwrap();
 }
 
 /// Applies Dapr's CRDs. Their conversion webhook has no CA bundle and refers to a namespace that

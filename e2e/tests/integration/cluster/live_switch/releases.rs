@@ -186,13 +186,21 @@ impl<'a> Releases<'a> {
     /// Switches the control plane as the migration guide describes, and waits until it is ready.
     pub(crate) fn switch(&self, implementation: Implementation) {
         match implementation {
-            // Dapr's Service would keep the pod's address in DNS after the pod has terminated.
-            Implementation::Dapr if !self.ha => self.delete_placement("--cascade=foreground"),
+            Implementation::Dapr if !self.ha => self.stop_placement(),
             Implementation::Dapr => self.orphan_placement_with_volumes(),
             // Trilby's chart keeps the volume claim templates.
             Implementation::Trilby => {}
         }
         self.upgrade(implementation, &[WITHOUT_VOLUMES]);
+    }
+
+    /// Follows "Stop placement first" in `docs/guides/migrate.md`. A sidecar waits for 20 seconds if
+    /// it dials the address of a terminated pod. The headless Service publishes the addresses of
+    /// terminating pods, so it is deleted too.
+    pub(crate) fn stop_placement(&self) {
+        let objects = ["service,statefulset", "dapr-placement-server"];
+        let args = [&["delete"], &objects[..], &["--cascade=foreground"]].concat();
+        self.install.kube.control_plane().run(&args).unwrap();
     }
 
     /// Upgrades an older release of Dapr, as Dapr's documentation describes.
@@ -214,13 +222,9 @@ impl<'a> Releases<'a> {
     fn orphan_placement_with_volumes(&self) {
         let set = self.install.kube.json(&[&["get"], &PLACEMENT[..]].concat());
         if set.unwrap()["spec"]["volumeClaimTemplates"].is_array() {
-            self.delete_placement("--cascade=orphan");
+            let args = [&["delete"], &PLACEMENT[..], &["--cascade=orphan"]].concat();
+            self.install.kube.run(&args).unwrap();
         }
-    }
-
-    fn delete_placement(&self, cascade: &str) {
-        let args = [&["delete"], &PLACEMENT[..], &[cascade]].concat();
-        self.install.kube.run(&args).unwrap();
     }
 
     /// Upgrades the release to Dapr's or Trilby's chart, and waits until the control plane is
