@@ -93,7 +93,7 @@ pub(crate) fn run(workspace: &Path, bench: &Bench) -> Result<()> {
         }
         Some(Mode::Operations) => return on_cluster("operations"),
         Some(Mode::Cli { options }) => return cli(workspace, options),
-        Some(Mode::Recovery) => vec!["recovery".into()],
+        Some(Mode::Recovery) => return recovery(workspace),
         Some(Mode::Scale { options }) => return scale(workspace, options),
         None => {
             let services = bench
@@ -154,6 +154,13 @@ fn cli(workspace: &Path, options: &[String]) -> Result<()> {
     build::programs(workspace, Profile::Release, "trilby", &["trilby"], Progress)?;
     let arguments = [&["cli".into()], options].concat();
     build_and_run(workspace, Profile::Dev, &["bench"], &arguments)
+}
+
+/// Restores running workflows. This needs neither Kubernetes nor Dapr's control plane.
+fn recovery(workspace: &Path) -> Result<()> {
+    Tools::ensure(workspace, &[Group::Daprd], Progress)?;
+    build::services(workspace, Profile::Release, Progress)?;
+    build_and_run(workspace, Profile::Dev, &["bench"], &["recovery".into()])
 }
 
 /// Runs the scale benchmark (docs/testing/method.md), which needs no Kubernetes.

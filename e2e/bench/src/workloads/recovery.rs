@@ -1,13 +1,19 @@
 //! Restores a database that holds both workflow state and jobs to random points in time, and counts
 //! the unfinished workflows that complete afterward.
 //!
-//! The test observes workflows only through SQL, because a call to daprd could wake them up.
+//! daprd stores a new workflow before the job that starts it, so a restore can lack that job. Such a
+//! workflow needs a read of its status (docs/guides/postgresql-operations.md). All other workflows
+//! must complete before that read. The test observes them only through SQL, because a call to daprd
+//! could wake them up.
 
 use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use base64::{Engine, prelude::BASE64_STANDARD};
-use dapr_durabletask_proto::{HistoryEvent, OrchestrationStatus, history_event::EventType};
+use dapr_durabletask_proto::{
+    GetInstanceRequest, HistoryEvent, ListInstanceIDsRequest, OrchestrationStatus,
+    history_event::EventType,
+};
 use prost::Message;
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -35,6 +41,20 @@ const LAST_EVENTS: &str = r"
         CASE WHEN key LIKE '%||history-%' THEN translate(encode(value, 'base64'), E'\n', '') END
     FROM state WHERE key LIKE '%.workflow||%'
     ORDER BY id, key LIKE '%||history-%' DESC, key DESC";
+/// Returns the ID of each workflow that has neither a history nor a job. The names of jobs have the
+/// form `actorreminder||namespace||actor type||workflow ID||reminder`.
+const WITHOUT_START_JOB: &str = "
+    SELECT split_part(key, '||', 3) FROM state WHERE key LIKE '%.workflow||%'
+    GROUP BY 1 HAVING NOT bool_or(key LIKE '%||history-%')
+    EXCEPT SELECT split_part(convert_from(name, 'UTF8'), '||', 4) FROM trilby.jobs";
+
+/// The counts of workflows after one restore.
+struct Resumed {
+    /// Workflows that stayed pending until their status was read.
+    needed_read: usize,
+    /// Workflows that did not complete in time.
+    stalled: usize,
+}
 
 /// All processes that use a database. Dropping this value kills them.
 struct Installation {
@@ -52,14 +72,21 @@ pub(crate) async fn run(flags: &Flags) -> Result<()> {
     let points = run_load(workspace, &source, count).await?;
     summary::table(
         "restores",
-        "| Restored to | Jobs | Unfinished workflows | Completed | Time |\n|---|--:|--:|--:|--:|",
+        "| Restored to | Jobs | Unfinished workflows | Needed a status read | Completed | Time |\n\
+         |---|--:|--:|--:|--:|--:|",
     );
+    let mut needed_read = 0;
     let mut stalled = 0;
     for point in points.lines() {
         let restored = source.restore_to(point, database_options())?;
-        stalled += resume(workspace, &restored, point).await?;
+        let resumed = resume(workspace, &restored, point).await?;
+        needed_read += resumed.needed_read;
+        stalled += resumed.stalled;
     }
-    summary::outcome(format!("{stalled} workflows stalled in {count} restores."));
+    summary::outcome(format!(
+        "{stalled} workflows stalled in {count} restores. {needed_read} new workflows stayed pending \
+         until their status was read."
+    ));
     ensure!(stalled == 0, "{stalled} workflows did not complete");
     Ok(())
 }
@@ -78,19 +105,45 @@ async fn run_load(workspace: &Path, database: &Postgres, count: usize) -> Result
     ))
 }
 
-/// Starts all processes on a restored database, and waits for the unfinished workflows. Returns the
-/// number of workflows that did not complete in time.
-async fn resume(workspace: &Path, database: &Postgres, point: &str) -> Result<usize> {
+/// Starts all processes on a restored database, and waits for the unfinished workflows.
+async fn resume(workspace: &Path, database: &Postgres, point: &str) -> Result<Resumed> {
     let jobs = database.sql("SELECT count(*) FROM trilby.jobs")?;
-    let mut remaining = unfinished(database)?;
-    let total = remaining.len();
+    let all = unfinished(database)?;
+    let total = all.len();
     ensure!(total > 0, "no workflow was running at {point}");
+    let without_job = database.sql(WITHOUT_START_JOB)?;
+    let without_job: BTreeSet<String> = without_job.lines().map(str::to_owned).collect();
+
     let start = Instant::now();
-    let _installation = Installation::start(workspace, database).await?;
-    let wait = Wait::new(
-        "all workflows complete",
-        (2 * poll::DEADLINE).saturating_sub(start.elapsed()),
-    );
+    let installation = Installation::start(workspace, database).await?;
+    let timeout = (2 * poll::DEADLINE).saturating_sub(start.elapsed());
+    let mut stalled = await_completion(database, &all - &without_job, timeout).await;
+
+    let pending = &without_job & &unfinished(database)?;
+    let needed_read = pending.len();
+    read_all_statuses(&installation.sidecar).await?;
+    stalled.extend(await_completion(database, pending, poll::DEADLINE).await);
+
+    let completed = total - stalled.len();
+    let seconds = start.elapsed().as_secs();
+    let row = format!("| {point} | {jobs} | {total} | {needed_read} | {completed} | {seconds} s |");
+    summary::table("restores", row);
+    for id in &stalled {
+        eprintln!("workflow {id} stalled, with {}", describe(database, id)?);
+    }
+    Ok(Resumed {
+        needed_read,
+        stalled: stalled.len(),
+    })
+}
+
+/// Waits for the workflows with these IDs, and returns those that did not complete in time.
+async fn await_completion(
+    database: &Postgres,
+    mut remaining: BTreeSet<String>,
+    timeout: Duration,
+) -> BTreeSet<String> {
+    let wait = Wait::new("all workflows complete", timeout);
     let finished = wait.every(POLL_INTERVAL).poll(async || {
         remaining = &remaining & &unfinished(database)?;
         Ok(remaining.is_empty().then_some(()))
@@ -98,14 +151,24 @@ async fn resume(workspace: &Path, database: &Postgres, point: &str) -> Result<us
     if let Err(error) = finished.await {
         eprintln!("{error:#}");
     }
-    let completed = total - remaining.len();
-    let seconds = start.elapsed().as_secs();
-    let row = format!("| {point} | {jobs} | {total} | {completed} | {seconds} s |");
-    summary::table("restores", row);
-    for id in &remaining {
-        eprintln!("workflow {id} stalled, with {}", describe(database, id)?);
+    remaining
+}
+
+/// Lists the workflows through daprd and reads the status of each, as `trilby check --workflows` does
+/// in Kubernetes. daprd then creates each missing start job (Dapr: `redriveOverduePendingStart`).
+async fn read_all_statuses(sidecar: &Sidecar) -> Result<()> {
+    let mut client = sidecar.workflows();
+    // Without a page size, one response has all IDs.
+    let listed = client.list_instance_i_ds(ListInstanceIDsRequest::default());
+    let listed = listed.await.context("failed to list the workflows")?;
+    for instance_id in listed.into_inner().instance_ids {
+        let read = client.get_instance(GetInstanceRequest {
+            instance_id,
+            ..GetInstanceRequest::default()
+        });
+        read.await.context("failed to read a workflow")?;
     }
-    Ok(remaining.len())
+    Ok(())
 }
 
 /// Returns the IDs of the workflows that have not completed successfully.
