@@ -24,8 +24,8 @@ pub(crate) const LASTING_APP: &str = "catalog";
 pub(crate) const BOUND_APP: &str = "orders";
 const CHANGING_APPS: [&str; 2] = ["deployment/storefront", "deployment/orders"];
 
-/// The time after each change in which its effects subside. It covers the default grace period of
-/// a terminating pod.
+/// The time after each change in which its effects subside. With the default shutdown delays, a
+/// deleted pod stops serving within this time.
 const PAUSE: Duration = Duration::from_secs(30);
 const API_SERVER_OUTAGE: Duration = Duration::from_secs(30);
 /// daprd reads the values of Secrets again once a minute.
@@ -72,7 +72,7 @@ const CHANGES: [Change; 10] = [
         Impact::Failures,
         restart_apps,
     ),
-    ("Scale two apps up and down", Impact::Failures, scale_apps),
+    ("Scale two apps down and up", Impact::Failures, scale_apps),
 ];
 
 /// Makes the changes in rounds until `end`. A change that fails does not stop the later ones,
@@ -260,8 +260,10 @@ fn restart_apps(stage: &Stage<'_>, _: u32) -> Result<()> {
     kube.wait_for_deployments()
 }
 
+/// An additional pod would change the size of the instance's replicas, which replaces all of them
+/// (docs/concepts/scaling-instances.md). No proxy would then live long enough to show a leak.
 fn scale_apps(stage: &Stage<'_>, _: u32) -> Result<()> {
-    scale(stage.install.kube, REPLICAS + 1)?;
+    scale(stage.install.kube, REPLICAS - 1)?;
     scale(stage.install.kube, REPLICAS)
 }
 

@@ -93,6 +93,7 @@ fn deploy(install: &Install<'_>) -> Result<()> {
     kube.run(&["create", "namespace", NAMESPACE])?;
     shop.deploy(kube)?;
     shop::change_mode(kube, &[BOUND_APP], "shared-deployment")?;
+    // With automatic scaling, the in-memory Component of each round would remove a replica.
     kube.run(&["scale", "sharedinstance", BOUND_APP, "--replicas=2"])?;
     changes::scale(kube, changes::REPLICAS)
 }
