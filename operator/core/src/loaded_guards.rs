@@ -91,11 +91,6 @@ impl LoadedGuards {
         is_current
     }
 
-    /// Returns true if the sidecar has received a guard.
-    pub fn has_any(&self, address: SocketAddr) -> bool {
-        self.0.contains_key(&address)
-    }
-
     /// Returns the time of the latest change that the sidecar lacks, or `None` if it is not outdated.
     pub fn outdated_since(&self, address: SocketAddr) -> Option<Timestamp> {
         self.0.get(&address)?.outdated.values().max().copied()

@@ -89,10 +89,11 @@ impl Api {
                 return Ok(Some(configuration.placeholder(RESTARTING)));
             }
         }
-        if caller.stage == Stage::Starting || !self.guards.lock().has_any(caller.address) {
+        if caller.stage == Stage::Starting {
             return Ok(None);
         }
-        // A sidecar keeps the pipelines of a deleted Configuration until it restarts.
+        // A sidecar keeps the pipelines of a deleted Configuration until it restarts. It may have
+        // loaded their guards from another operator, so any running sidecar can have some.
         let configurations = self.stores.of(Kind::Configuration);
         let is_deleted = |name: &str| configurations.get(&app.namespace, name).is_none();
         let cause = match self.pods.refer_to_any(app, is_deleted).await {

@@ -68,9 +68,17 @@ async fn guard_stays_loaded_after_it_is_deleted_with_its_configuration() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn deleted_guard_from_another_operator_stays_loaded() {
+    let fixture = secured();
+    // The operator learns of the pod, but has not sent the guard.
+    fixture.configuration("secure").await.unwrap();
+    delete_guard_and_configuration(&fixture);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["configuration"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn deleted_guard_stays_loaded_while_the_first_pod_list_fails() {
     let fixture = secured_with(Value::Null);
-    assert!(fixture.withheld(Kind::Component).await.is_empty());
     delete_guard_and_configuration(&fixture);
     assert_eq!(fixture.withheld(Kind::Component).await, ["configuration"]);
 }
