@@ -102,8 +102,8 @@ global:
 
   ha:
     # Run the control plane in high availability (HA) mode, with pod anti-affinity and
-    # PodDisruptionBudgets. Each Deployment gets `global.ha.replicaCount` replicas, and placement
-    # defaults to three.
+    # PodDisruptionBudgets. Each Deployment gets `global.ha.replicaCount` replicas. Placement and
+    # the scheduler have three replicas and a budget in either mode.
     enabled: false
     # Number of replicas in HA mode for the operator, sentry, the injector and the shared instances
     # controller. It overrides the `replicaCount` of these services. `""` leaves the numbers to

@@ -1,4 +1,24 @@
 ---
+# Source: dapr/charts/dapr_placement/templates/dapr_placement_poddisruptionbudget.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: dapr-placement-server-disruption-budget
+  namespace: dapr-system
+  labels:
+    app: dapr-placement-server
+    app.kubernetes.io/component: 'placement'
+    app.kubernetes.io/managed-by: 'Helm'
+    app.kubernetes.io/name: 'dapr'
+    app.kubernetes.io/part-of: dapr
+    app.kubernetes.io/version: '1.18.12-trilby.1'
+spec:
+  maxUnavailable: 25%
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app: dapr-placement-server
+---
 # Source: dapr/charts/dapr_scheduler/templates/dapr_scheduler_poddisruptionbudget.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget

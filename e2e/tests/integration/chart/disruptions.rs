@@ -1,8 +1,21 @@
-//! Checks that a broken service does not block node drains.
+//! Checks that node drains keep each quorum, and that a broken service does not block them.
 
 use crate::chart::{ALL_WORKLOADS, named, objects, of_kind};
 
 const POLICY: &str = "unhealthyPodEvictionPolicy";
+
+#[test]
+#[ignore = "needs Helm"]
+fn services_with_a_quorum_have_a_budget_by_default() {
+    let objects = objects(&[]);
+    for service in ["dapr-placement-server", "dapr-scheduler-server"] {
+        let name = format!("{service}-disruption-budget");
+        let spec = &named(&objects, "PodDisruptionBudget", &name)["spec"];
+        assert_eq!(spec["selector"]["matchLabels"]["app"], service);
+        // Kubernetes rounds this up to one of three replicas.
+        assert_eq!(spec["maxUnavailable"], "25%");
+    }
+}
 
 #[test]
 #[ignore = "needs Helm"]

@@ -86,7 +86,6 @@ fn ha_adds_disruption_budgets_and_a_quota_for_its_priority_class() {
     let chart = Rendering::of("ha");
     let added = [
         "PodDisruptionBudget/dapr-operator-disruption-budget",
-        "PodDisruptionBudget/dapr-placement-server-disruption-budget",
         "PodDisruptionBudget/dapr-sentry-budget",
         "PodDisruptionBudget/dapr-shared-instances-disruption-budget",
         "PodDisruptionBudget/dapr-sidecar-injector-disruption-budget",
@@ -111,6 +110,7 @@ fn minimal_omits_placement_the_injector_and_the_default_configuration() {
         "Configuration/daprsystem",
         "Deployment/dapr-sidecar-injector",
         "MutatingWebhookConfiguration/dapr-sidecar-injector",
+        "PodDisruptionBudget/dapr-placement-server-disruption-budget",
         "Role/dapr-placement",
         "RoleBinding/dapr-placement",
         "Service/dapr-placement",
