@@ -27,8 +27,10 @@ fn dapr_cli_upgrades_and_renews_certificates_under_traffic() {
         let names = ["front".to_owned(), "back".to_owned()];
         let pods = names.clone().map(|name| pod(apps.kube, &name).unwrap());
         let first = roots(install.kube).unwrap();
+        // As in docs/guides/install.md. The CLI takes placement's three replicas for HA mode.
+        let one_replica = "--set global.ha.replicaCount=1";
         during(apps, &names, || {
-            dapr.run(&format!("upgrade -k {}", dapr.values()))
+            dapr.run(&format!("upgrade -k {} {one_replica}", dapr.values()))
         });
         dapr.healthy("1");
         assert!(dapr.run("mtls -k").contains("enabled"));
