@@ -53,6 +53,8 @@ spec:
         image: shop/orders
         workingDir: /shop/orders
         command: [venv/bin/python, -m, uvicorn, "main:app", --host=0.0.0.0, --no-access-log]
+        # daprd reuses an idle connection for 90 seconds. A call fails if the app closes it just then.
+        args: [--timeout-keep-alive=120]
         ports:
         - containerPort: 8000
         readinessProbe:

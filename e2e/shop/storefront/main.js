@@ -58,7 +58,11 @@ app.put("/coupons/:id", async (request, response) => {
       failurePolicy: { constant: { interval: "2s" } },
     }),
   });
-  response.status(scheduled.status).send(await scheduled.text());
+  const text = await scheduled.text();
+  // daprd repeats its call when a scheduler replica restarts. Each coupon has its own name, so an
+  // existing job is the one of this request (docs/known-issues.md).
+  if (text.includes("job already exists")) response.sendStatus(204);
+  else response.status(scheduled.status).send(text);
 });
 
 app.post("/job/:id", async (request, response) => {
@@ -79,4 +83,6 @@ app.use((error, _request, response, _next) => {
 });
 
 const server = app.listen(3000);
+// daprd reuses an idle connection for 90 seconds. A call fails if the app closes it just then.
+server.keepAliveTimeout = 120_000;
 process.on("SIGTERM", () => server.close(() => process.exit()));
