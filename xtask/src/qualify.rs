@@ -137,7 +137,6 @@ fn execute(workspace: &Path, suite: &Suite, commit: &str) -> Result<Record> {
             thread::available_parallelism()?
         ),
         has_passed,
-        explanation: None,
         earlier_failures: Vec::new(),
         summary: read_summary(workspace, &folder, has_passed)?,
     })

@@ -38,7 +38,7 @@ pub(super) fn outdated(
 /// Returns the content of a region. Its name is one of these:
 ///
 /// - `blocking` or `informing`, for the rows of the suites in that tier.
-/// - `causes`, for the failures and their explanations.
+/// - `causes`, for what has failed.
 /// - `highlights NAME`, for the figures that `highlights.yaml` selects.
 /// - `SUITE/TABLE`, for a table that the suite has reported.
 fn render(region: &str, results: &Results, suites: &[Suite]) -> Result<String> {
@@ -90,15 +90,14 @@ fn causes(results: &Results, suites: &[Suite]) -> String {
     let row = |suite: &Suite| {
         let record = results.latest(&suite.name)?;
         let observed: Vec<_> = record.causes().map(String::as_str).collect();
-        let unexplained = || format!("Not analyzed yet: {}", observed.join("; "));
-        let cause = record.explanation.clone().unwrap_or_else(unexplained);
-        (record.status() != Status::Passed).then(|| [format!("`{}`", suite.name), cause])
+        let cells = [format!("`{}`", suite.name), observed.join("; ")];
+        (record.status() != Status::Passed).then_some(cells)
     };
     let rows: Vec<_> = suites.iter().filter_map(row).collect();
     if rows.is_empty() {
         return "Each suite has passed in its last run.".to_owned();
     }
-    table(["Suite", "Cause and effect"], rows)
+    table(["Suite", "What failed"], rows)
 }
 
 fn reported_table(region: &str, results: &Results) -> Result<String> {
@@ -161,6 +160,6 @@ mod tests {
         assert!(region("blocking").contains("**Failed.**"));
         assert!(region("blocking").contains("`8a71fd92`"));
         assert!(!region("informing").contains("faults"));
-        assert!(region("causes").contains(r"| `faults` | Not analyzed yet: lost app\|\|job |"));
+        assert!(region("causes").contains(r"| `faults` | lost app\|\|job |"));
     }
 }

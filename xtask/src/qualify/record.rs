@@ -29,8 +29,6 @@ pub(super) struct Record {
     pub(super) minutes: u64,
     pub(super) host: String,
     pub(super) has_passed: bool,
-    /// The cause of a failure. A maintainer writes it into the file after the run.
-    pub(super) explanation: Option<String>,
     /// What has failed in earlier runs on the same commit.
     pub(super) earlier_failures: Vec<String>,
     pub(super) summary: Summary,
@@ -79,7 +77,6 @@ impl Record {
         if previous.is_of(&self.commit) {
             let is_new = |cause: &&String| !self.causes().any(|own| own == *cause);
             self.earlier_failures = previous.causes().filter(is_new).cloned().collect();
-            self.explanation.clone_from(&previous.explanation);
         }
     }
 }
