@@ -3,6 +3,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: front
+  labels: {app: front}
 spec:
   replicas: 1
   selector:

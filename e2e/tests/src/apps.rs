@@ -42,6 +42,17 @@ impl Apps<'_> {
         self.ready()
     }
 
+    /// Like [`Apps::up`], without the app `back`.
+    ///
+    /// # Errors
+    /// Fails if the API server rejects an object, or a workload is not ready within two minutes.
+    pub fn front(&self) -> Result<()> {
+        self.resources()?;
+        let args = ["apply", "--filename=-", "--selector=app=front"];
+        self.kube.run_with_stdin(&args, &self.with_image(APPS))?;
+        self.rolled_out(&["deployment/front"])
+    }
+
     /// Creates the namespace, Redis and the Dapr resources, but no app.
     ///
     /// # Errors

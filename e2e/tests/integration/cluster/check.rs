@@ -9,7 +9,7 @@ use trilby_test_process::{output, program, until};
 use crate::cluster::{
     load::{self, DAPR},
     shared::{SHARED, broker},
-    stage::{local_cluster, with_apps},
+    stage::{local_cluster, with_apps, with_resources},
 };
 
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -50,7 +50,7 @@ fn reports_component_that_sidecars_failed_to_load() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn names_only_the_workflows_that_have_stalled() {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         broker(apps);
         for (name, mode) in [("beside", Some("sidecar")), ("bound", SHARED)] {
             let app = TestApp {

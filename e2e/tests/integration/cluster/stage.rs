@@ -41,6 +41,22 @@ pub(crate) fn with_apps(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     });
 }
 
+/// Like [`with_apps`], with only the app `front`. Starting pods takes most of a test's CPU time.
+pub(crate) fn with_front(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
+    without_apps(|install, apps| {
+        apps.front().unwrap_or_else(|error| panic!("{error:#}"));
+        test(install, apps);
+    });
+}
+
+/// Like [`with_apps`], with only Redis and the Dapr resources.
+pub(crate) fn with_resources(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
+    without_apps(|install, apps| {
+        apps.resources().unwrap_or_else(|error| panic!("{error:#}"));
+        test(install, apps);
+    });
+}
+
 /// Like [`with_apps`], but all pods in the namespace get the recommended shutdown delay.
 pub(crate) fn with_shutdown_delay(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     without_apps(|install, apps| {

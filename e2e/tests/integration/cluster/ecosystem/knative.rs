@@ -146,7 +146,7 @@ impl Service<'_> {
         });
     }
 
-    /// Adds an item to the list of figures in docs/guides/knative.md.
+    /// Adds an item to the list of figures in docs/benchmarks.md.
     fn report(&self, figure: &str) {
         summary::table("figures", format!("- Mode `{}`: {figure}", self.mode));
     }

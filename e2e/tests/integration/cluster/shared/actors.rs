@@ -9,7 +9,7 @@ use trilby_e2e::{Apps, modes::TestApp, pod};
 use super::{SHARED, instance};
 use crate::cluster::{
     load::{self, DAPR},
-    stage::with_apps,
+    stage::with_front,
 };
 
 const RATE: usize = 125;
@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 #[test]
 #[ignore = "needs the local cluster"]
 fn actors_stay_in_one_pod_when_an_app_pod_is_deleted() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         instance(apps, "ring", &json!({"replicas": 2}));
         let app = TestApp {
             replicas: 3,

@@ -5,7 +5,7 @@ use std::{thread, time::Duration};
 use trilby_e2e::modes::{TestApp, rolled_out};
 
 use super::{SHARED, field, wait_until};
-use crate::cluster::stage::{wait_for_terminations, with_apps};
+use crate::cluster::stage::{wait_for_terminations, with_resources};
 
 const INSTANCE: &str = "deployment/growing-shared";
 const REVISION: &str = r".spec.template.metadata.annotations.trilby\.dev/app-revision";
@@ -15,7 +15,7 @@ const SETTLE: Duration = Duration::from_secs(10);
 #[test]
 #[ignore = "needs the local cluster"]
 fn new_actor_type_replaces_the_replicas_once() {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         let app = TestApp::new("growing", SHARED);
         app.up(apps).unwrap();
         assert_eq!(field(apps, INSTANCE, REVISION), "");

@@ -12,7 +12,7 @@ use trilby_e2e::{
 use trilby_test_process::until;
 
 use super::{broker, instances};
-use crate::cluster::stage::with_apps;
+use crate::cluster::stage::{with_apps, with_front};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -66,7 +66,7 @@ fn containers(apps: &Apps<'_>, pod: &str) -> Vec<String> {
 #[test]
 #[ignore = "needs the local cluster"]
 fn rejects_shared_instance_with_app_id_of_a_sidecar() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         apps.kube.apply(&shared_copy(apps)).unwrap();
         let reported = || {
             let text = describe_namespace(apps);

@@ -15,7 +15,7 @@ use trilby_test_process::{Process, until};
 use super::{SHARED, broker, broker_with_timeout, instances, ledger, live};
 use crate::cluster::{
     load::{self, DAPR},
-    stage::{wait_for_terminations, with_apps},
+    stage::{wait_for_terminations, with_front},
 };
 
 /// Events per second. The rate is low because the cluster and other tests may share two cores.
@@ -42,7 +42,7 @@ fn no_event_is_lost_during_rolling_restarts(
     #[case] mode: Option<&str>,
     #[case] workloads: &[&str],
 ) {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         broker(apps);
         let app = TestApp {
             replicas: 2,
@@ -117,7 +117,7 @@ fn publish(apps: &Apps<'_>, batch: u64) -> Value {
 #[test]
 #[ignore = "needs the local cluster"]
 fn grpc_calls_are_balanced_before_and_after_scale_up() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         for replicas in [10, 13] {
             let app = TestApp {
                 replicas,
@@ -169,7 +169,7 @@ fn count_calls_per_pod(apps: &Apps<'_>, app: &str) -> BTreeMap<String, usize> {
 #[test]
 #[ignore = "needs the local cluster"]
 fn event_for_app_scaled_to_zero_is_held_and_delivered_once() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         // Use the default redelivery timeout. An event whose timeout expires just as the app starts
         // is delivered twice.
         broker_with_timeout(apps, "60s");

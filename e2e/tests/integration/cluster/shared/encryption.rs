@@ -14,7 +14,10 @@ use socket2::{Domain, Protocol, Socket, Type};
 use trilby_e2e::{Apps, modes::TestApp, pod};
 
 use super::{SHARED, field, instances, patch_spec, wait_until};
-use crate::cluster::{load, stage::with_apps};
+use crate::cluster::{
+    load,
+    stage::{with_front, with_resources},
+};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 const RELAY: &str = "trilby-relay";
@@ -28,7 +31,7 @@ const ALL_PROTOCOLS: u16 = 3;
 #[case::without_relay(false)]
 #[ignore = "needs the local cluster"]
 fn capture_on_the_node_shows_no_payload_and_no_token(#[case] relay: bool) {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         let app = TestApp {
             relay,
             ..TestApp::new("vault", SHARED)
@@ -58,7 +61,7 @@ fn capture_on_the_node_shows_no_payload_and_no_token(#[case] relay: bool) {
 #[test]
 #[ignore = "needs the local cluster"]
 fn relay_and_instance_of_another_app_can_use_neither_end() {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         let all = ["vault", "other"].map(|name| TestApp::new(name, SHARED));
         all.iter().try_for_each(|app| app.apply(apps)).unwrap();
         all.iter().try_for_each(|app| app.up(apps)).unwrap();

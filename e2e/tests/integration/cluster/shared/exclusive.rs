@@ -9,7 +9,7 @@ use trilby_e2e::{Apps, modes::TestApp};
 use trilby_test_process::until;
 
 use super::{SHARED, broker, instance, instances};
-use crate::cluster::stage::with_apps;
+use crate::cluster::stage::with_resources;
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// How long the test observes the cron events. This time is long enough to elect a new leader, even
@@ -19,7 +19,7 @@ const OBSERVATION_PERIOD: Duration = Duration::from_secs(30);
 #[test]
 #[ignore = "needs the local cluster"]
 fn cron_binding_ticks_once_with_two_instances_and_after_failover() {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         broker(apps);
         instance(apps, "clock", &json!({"replicas": 2}));
         apps.kube.apply(&component().to_string()).unwrap();

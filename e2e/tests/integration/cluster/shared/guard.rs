@@ -16,7 +16,7 @@ use trilby_e2e::{
 use trilby_test_process::until;
 
 use super::{SHARED, instances};
-use crate::cluster::stage::{with_apps, without_apps};
+use crate::cluster::stage::{with_resources, without_apps};
 
 /// The manifest of a shared instance that serves its API over TLS. No app is attached to the
 /// instance.
@@ -39,7 +39,7 @@ spec: {podSelector: {}, ingress: [{}]}
 #[test]
 #[ignore = "needs the local cluster"]
 fn other_pods_are_denied_and_no_private_key_is_exposed() {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         apps.plain().unwrap();
         apps.kube.apply(ALLOW_ALL).unwrap();
         TestApp::new("vault", SHARED).up(apps).unwrap();

@@ -9,7 +9,7 @@ use trilby_e2e::{
 };
 
 use super::{SHARED, live, patch_spec, wait_until};
-use crate::cluster::{load, stage::with_apps};
+use crate::cluster::{load, stage::with_front};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -52,7 +52,7 @@ fn assert_is_invoked_through_its_sidecar(apps: &Apps<'_>) {
 #[test]
 #[ignore = "needs the local cluster"]
 fn rollout_to_an_unusable_mode_is_refused_and_the_old_pod_keeps_serving() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         apply_component(apps);
         TestApp::new("fanout", Some("sidecar")).up(apps).unwrap();
         let printed = set_mode(apps, Some("shared-deployment"));
@@ -67,7 +67,7 @@ fn rollout_to_an_unusable_mode_is_refused_and_the_old_pod_keeps_serving() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn app_that_cannot_use_the_default_mode_gets_a_sidecar() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         apply_component(apps);
         let mode = "trilby.dev/mode=shared-deployment";
         let annotate = ["annotate", "namespace", apps.kube.namespace(), mode];
@@ -91,7 +91,7 @@ fn app_that_cannot_use_the_default_mode_gets_a_sidecar() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn app_that_deletes_its_pod_first_gets_a_sidecar() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         apply_component(apps);
         TestApp::new("fanout", Some("sidecar")).up(apps).unwrap();
         let strategy = json!({"type": "Recreate", "rollingUpdate": null});
@@ -105,7 +105,7 @@ fn app_that_deletes_its_pod_first_gets_a_sidecar() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn component_that_is_added_later_blocks_no_replacement() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         TestApp::new("fanout", SHARED).up(apps).unwrap();
         apply_component(apps);
         wait_for_event(apps, "SharedModeRefused", "copies");

@@ -9,7 +9,7 @@ use trilby_e2e::{Apps, modes::TestApp};
 use super::{SHARED, field, instance, live, patch_spec, wait_until};
 use crate::cluster::{
     load::{self, DAPR},
-    stage::with_apps,
+    stage::{with_front, with_resources},
 };
 
 const NAME: &str = "unprobed";
@@ -24,7 +24,7 @@ const CALL_SECONDS: u64 = 10;
 #[case::instance(SHARED)]
 #[ignore = "needs the local cluster"]
 fn version_that_does_not_listen_replaces_no_pod(#[case] mode: Option<&str>) {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         let app = TestApp {
             probe: None,
             ..TestApp::new(NAME, mode)
@@ -41,7 +41,7 @@ fn version_that_does_not_listen_replaces_no_pod(#[case] mode: Option<&str>) {
 #[test]
 #[ignore = "needs the local cluster"]
 fn sidecar_keeps_serving_while_the_instance_cannot_start() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         let app = TestApp::new(NAME, Some("sidecar"));
         app.up(apps).unwrap();
         instance(
@@ -60,7 +60,7 @@ fn sidecar_keeps_serving_while_the_instance_cannot_start() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn closed_port_of_a_pod_without_a_relay_is_reported() {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         let app = TestApp {
             relay: false,
             ..TestApp::new(NAME, SHARED)
@@ -79,7 +79,7 @@ fn closed_port_of_a_pod_without_a_relay_is_reported() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn wrong_port_replaces_no_pod_although_the_app_passes_its_own_probe() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         TestApp::new(NAME, SHARED).up(apps).unwrap();
         assert_old_pod_keeps_serving(apps, || {
             let annotations = json!({"dapr.io/app-port": "3002"});

@@ -10,7 +10,10 @@ use trilby_e2e::{
 };
 
 use super::{SHARED, field, instance, patch_spec, restart};
-use crate::cluster::{load, stage::with_apps};
+use crate::cluster::{
+    load,
+    stage::{with_apps, with_resources},
+};
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -36,7 +39,7 @@ fn app_on_loopback_works_with_one_annotation() {
 #[case::own_actor("/api/actors/eager/1/method/save")]
 #[ignore = "needs the local cluster"]
 fn app_whose_readiness_depends_on_dapr_starts(#[case] probe: &str) {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         instance(apps, "eager", &json!({"replicas": 2}));
         let app = TestApp {
             actors: true,
@@ -55,7 +58,7 @@ fn app_can_save_long_after_it_has_closed_its_port(
     #[case] strategy: &str,
     #[case] init_containers: &str,
 ) {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         let app = TestApp {
             replicas: 0,
             grace_period: 12,

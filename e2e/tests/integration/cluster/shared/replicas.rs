@@ -18,7 +18,7 @@ use trilby_e2e::{
 use super::{SHARED, broker, instance, live, restart, wait_until};
 use crate::cluster::{
     load::{self, DAPR},
-    stage::with_apps,
+    stage::{with_front, with_resources},
 };
 
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -46,7 +46,7 @@ fn received(apps: &Apps<'_>) -> Vec<Value> {
 #[test]
 #[ignore = "needs the local cluster"]
 fn actors_save_their_state_also_while_the_instance_restarts() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         start(apps, 3);
         let url = |actor| format!("{DAPR}/actors/spread/{actor}/method/save");
         let urls: Vec<_> = (0..ACTORS).map(url).collect();
@@ -62,7 +62,7 @@ fn actors_save_their_state_also_while_the_instance_restarts() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn timers_fire_with_their_callback_until_they_are_deleted() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         start(apps, 2);
         let front = pod(apps.kube, "front").unwrap();
         let host = pod(apps.kube, "spread").unwrap();
@@ -100,7 +100,7 @@ fn timers_fire_with_their_callback_until_they_are_deleted() {
 #[test]
 #[ignore = "needs the local cluster"]
 fn configuration_updates_reach_their_subscriber_also_after_the_instance_restarts() {
-    with_apps(|_, apps| {
+    with_front(|_, apps| {
         let store = json!({"apiVersion": "dapr.io/v1alpha1", "kind": "Component",
             "metadata": {"name": "settings"}, "scopes": ["spread"],
             "spec": {"type": "configuration.redis", "version": "v1",
@@ -139,7 +139,7 @@ fn configuration_updates_reach_their_subscriber_also_after_the_instance_restarts
 #[test]
 #[ignore = "needs the local cluster"]
 fn locks_conversations_and_mounted_files_work() {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         let app = TestApp {
             replicas: 0,
             ..TestApp::new("spread", SHARED)

@@ -12,7 +12,7 @@ use trilby_test_process::until;
 use super::{SHARED, broker, instance, instances};
 use crate::cluster::{
     load::{self, DAPR},
-    stage::with_apps,
+    stage::with_resources,
 };
 
 pub(crate) const APP: &str = "flow";
@@ -24,7 +24,7 @@ const BATCH: u32 = 20;
 #[test]
 #[ignore = "needs the local cluster"]
 fn workflows_complete_with_one_and_with_three_replicas() {
-    with_apps(|_, apps| {
+    with_resources(|_, apps| {
         broker(apps);
         instance(apps, APP, &json!({"replicas": 1}));
         let app = TestApp {
