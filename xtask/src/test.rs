@@ -26,7 +26,8 @@ pub(crate) struct Test {
     /// Skip the tests that need root and a local cluster
     #[arg(long)]
     no_cluster: bool,
-    /// Also run the slow tests of alpha features, and the tests with Dapr's CLI, control plane and chart
+    /// Also run the slow tests of alpha features, the tests with Dapr's CLI, control plane and chart, and
+    /// the cluster tests that replace running pods under load
     #[arg(long)]
     extended: bool,
     /// Also run the extended tests, and the long tests (over an hour). These tests switch control

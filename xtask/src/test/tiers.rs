@@ -22,8 +22,8 @@ pub(crate) struct Scope {
     pub(crate) is_extended: bool,
 }
 
-/// A nextest filterset for the slow tests of alpha features, and for the tests that need Dapr's CLI,
-/// control plane or chart.
+/// A nextest filterset for the slow tests of alpha features, the tests that need Dapr's CLI, control
+/// plane or chart, and the cluster tests that repeat the demo or replace running pods under load.
 const EXTENDED: &str = "binary(browser) \
     | (package(trilby) & test(/^scheduler::/)) \
     | (package(trilby-placement) & test(/^replicas::.*dapr_and_/)) \
@@ -31,7 +31,11 @@ const EXTENDED: &str = "binary(browser) \
     | (package(trilby-scheduler) & test(/^(cli|postgres|recovery|scaling)::/)) \
     | (package(trilby-e2e) & test(/^(dev|chart::(key_policies|original|upgrades))::/)) \
     | (package(trilby-e2e) & test(/^cluster::(cli|keys|mesh|revisions|rollouts)::/)) \
-    | (package(trilby-e2e) & test(/^cluster::(shared::functions|unreachable)::/))";
+    | (package(trilby-e2e) & test(/^cluster::(shared::functions|unreachable)::/)) \
+    | (package(trilby-e2e) & test(/^cluster::(all_demo_steps|sidecars_survive)/)) \
+    | (package(trilby-e2e) & test(/^cluster::(placement|rolling_restart|rotation|scheduler)::/)) \
+    | (package(trilby-e2e) & test(/^cluster::shared::(actors|delivery|exclusive|replicas)::/)) \
+    | (package(trilby-e2e) & test(/^cluster::shared::(rollout|tokens|workflows)::/))";
 
 const KILL: Requirement = ("/bin/kill", "procps");
 
