@@ -188,14 +188,18 @@ impl App {
     /// in the pod's status, and no other sidecar may replace it as the canary meanwhile.
     ///
     /// Also returns true if the sidecar that would be the canary has just become ready. Another
-    /// sidecar may have been the canary until then, and may still exit.
+    /// sidecar may have been the canary until then, and may still exit. That counts only soon after the
+    /// change, so that an app whose readiness flaps does not hold it forever.
     fn is_canary_in_doubt(&self, written: Timestamp, now: Timestamp) -> bool {
         let next = self.ready().map(|sidecar| &sidecar.pod).min();
         let is_recent = |since| since >= written && now.duration_since(since) < EXIT_TIME;
         let is_in_doubt = |sidecar: &SidecarStatus| {
+            let recovered = sidecar
+                .ready
+                .filter(|since| since.duration_since(written) < START_TIME);
             Some(&sidecar.pod) <= next
                 && sidecar.started.is_some_and(|started| started <= written)
-                && sidecar.unready.or(sidecar.ready).is_some_and(is_recent)
+                && sidecar.unready.or(recovered).is_some_and(is_recent)
         };
         !self.has_started_with(written) && self.sidecars.iter().any(is_in_doubt)
     }

@@ -185,12 +185,14 @@ fn canary_that_became_unready_is_not_replaced_while_it_may_still_exit(
     assert_eq!(allowed_pods(&pods, second), expected);
 }
 
-/// Pod 1 was unready when the Component changed, so pod 2 is the canary. Pod 1 recovers at second 13.
+/// Pod 1 was unready when the Component changed, so pod 2 is the canary. Pod 1 then recovers.
 #[rstest]
-#[case::canary_is_loading(None, 14, &[])]
-#[case::canary_is_exiting(Some(15), 25, &[])]
-#[case::canary_never_exits(None, 43, &[1, 2, 3])]
+#[case::canary_is_loading(13, None, 14, &[])]
+#[case::canary_is_exiting(13, Some(15), 25, &[])]
+#[case::canary_never_exits(13, None, 43, &[1, 2, 3])]
+#[case::long_after_the_change(75, None, 80, &[1, 2, 3])]
 fn recovered_sidecar_does_not_replace_a_canary_that_may_still_exit(
+    #[case] recovered: i64,
     #[case] unready: Option<i64>,
     #[case] second: i64,
     #[case] expected: &[u8],
@@ -202,7 +204,7 @@ fn recovered_sidecar_does_not_replace_a_canary_that_may_still_exit(
         sidecar["state"] = json!({"running": {"startedAt": at(0)}});
     }
     pods[0]["status"]["conditions"] =
-        json!([{"type": "ContainersReady", "status": "True", "lastTransitionTime": at(13)}]);
+        json!([{"type": "ContainersReady", "status": "True", "lastTransitionTime": at(recovered)}]);
     assert_eq!(allowed_pods(&pods, second), expected);
 }
 
