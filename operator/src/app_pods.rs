@@ -122,6 +122,10 @@ impl AppPods {
     ) -> Result<bool, Arc<PodsError>> {
         let app = key(app);
         within_timeout(&app, self.watch.labeled_listed().map(Ok)).await?;
+        if self.watch.count(&app) == 0 {
+            // A pod with a hand-written sidecar lacks the label.
+            within_timeout(&app, self.watch.all_listed().map(Ok)).await?;
+        }
         let refer = |pods: &PodIndex| pods.configurations(&app).any(&matches);
         Ok(self.watch.any(&app, refer))
     }

@@ -116,6 +116,15 @@ pub fn pipeline_needs(
     names.contains(component.name()) || stores.any(|store| store.name() == component.name())
 }
 
+/// Returns true if a pipeline that the operator does not know could lose a guard when daprd reloads
+/// `component`. Any middleware counts, because its earlier version may have been a guard.
+pub fn may_serve_pipeline(component: &Resource) -> bool {
+    let type_ = &component.to_value()["spec"]["type"];
+    let is_middleware = |name: &str| name.starts_with("middleware.");
+    *component.protection() == Protection::OptionalSecretStore
+        || type_.as_str().is_some_and(is_middleware)
+}
+
 /// Returns the cause if daprd would ignore the encryption keys of the Component `store`.
 ///
 /// daprd ignores them unless it has the Component's secret store, even if it already has their

@@ -55,6 +55,11 @@ impl Api {
             self.restarts.record_read(caller.address, kind);
         }
         let app = &caller.app;
+        let mut documents = Vec::new();
+        if kind == Kind::Component {
+            // This waits for a new operator's pods, so it must precede the snapshot and the quota.
+            documents.extend(self.protect_orphan(caller).await);
+        }
         let mut resources = store.map_or_else(Vec::new, |store| store.list(&app.namespace));
         // Filter first, so that only the Secrets of visible resources are read.
         resources.retain(|resource| {
@@ -68,8 +73,7 @@ impl Api {
             self.await_canaries(caller, &resources).await?;
         }
         let mut shares = vec![self.share(&app.namespace, &resources).await?];
-        let mut documents = Vec::with_capacity(resources.len());
-        if kind == Kind::Component {
+        if kind == Kind::Component && documents.is_empty() {
             documents.extend(
                 self.disconnect_if_slow(caller, self.protect_list(caller))
                     .await?,

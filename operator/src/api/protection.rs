@@ -13,8 +13,8 @@ use trilby_model::Kind;
 use trilby_operator_core::{
     change::EventType,
     protection::{
-        Protection, exposure, ignored_keys, misspelled_scope, pipeline_needs, require_keys,
-        restricts, skips_guard,
+        Protection, exposure, ignored_keys, may_serve_pipeline, misspelled_scope, pipeline_needs,
+        require_keys, restricts, skips_guard,
     },
     resource::{Resource, placeholder},
     rolling_restart::MAX_ROLLING_RESTART,
@@ -38,8 +38,11 @@ fn visible<'a>(components: &'a [Arc<Resource>], app: &Workload) -> Vec<&'a Resou
 
 /// Returns true if some sidecars may not have restarted since the Configuration changed.
 fn is_rolling_out(configuration: &Resource) -> bool {
-    configuration.generation() > Some(1)
-        && configuration.written() > Some(now() - MAX_ROLLING_RESTART)
+    configuration.generation() > Some(1) && is_recent(configuration)
+}
+
+fn is_recent(configuration: &Resource) -> bool {
+    configuration.written() > Some(now() - MAX_ROLLING_RESTART)
 }
 
 impl Api {
@@ -89,19 +92,39 @@ impl Api {
                 return Ok(Some(configuration.placeholder(RESTARTING)));
             }
         }
+        // The Configuration may have been deleted while this request waited.
+        Ok(self.protect_orphan(caller).await)
+    }
+
+    /// Returns a placeholder if a running sidecar must discard a list of Components, because it
+    /// [may have the pipelines of a deleted Configuration](Self::unknown_pipelines).
+    pub(super) async fn protect_orphan(&self, caller: &Caller) -> Option<Vec<u8>> {
         if caller.stage == Stage::Starting {
-            return Ok(None);
+            return None;
         }
-        // A sidecar keeps the pipelines of a deleted Configuration until it restarts. It may have
-        // loaded their guards from another operator, so any running sidecar can have some.
+        let cause = self.unknown_pipelines(&caller.app).await?;
+        Some(placeholder("configuration", &cause))
+    }
+
+    /// Returns the cause if the operator cannot tell which guards the app's running sidecars need. A
+    /// sidecar keeps the pipelines of a deleted Configuration until it restarts.
+    async fn unknown_pipelines(&self, app: &Workload) -> Option<String> {
+        self.await_pipelines().await;
         let configurations = self.stores.of(Kind::Configuration);
         let is_deleted = |name: &str| configurations.get(&app.namespace, name).is_none();
-        let cause = match self.pods.refer_to_any(app, is_deleted).await {
-            Ok(false) => return Ok(None),
-            Ok(true) => DELETED.to_owned(),
-            Err(error) => chain(&*error),
-        };
-        Ok(Some(placeholder("configuration", &cause)))
+        match self.pods.refer_to_any(app, is_deleted).await {
+            Ok(is_missing) => is_missing.then(|| DELETED.to_owned()),
+            Err(error) => Some(chain(&*error)),
+        }
+    }
+
+    /// An operator that has just started must not take an empty store for the cluster's state.
+    async fn await_pipelines(&self) {
+        for kind in [Kind::Configuration, Kind::Component] {
+            self.stopping
+                .run_until_cancelled(self.stores.of(kind).available())
+                .await;
+        }
     }
 
     /// Refuses the sidecars of an app if one of its pods names a Secret with an empty token.
@@ -137,6 +160,9 @@ impl Api {
         if event == EventType::Deleted && *resource.protection() == Protection::Guard {
             return true;
         }
+        if may_serve_pipeline(resource) && self.unknown_pipelines(app).await.is_some() {
+            return true;
+        }
         let configurations = self.protective_configurations(app).await;
         configurations.iter().any(|configuration| {
             let namespace = self.stores.of(Kind::Component).list(&app.namespace);
@@ -150,10 +176,11 @@ impl Api {
         })
     }
 
-    /// Returns true if the sidecar at `address` may run with an earlier version of `configuration`.
+    /// Returns true if the sidecar at `address` may run with an earlier version of `configuration`,
+    /// or with a deleted one of the same name.
     fn may_lack(&self, address: SocketAddr, configuration: &Resource) -> bool {
         let read = self.restarts.last_read(address, Kind::Configuration);
-        is_rolling_out(configuration) && read < configuration.received()
+        is_recent(configuration) && read < configuration.received()
     }
 
     /// Returns true if a sidecar of the app would be refused after a restart.
@@ -212,12 +239,7 @@ impl Api {
 
     /// Returns the app's Configurations that have middleware, secret scopes or an ineffective access rule.
     async fn protective_configurations(&self, app: &Workload) -> Vec<Arc<Resource>> {
-        // An operator that has just started must not take an empty store for the cluster's state.
-        for kind in [Kind::Configuration, Kind::Component] {
-            self.stopping
-                .run_until_cancelled(self.stores.of(kind).available())
-                .await;
-        }
+        self.await_pipelines().await;
         let mut used = Vec::new();
         for configuration in self.stores.of(Kind::Configuration).list(&app.namespace) {
             if *configuration.protection() == Protection::None {

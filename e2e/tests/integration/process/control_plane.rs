@@ -54,7 +54,13 @@ impl ControlPlane {
 
     /// Replaces the operator with a new process on the same port.
     pub(super) fn restart_operator(&mut self) {
+        self.restart_operator_after(|_| {});
+    }
+
+    /// Like [`Self::restart_operator`], and runs `change` while no operator runs.
+    pub(super) fn restart_operator_after(&mut self, change: impl FnOnce(&Self)) {
         assert_eq!(self.operator.interrupt(), Some(0));
+        change(self);
         self.operator = operator(&self.api, self.folder.path(), self.operator.port());
     }
 

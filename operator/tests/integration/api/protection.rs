@@ -77,6 +77,22 @@ async fn deleted_guard_from_another_operator_stays_loaded() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn deleted_guard_stays_loaded_until_the_sidecar_reads_a_recreated_configuration() {
+    let fixture = secured();
+    fixture.components().await.unwrap();
+    delete_guard_and_configuration(&fixture);
+    let mut recreated = pipeline();
+    recreated["spec"]["httpPipeline"]["handlers"][0]["name"] = "other".into();
+    recreated["metadata"] = json!({"generation": 1, "creationTimestamp": trilby_runtime::now()});
+    fixture.add(Kind::Component, "other", json!({"spec": {"type": BEARER}}));
+    fixture.add(Kind::Configuration, "secure", recreated);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["secure"]);
+
+    fixture.configuration("secure").await.unwrap();
+    assert!(fixture.withheld(Kind::Component).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn deleted_guard_stays_loaded_while_the_first_pod_list_fails() {
     let fixture = secured_with(Value::Null);
     delete_guard_and_configuration(&fixture);
@@ -90,7 +106,7 @@ async fn ineffective_guard_is_withheld_while_the_first_pod_list_fails() {
     let changed = json!({"spec": {"type": "middleware.http.uppercase"}});
     fixture.add(Kind::Component, "login", changed);
     assert!(is_quiet_for(&mut events, QUIET).await);
-    assert_eq!(fixture.withheld(Kind::Component).await, ["secure"]);
+    assert_eq!(fixture.withheld(Kind::Component).await, ["configuration"]);
     let refusal = fixture.components().await.unwrap_err();
     assert_eq!(refusal.code(), Code::Unavailable);
 }
