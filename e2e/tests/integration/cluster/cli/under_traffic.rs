@@ -27,7 +27,7 @@ fn dapr_cli_upgrades_and_renews_certificates_under_traffic() {
         let names = ["front".to_owned(), "back".to_owned()];
         let pods = names.clone().map(|name| pod(apps.kube, &name).unwrap());
         let first = roots(install.kube).unwrap();
-        // As in docs/guides/install.md. The CLI takes placement's three replicas for HA mode.
+        // As in docs/guides/upgrade.md. The CLI takes placement's three replicas for HA mode.
         let one_replica = "--set global.ha.replicaCount=1";
         during(apps, &names, || {
             dapr.run(&format!("upgrade -k {} {one_replica}", dapr.values()))
