@@ -41,7 +41,7 @@ pub(crate) fn with_apps(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     });
 }
 
-/// Like [`with_apps`], with only the app `front`. Starting pods takes most of a test's CPU time.
+/// Like [`with_apps`], with only the app `front`.
 pub(crate) fn with_front(test: impl FnOnce(&Install<'_>, &Apps<'_>)) {
     without_apps(|install, apps| {
         apps.front().unwrap_or_else(|error| panic!("{error:#}"));
