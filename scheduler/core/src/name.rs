@@ -219,6 +219,13 @@ pub(crate) fn is_workflow_timer(name: &str) -> bool {
         .is_some_and(|(_, reminder)| reminder.starts_with("timer-"))
 }
 
+/// Returns true if a reminder of a workflow instance only reports that its inbox has a new event, such
+/// as a result (`pkg/actors/targets/workflow/orchestrator/add.go`).
+pub(crate) fn is_workflow_event(name: &str) -> bool {
+    name.rsplit_once("||")
+        .is_some_and(|(_, reminder)| reminder.starts_with("new-event"))
+}
+
 /// Returns the name prefix shared by all jobs of an app.
 pub(crate) fn app(namespace: &str, app_id: &str) -> String {
     format!("app||{namespace}||{app_id}||")

@@ -328,6 +328,11 @@ impl Scheduler {
             self.unsaved_steps.add(&name, revision);
             return self.jobs.explain(&name, Decision::Paused);
         };
+        let Some(trigger) = self.unsaved_steps.admit_event(now, trigger) else {
+            // Unsent steps would fill the queue that all instances of the workflow share.
+            self.with_horizon(|leader| leader.set_stage(now, &name, Stage::Sent));
+            return self.jobs.explain(&name, Decision::AwaitsTurn);
+        };
         match self.unsaved_steps.admit(now, trigger) {
             Some(trigger) => self.streams.deliver(now, trigger),
             None => self.jobs.explain(&name, Decision::AwaitsStep),

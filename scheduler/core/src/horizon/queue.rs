@@ -26,7 +26,8 @@ pub(crate) enum Stage {
     Queued,
     /// The job is due, and waits for a concurrency limit or keeps its place in one.
     Throttled,
-    /// The job waits for its acknowledgment, or for the write that stores its progress.
+    /// The job waits for its acknowledgment, or for the write that stores its progress. A step that
+    /// waits for the other steps of its workflow also counts as sent.
     Sent,
 }
 

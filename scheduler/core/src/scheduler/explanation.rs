@@ -35,6 +35,8 @@ pub enum Decision {
     Paused,
     /// The job is an activity or a child workflow, and the step that started it has not succeeded.
     AwaitsStep,
+    /// The job reports an event to a workflow, which has enough other steps to run.
+    AwaitsTurn,
     /// The stream reported success.
     Succeeded(StreamId),
     /// The stream reported a failure, and the job is retried.
@@ -89,6 +91,7 @@ impl fmt::Display for Decision {
             Self::Throttled => "job waits for a concurrency limit",
             Self::Paused => "workflow waits for the app to finish canceled steps",
             Self::AwaitsStep => "job waits until its workflow has saved the step that started it",
+            Self::AwaitsTurn => "job waits for the other steps of its workflow",
             Self::Succeeded(_) => "job succeeded",
             Self::Retried(_) => "job failed; retrying",
             Self::GaveUp(_) => "job failed and has no retries left",

@@ -3,6 +3,7 @@
 mod backlog;
 mod exact_limits;
 mod explanations;
+mod fan_in;
 pub(crate) mod fixture;
 mod frozen_sidecar;
 mod gates;

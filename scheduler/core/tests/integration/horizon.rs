@@ -1,5 +1,6 @@
 //! Tests for a leader that has only the jobs within its horizon in memory.
 
+mod fan_in;
 mod leader;
 
 use proptest::prelude::*;
