@@ -120,10 +120,7 @@ impl<'m> ThreeHosts<'m> {
         for name in NAMES {
             fs::create_dir_all(home.join(name).join("data")).unwrap();
             let peers = format!("peers: {{vm1: 10.7.0.1, vm2: 10.7.0.2, vm3: {third}}}");
-            // Placement cannot confirm that a host has lost power, so the host's actors wait for
-            // this timeout.
-            let hold = "unreachable-host-timeout: 15s";
-            let config = format!("name: {name}\n{peers}\n{hold}\ndata-dir: data\n");
+            let config = format!("name: {name}\n{peers}\ndata-dir: data\n");
             fs::write(home.join(name).join("config.yaml"), config).unwrap();
         }
         let mut three = Self {
