@@ -308,7 +308,7 @@ impl Horizon {
     fn add(&mut self, name: Arc<str>, job: Resident) {
         let queue = self.queues.entry(job.queue.clone()).or_default();
         queue.add(&name, &job);
-        if job.stage != Stage::Sent {
+        if !job.stage.counts_as_sent() {
             self.unsent.add(job.bytes);
         }
         self.jobs.insert(name, job);
@@ -317,7 +317,7 @@ impl Horizon {
     fn take(&mut self, name: &str) -> Option<(Arc<str>, Resident)> {
         let (name, job) = self.jobs.remove_entry(name)?;
         self.queues.get_mut(&job.queue)?.remove(&job);
-        if job.stage != Stage::Sent {
+        if !job.stage.counts_as_sent() {
             self.unsent.remove(job.bytes);
         }
         Some((name, job))

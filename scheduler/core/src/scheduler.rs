@@ -329,8 +329,7 @@ impl Scheduler {
             return self.jobs.explain(&name, Decision::Paused);
         };
         let Some(trigger) = self.unsaved_steps.admit_event(now, trigger) else {
-            // Unsent steps would fill the queue that all instances of the workflow share.
-            self.with_horizon(|leader| leader.set_stage(now, &name, Stage::Sent));
+            self.with_horizon(|leader| leader.set_stage(now, &name, Stage::AwaitsTurn));
             return self.jobs.explain(&name, Decision::AwaitsTurn);
         };
         match self.unsaved_steps.admit(now, trigger) {

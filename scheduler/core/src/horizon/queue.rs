@@ -26,9 +26,20 @@ pub(crate) enum Stage {
     Queued,
     /// The job is due, and waits for a concurrency limit or keeps its place in one.
     Throttled,
-    /// The job waits for its acknowledgment, or for the write that stores its progress. A step that
-    /// waits for the other steps of its workflow also counts as sent.
+    /// The job is a step that waits for the other steps of its workflow.
+    AwaitsTurn,
+    /// The job waits for its acknowledgment, or for the write that stores its progress.
     Sent,
+}
+
+// === impl Stage ===
+
+impl Stage {
+    /// Returns true if the limits for sent jobs apply. The steps of one workflow would otherwise fill
+    /// the queue that all its instances share.
+    pub(super) const fn counts_as_sent(self) -> bool {
+        matches!(self, Self::AwaitsTurn | Self::Sent)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -144,9 +155,10 @@ impl Queue {
     }
 
     fn size_of(&mut self, stage: Stage) -> &mut Size {
-        match stage {
-            Stage::Queued | Stage::Throttled => &mut self.unsent,
-            Stage::Sent => &mut self.sent,
+        if stage.counts_as_sent() {
+            &mut self.sent
+        } else {
+            &mut self.unsent
         }
     }
 }

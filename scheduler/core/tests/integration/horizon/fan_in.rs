@@ -1,7 +1,8 @@
 //! Tests for a leader whose workflow has more steps than it sends at once.
 
+use rstest::rstest;
 use trilby_scheduler_core::{
-    StreamId,
+    LeaderEvent, StreamId,
     horizon::{Limits, Size},
 };
 
@@ -64,4 +65,19 @@ fn an_activity_waits_for_the_steps_that_replace_evicted_ones() {
     leader.wait(3);
     assert!(!has_sent(&leader, "run-activity"));
     assert_eq!(drain(&mut leader).len(), RESULTS + 1);
+}
+
+#[rstest]
+#[case::finished_by_another_leader(|leader: &mut Leader| leader.reconnect(|_| {}))]
+#[case::undone_restore(|leader: &mut Leader| leader.handle(LeaderEvent::RestoreChanged))]
+fn only_the_waiting_steps_that_are_still_stored_are_sent(#[case] notice: fn(&mut Leader)) {
+    let (mut leader, _) = with_results();
+    let sent = leader.sent.len();
+    for task in sent + 1..RESULTS {
+        let step = format!("||new-event-{task}");
+        leader.stored.retain(|name, _| !name.ends_with(&step));
+    }
+    notice(&mut leader);
+    leader.wait(3);
+    assert_eq!(drain(&mut leader).len(), sent + 1);
 }
