@@ -28,7 +28,8 @@ const CHANGING_APPS: [&str; 2] = ["deployment/storefront", "deployment/orders"];
 /// deleted pod stops serving within this time.
 const PAUSE: Duration = Duration::from_secs(30);
 const API_SERVER_OUTAGE: Duration = Duration::from_secs(30);
-/// daprd reads the values of Secrets again once a minute.
+/// daprd reads the values of Secrets again once a minute. With three operators, a rolling restart of
+/// two runtimes takes up to three turns of 45 seconds.
 const RELOAD_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Everything that a change can act on.
@@ -138,8 +139,7 @@ fn delete_replicas(stage: &Stage<'_>, round: u32) -> Result<()> {
         pods.sort_by_key(|pod| pod["metadata"]["creationTimestamp"].to_string());
         let spared = if round == 0 { 0 } else { pods.len() - 1 };
         for pod in &pods[spared..] {
-            let name = pod["metadata"]["name"].as_str();
-            control_plane.run(&["delete", "pod", name.context("a pod has no name")?])?;
+            control_plane.run(&["delete", "pod", name_of(pod)?])?;
             stage.install.ready()?;
         }
     }
@@ -149,12 +149,12 @@ fn delete_replicas(stage: &Stage<'_>, round: u32) -> Result<()> {
 /// Deletes the newer replica, so that the other one lives long enough to show a leak.
 fn delete_instance_replica(stage: &Stage<'_>, _: u32) -> Result<()> {
     let kube = stage.install.kube;
-    let pods = kube.pods(&format!("trilby.dev/instance={BOUND_APP}"))?;
+    let pods = instance_pods(kube)?;
     let newer = pods
         .iter()
         .max_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str());
-    let name = newer.and_then(|pod| pod["metadata"]["name"].as_str());
-    kube.run(&["delete", "pod", name.context("the instance has no pod")?])?;
+    let name = name_of(newer.context("the instance has no pod")?)?;
+    kube.run(&["delete", "pod", name])?;
     kube.wait_for_deployments()
 }
 
@@ -241,11 +241,35 @@ fn edit_secret(stage: &Stage<'_>, round: u32) -> Result<()> {
     })
 }
 
-/// daprd restarts its runtime to apply a Resiliency.
+/// daprd restarts its runtime to apply a Resiliency. The operator lets one pod of an app restart at a
+/// time, so the last restart would otherwise fail requests during a later change.
 fn edit_resiliency(stage: &Stage<'_>, round: u32) -> Result<()> {
+    let kube = stage.install.kube;
+    let since = format!("--since-time={:.0}", Timestamp::now());
     let timeout = format!("{}s", 21 + round % 2);
     let spec = json!({"spec": {"policies": {"timeouts": {"general": timeout}}}});
-    patch(stage.install.kube, "resiliency/shop", &spec)
+    patch(kube, "resiliency/shop", &spec)?;
+    let mut pods = kube.pods("app=storefront")?;
+    pods.extend(instance_pods(kube)?);
+    let mut pending: Vec<_> = pods.iter().map(name_of).collect::<Result<_>>()?;
+    // A container has no log while the kubelet replaces it.
+    let has_reloaded = |pod: &str| {
+        let log = kube.run(&["logs", pod, "--container=daprd", &since]);
+        log.is_ok_and(|log| log.contains("Loading Resiliency configuration"))
+    };
+    until("each daprd has the new Resiliency", RELOAD_TIMEOUT, || {
+        pending.retain(|pod| !has_reloaded(pod));
+        Ok(pending.is_empty().then_some(()))
+    })
+}
+
+fn instance_pods(kube: &Kube) -> Result<Vec<Value>> {
+    kube.pods(&format!("trilby.dev/instance={BOUND_APP}"))
+}
+
+fn name_of(pod: &Value) -> Result<&str> {
+    let name = pod["metadata"]["name"].as_str();
+    name.context("a pod has no name")
 }
 
 fn patch(kube: &Kube, object: &str, patch: &Value) -> Result<()> {
