@@ -87,8 +87,8 @@ pub struct Flags {
     /// Approximate number of jobs whose progress is written to the store concurrently
     #[arg(long, default_value_t = 2048)]
     pub workers: u32,
-    /// Placement's --unreachable-host-timeout; failing actor reminders are retried until an
-    /// unreachable host has lost its actors
+    /// Placement's --unreachable-host-timeout; failing actor reminders are retried while an
+    /// unreachable host may keep its actors
     #[arg(long, default_value = "30s")]
     unreachable_host_timeout: GoDuration,
     /// Reject all calls of sidecars, so that no job changes or fires while the jobs are moved to
@@ -162,7 +162,7 @@ impl Flags {
         namespace.unwrap_or_else(|| "default".to_owned())
     }
 
-    /// Returns how long the failing reminders of an actor type are retried after it has lost a host.
+    /// Returns how long failing reminders must be retried to outlast one hold of a lost host.
     pub(crate) fn reminder_retry_time(&self) -> SignedDuration {
         let timeout = self.unreachable_host_timeout.as_std();
         let timeout = timeout.filter(|timeout| !timeout.is_zero());

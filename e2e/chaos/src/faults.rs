@@ -23,7 +23,7 @@ use tokio::{
 };
 use trilby_test_process::summary;
 use trilby_testbed::{
-    Node, Testbed, eventually, port, schedulers,
+    Node, Testbed, eventually, placements, schedulers,
     workload::{Event, History, Impact},
 };
 
@@ -163,7 +163,7 @@ impl Run<'_> {
         }
         let mut placements = Node::PLACEMENTS;
         placements.shuffle(&mut self.random);
-        let leader = eventually(async || self.placement_leader().await).await?;
+        let leader = eventually(async || placements::leader(self.testbed).await).await?;
         placements.sort_by_key(|&replica| replica != leader);
         Ok(Roles {
             schedulers,
@@ -175,32 +175,12 @@ impl Run<'_> {
         })
     }
 
-    async fn placement_leader(&self) -> Result<Node> {
-        let mut leader = None;
-        for replica in Node::PLACEMENTS {
-            let leads = self.gauge(replica, "dapr_placement_leader_status").await? == 1;
-            leader = leader.or(leads.then_some(replica));
-        }
-        leader.context("placement has no leader")
-    }
-
-    /// Scrapes the integer gauge `name` from a node. Returns the value of the first series, or 0 if
-    /// the gauge has no series.
-    async fn gauge(&self, node: Node, name: &str) -> Result<usize> {
-        let url = node.url(port::METRICS, "/metrics");
-        let metrics = self.testbed.http.get(&url).await?;
-        let series = metrics.lines().find(|line| line.starts_with(name));
-        let value = series.and_then(|series| series.rsplit(' ').next());
-        let value = value.unwrap_or("0").parse();
-        value.with_context(|| format!("failed to parse {name} of {node}"))
-    }
-
     /// Fails unless every sidecar is connected to the placement leader. Successful actor calls do
     /// not prove that a sidecar is connected. A disconnected sidecar keeps using its old placement
     /// table until it notices the closed stream.
     async fn check_placement_streams(&self) -> Result<()> {
-        let leader = self.placement_leader().await?;
-        let sidecars = self.gauge(leader, "dapr_placement_runtimes_total").await?;
+        let leader = placements::leader(self.testbed).await?;
+        let sidecars = placements::sidecars(self.testbed, leader).await?;
         ensure!(
             sidecars == Node::SIDECARS.len(),
             "{sidecars} sidecars are connected to {leader}"

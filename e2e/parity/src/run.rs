@@ -47,6 +47,7 @@ pub(crate) struct Run {
 impl Run {
     /// Starts the control plane and the first app, and waits until a workflow has completed.
     pub(crate) async fn start(paths: &Paths, setup: Setup) -> Result<Self> {
+        let placements = setup.placements.clone();
         let mut run = Self {
             helpers: Vec::new(),
             testbed: Testbed::create(setup)?,
@@ -59,7 +60,7 @@ impl Run {
         redis.args(["--save", "", "--protected-mode", "no"]);
         run.spawn("redis", redis)?;
         run.testbed.start(&[Node::Sentry]).await?;
-        let services = [run.testbed.schedulers(), &[Node::Placement(0)]].concat();
+        let services = [run.testbed.schedulers(), &placements].concat();
         run.testbed.start(&services).await?;
         run.add_host(Node::Sidecar(0)).await?;
         run.warm_up().await?;

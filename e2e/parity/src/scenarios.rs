@@ -61,6 +61,10 @@ pub(crate) enum Scenario {
     Churn,
     /// 40 reminders that are due after one host froze and another was replaced
     FrozenHost,
+    /// 40 reminders that are due after one host froze and the only firing scheduler got SIGKILL
+    CrashDuringHold,
+    /// 40 reminders that are due while one host is frozen and placement's leader changes three times
+    ProlongedHold,
     /// 200 reminders that are due while a host gets SIGKILL
     KilledHost,
     /// The scenario frozen-host, with Trilby's holds turned off
@@ -105,6 +109,8 @@ impl Scenario {
             Self::FrozenHost | Self::FrozenHostWithoutHold => {
                 return faults::frozen_host(run).await;
             }
+            Self::CrashDuringHold => return faults::crash_during_hold(run).await,
+            Self::ProlongedHold => return faults::prolonged_hold(run).await,
             Self::KilledHost => return faults::killed_host(run).await,
         };
         run.submit(kind, batch).await?;
@@ -142,7 +148,11 @@ impl Scenario {
             may_pause: matches!(self, Self::SlowSteps | Self::SlowFamilies),
             is_timed: !matches!(
                 self,
-                Self::InterruptedTimers | Self::FrozenHost | Self::FullQuotaWithLimits
+                Self::InterruptedTimers
+                    | Self::FrozenHost
+                    | Self::CrashDuringHold
+                    | Self::ProlongedHold
+                    | Self::FullQuotaWithLimits
             ),
         }
     }

@@ -14,6 +14,12 @@ pub(crate) enum ControlPlane {
 
 pub(crate) fn setup(flags: &Flags, scenario: Scenario, control_plane: ControlPlane) -> Setup {
     let mut setup = with_trilby(&flags.paths, &format!("{scenario}/{control_plane:?}"));
+    match scenario {
+        // Further replicas with etcd would remember the lost host.
+        Scenario::CrashDuringHold => setup.has_single_scheduler = !flags.postgres,
+        Scenario::ProlongedHold => setup.placements = Node::PLACEMENTS.into(),
+        _ => {}
+    }
     if control_plane == ControlPlane::Dapr {
         setup.programs.clone_from(&flags.paths.dapr);
         setup.placement_flags.clear();

@@ -14,6 +14,7 @@ mod member;
 mod names;
 pub mod network;
 mod node;
+pub mod placements;
 mod sandbox;
 pub mod schedulers;
 mod slow_route;

@@ -38,7 +38,7 @@ use std::{
     sync::Arc,
 };
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use trilby_model::NamespacedName;
 
 pub use self::entry::{Delivery, JobError, StoredCounter, StoredJob, Trigger};
@@ -103,6 +103,15 @@ enum Phase {
 // === impl Engine ===
 
 impl Engine {
+    /// Creates an engine that retries failing reminders while placement may hold their host. One
+    /// placement leader holds a host for at most `hold`.
+    pub(crate) fn new(hold: SignedDuration) -> Self {
+        Self {
+            excuses: Excuses::new(hold),
+            ..Self::default()
+        }
+    }
+
     /// Stops firing jobs. Call this as soon as another replica might own this replica's jobs.
     pub fn stop(&mut self) {
         self.phase = Phase::Stopped;
@@ -299,7 +308,7 @@ impl Engine {
         self.backlogs.complete(&trigger.app, now);
         let entry = self.jobs.get_mut(&trigger.version.name);
         let entry = entry.filter(|entry| entry.has_delivered(trigger))?;
-        let is_excused = self.excuses.covers(now, trigger.consumer());
+        let is_excused = self.excuses.covers(now, trigger);
         let change = entry.resolve(now, outcome, is_excused);
         if entry.state == State::Staged {
             self.staged.insert(trigger.version.name.clone());

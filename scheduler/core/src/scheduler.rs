@@ -46,8 +46,6 @@ pub struct Scheduler {
     reconnection_pause: ReconnectionPause,
     workflow_pause: WorkflowPause,
     unsaved_steps: UnsavedSteps,
-    /// The time for which placement may hold an unreachable host.
-    reminder_retry_time: SignedDuration,
     leased_until: Timestamp,
     /// True if this replica has ever been one of several.
     has_had_peers: bool,
@@ -63,8 +61,8 @@ enum Mode {
 // === impl Scheduler ===
 
 impl Scheduler {
-    /// Creates the state machine of a replica. After a stream is lost, the failing reminders of its
-    /// actor types are retried for at least `reminder_retry_time`.
+    /// Creates the state machine of a replica. `reminder_retry_time` is the longest time for which
+    /// one placement leader holds a lost host, whose reminders must be retried meanwhile.
     pub fn new(ownership: Ownership, reminder_retry_time: SignedDuration) -> Self {
         let mut streams = Streams::default();
         let mode = match ownership {
@@ -76,12 +74,11 @@ impl Scheduler {
         };
         Self {
             mode,
-            jobs: Jobs::new(Engine::default()),
+            jobs: Jobs::new(Engine::new(reminder_retry_time)),
             streams,
             reconnection_pause: ReconnectionPause::default(),
             workflow_pause: WorkflowPause::default(),
             unsaved_steps: UnsavedSteps::default(),
-            reminder_retry_time,
             leased_until: Timestamp::default(),
             has_had_peers: false,
         }
@@ -246,8 +243,9 @@ impl Scheduler {
                     }
                     self.reconnection_pause.start(now);
                     self.workflow_pause.begin_load(now);
-                    let until = self.end_of_hold(now);
-                    self.jobs.engine.excuses.record_change(until);
+                    self.jobs.engine.excuses.record_change(now);
+                } else {
+                    self.jobs.engine.excuses.record_load(now, revision);
                 }
             }
             PartitionEvent::QuorumLost => self.jobs.engine.stop(),
@@ -276,6 +274,7 @@ impl Scheduler {
         if let LeaderEvent::Elected { is_first: false } = event {
             // A leader reads its jobs gradually, so this pause runs for its full time.
             self.workflow_pause.begin_load(now);
+            self.jobs.engine.excuses.record_change(now);
         }
         self.with_horizon(|leader| leader.handle(now, event));
     }
@@ -381,16 +380,9 @@ impl Scheduler {
     fn lose(&mut self, now: Timestamp, stream: StreamId) {
         let consumers = self.streams.close(now, stream);
         self.count_streams(now, &consumers);
-        let until = self.end_of_hold(now);
         for consumer in consumers {
-            self.jobs.engine.excuses.record_lost_host(consumer, until);
+            self.jobs.engine.excuses.record_lost_host(now, consumer);
         }
-    }
-
-    /// Returns the time until which placement may hold a host that is lost now.
-    fn end_of_hold(&self, now: Timestamp) -> Timestamp {
-        let until = now.checked_add(self.reminder_retry_time);
-        until.unwrap_or(Timestamp::MAX)
     }
 
     /// Processes the outputs of the streams until they produce no more. Then requests the reads

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use serde_json::json;
 use tokio::time::sleep;
 use trilby_test_process::{Signal, signal};
-use trilby_testbed::{Node, Testbed, port};
+use trilby_testbed::{Node, Testbed, eventually, placements, port};
 
 use crate::{outcome::Outcome, run::Run};
 
@@ -34,17 +34,22 @@ pub(super) async fn scheduler_crash(run: &mut Run) -> Result<Outcome> {
     let batch = json!({"name": "timed", "count": 100, "steps": 3, "due_seconds": 1});
     run.submit("workflows", batch).await?;
     run.wait_until(|outcome| outcome.ran >= 150).await?;
-    let scheduler = firing_scheduler(&run.testbed).await?;
-    run.testbed.member(scheduler)?.kill()?;
-    sleep(Duration::from_secs(1)).await;
-    run.testbed.member(scheduler)?.restart()?;
+    crash(&run.testbed, firing_scheduler(&run.testbed).await?).await?;
     run.finish().await
+}
+
+/// Kills a process, and starts it again after a second.
+async fn crash(testbed: &Testbed, node: Node) -> Result<()> {
+    testbed.member(node)?.kill()?;
+    sleep(Duration::from_secs(1)).await;
+    testbed.member(node)?.restart()
 }
 
 /// Returns a scheduler that fires jobs. With PostgreSQL, only the leader does.
 async fn firing_scheduler(testbed: &Testbed) -> Result<Node> {
     let Some(databases) = testbed.databases() else {
-        return Ok(Node::Scheduler(1));
+        let schedulers = testbed.schedulers();
+        return Ok(schedulers[schedulers.len() / 2]);
     };
     let address = databases.query("SELECT address FROM trilby.lease").await?;
     let is_leader = |node: &Node| node.address(port::SCHEDULER) == address;
@@ -52,8 +57,8 @@ async fn firing_scheduler(testbed: &Testbed) -> Result<Node> {
     leader.with_context(|| format!("no scheduler has the leader's address {address:?}"))
 }
 
-/// Freezes one of two hosts and replaces the other, before their reminders are due.
-pub(super) async fn frozen_host(run: &mut Run) -> Result<Outcome> {
+/// Freezes one of two hosts before their reminders are due, and waits until it is held.
+async fn freeze_host(run: &mut Run) -> Result<()> {
     run.add_host(Node::Sidecar(1)).await?;
     run.reset_clock();
     let batch = json!({"name": "alarm", "count": 40, "due_seconds": 25});
@@ -61,11 +66,38 @@ pub(super) async fn frozen_host(run: &mut Run) -> Result<Outcome> {
     signal(run.testbed.member(Node::Sidecar(1))?.pid()?, Signal::STOP)?;
     // Placement notices the frozen host within 5 s.
     sleep(Duration::from_secs(8)).await;
+    Ok(())
+}
+
+/// Replaces the only other host during a hold.
+pub(super) async fn frozen_host(run: &mut Run) -> Result<Outcome> {
+    freeze_host(run).await?;
     run.add_host(Node::Sidecar(2)).await?;
     signal(run.testbed.member(Node::Sidecar(0))?.pid()?, Signal::TERM)?;
     // The new host receives no actors during a hold, so no reminder runs until about 70 s after the
     // freeze. `finish` alone would give up at that time.
     run.wait_until(|outcome| outcome.ran > 0).await?;
+    run.finish().await
+}
+
+/// Kills the scheduler that has seen the loss of a held host.
+pub(super) async fn crash_during_hold(run: &mut Run) -> Result<Outcome> {
+    freeze_host(run).await?;
+    crash(&run.testbed, firing_scheduler(&run.testbed).await?).await?;
+    run.finish().await
+}
+
+/// Kills placement's leader three times, each time before the hold of a frozen host has ended.
+pub(super) async fn prolonged_hold(run: &mut Run) -> Result<Outcome> {
+    // Outside Kubernetes, a hold lasts for 62 s.
+    let pause = Duration::from_secs(32);
+    freeze_host(run).await?;
+    sleep(pause).await;
+    for _ in 0..3 {
+        let leader = eventually(async || placements::leader(&run.testbed).await).await?;
+        crash(&run.testbed, leader).await?;
+        sleep(pause).await;
+    }
     run.finish().await
 }
 

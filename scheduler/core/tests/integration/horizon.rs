@@ -5,6 +5,7 @@ mod leader;
 
 use proptest::prelude::*;
 use prost_types::Any;
+use rstest::rstest;
 use trilby_scheduler_core::{
     Event, JobMetadata, LeaderEvent, Outcome, Spec, StreamId,
     horizon::Limits,
@@ -254,6 +255,28 @@ fn a_job_whose_progress_a_previous_leader_has_stored_is_found_again() {
     leader.wait(0);
     leader.wait(600);
     assert_eq!(drain(&mut leader), ["flaky"]);
+}
+
+#[rstest]
+#[case::first_leader(false, 4)]
+#[case::later_leader(true, 1 + 24)]
+fn reminders_are_retried_if_an_earlier_leader_may_have_lost_a_host(
+    #[case] has_predecessor: bool,
+    #[case] expected_attempts: usize,
+) {
+    let mut leader = Leader::new();
+    if has_predecessor {
+        leader.reconnect(|_| {});
+    }
+    leader.open(subscription("app", &["type"]));
+    leader.put("failing", reminder("type", None));
+    leader.wait(0);
+    let attempts = std::iter::from_fn(|| {
+        leader.acknowledge(Outcome::Failed)?;
+        leader.wait(5);
+        Some(())
+    });
+    assert_eq!(attempts.count(), expected_attempts);
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Tests for an app or actor type that acknowledges its jobs late or never, or that fails them.
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use rstest::rstest;
 use trilby_scheduler_core::{
-    Event, JobMetadata, Outcome, PartitionEvent, Quorum, Spec, StreamId, engine::JobState,
-    streams::GateMetric,
+    Event, JobMetadata, Outcome, Partition, PartitionEvent, Quorum, Spec, StreamId,
+    engine::JobState, streams::GateMetric,
 };
 
 use crate::delivery::fixture::{Fixture, job, limited, reminder, subscription};
@@ -94,7 +94,7 @@ fn a_long_activity_is_not_overdue(
 }
 
 #[rstest]
-#[case::reminder(reminder("type", None), |stream| Event::Lost { stream }, 1 + 24)]
+#[case::reminder(reminder("type", None), |stream| Event::Lost { stream }, 1 + 120)]
 #[case::host_exited(reminder("type", None), |stream| Event::Closed { stream }, 4)]
 #[case::other_type(reminder("other", None), |stream| Event::Lost { stream }, 4)]
 #[case::job(job("app"), |stream| Event::Lost { stream }, 4)]
@@ -103,7 +103,7 @@ fn only_reminders_are_retried_while_their_host_may_be_held(
     #[case] end: fn(StreamId) -> Event,
     #[case] expected_attempts: usize,
 ) {
-    let mut replica = Fixture::with_reminder_retry_time(SignedDuration::from_mins(2));
+    let mut replica = replica_long_after_its_start();
     replica.open(subscription("app", &["type", "other"]));
     let ended = replica.open(subscription("app", &["type"]));
     replica.handle(end(ended));
@@ -122,7 +122,7 @@ fn reminders_are_retried_if_a_change_of_replicas_may_hide_a_lost_host(
     #[case] seconds_after_change: i64,
     #[case] expected_attempts: usize,
 ) {
-    let mut replica = Fixture::with_reminder_retry_time(SignedDuration::from_mins(2));
+    let mut replica = replica_long_after_its_start();
     replica.open(subscription("app", &["type"]));
     let quorum = Quorum {
         hosts: vec![String::new(); replicas],
@@ -136,6 +136,24 @@ fn reminders_are_retried_if_a_change_of_replicas_may_hide_a_lost_host(
     replica.wait(seconds_after_change);
     replica.put("failing", failing);
     assert_eq!(fail_every_attempt(&mut replica), expected_attempts);
+}
+
+#[test]
+fn reminders_are_retried_after_the_only_replica_has_loaded_stored_jobs() {
+    let mut replica = replica_long_after_its_start();
+    replica.open(subscription("app", &["type"]));
+    let stored = replica.store("failing", reminder("type", None));
+    replica.load(Partition::default(), [stored]);
+    assert_eq!(fail_every_attempt(&mut replica), 1 + 24);
+}
+
+fn replica_long_after_its_start() -> Fixture {
+    let mut replica = Fixture::with_reminder_retry_time(SignedDuration::from_mins(2));
+    replica.handle(Event::Leased {
+        until: Timestamp::MAX,
+    });
+    replica.wait(120);
+    replica
 }
 
 /// Fails a delivery every five seconds until none follows. Returns the number of attempts.

@@ -51,7 +51,7 @@ impl Leader {
 
     pub(super) fn with_limits(limits: Limits) -> Self {
         let mut leader = Self {
-            scheduler: Scheduler::new(Ownership::Leader(limits), SignedDuration::ZERO),
+            scheduler: Scheduler::new(Ownership::Leader(limits), SignedDuration::from_mins(2)),
             now: "2026-01-01T00:00:00Z".parse().unwrap(),
             decisions: Vec::new(),
             stored: BTreeMap::new(),
