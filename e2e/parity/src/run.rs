@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_mins(1);
 /// Timeout for submitting a batch. It must exceed the longest `submit_seconds` plus the app's
 /// `SUBMIT_TIMEOUT`, so that a request that hangs counts as refused and does not abort the suite.
-const BATCH_TIMEOUT: Duration = Duration::from_mins(6);
+const BATCH_TIMEOUT: Duration = Duration::from_mins(7);
 /// Time after the last completion in which a repeated execution can still arrive.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 

@@ -127,7 +127,7 @@ impl Scenario {
             }
             Self::FullQuotaWithLimits => {
                 let flags = ["--tenant-limits", "--namespace-space-quota=32Mi"];
-                setup.scheduler_flags = flags.map(Into::into).into();
+                setup.scheduler_flags.extend(flags.map(Into::into));
             }
             _ => {}
         }

@@ -1,7 +1,7 @@
 //! The testbed of a scenario on one of the two control planes.
 
 use trilby_test_tools::DaprRelease;
-use trilby_testbed::{DatabaseSetup, JobStore, Node, Setup};
+use trilby_testbed::{DatabaseSetup, JobStore, Node, SHUTDOWN_DELAY_FLAG, Setup};
 
 use crate::{flags::Flags, paths::Paths, scenarios::Scenario};
 
@@ -24,6 +24,10 @@ pub(crate) fn setup(flags: &Flags, scenario: Scenario, control_plane: ControlPla
         setup.programs.clone_from(&flags.paths.dapr);
         setup.placement_flags.clear();
         return setup;
+    }
+    // The rollback passes the same flags to Dapr's scheduler, which does not know this one.
+    if scenario != Scenario::CrashAndRollback {
+        setup.scheduler_flags.push(SHUTDOWN_DELAY_FLAG.into());
     }
     if flags.postgres {
         setup.job_store = JobStore::Postgres(DatabaseSetup {

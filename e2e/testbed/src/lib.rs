@@ -28,5 +28,7 @@ pub use names::{APP_ID, APP_NAMESPACE, CONTROL_PLANE_NAMESPACE, TRUST_DOMAIN};
 pub use node::{Node, port};
 pub use sandbox::sandboxed;
 pub use slow_route::{Link, SLOW_DEVICE, SlowRoute};
-pub use testbed::{DEADLINE, JobStore, Setup, Testbed, command_lines::JOB_PREFIX, eventually};
+pub use testbed::{
+    DEADLINE, JobStore, SHUTDOWN_DELAY_FLAG, Setup, Testbed, command_lines::JOB_PREFIX, eventually,
+};
 pub use transaction::Transaction;

@@ -29,6 +29,8 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout for a startup or a recovery. The timeout is longer than any retry backoff in daprd or
 /// the control plane services.
 pub const DEADLINE: Duration = Duration::from_mins(2);
+/// The scheduler's shutdown delay in the chart. The chart's other flags for etcd equal the defaults.
+pub const SHUTDOWN_DELAY_FLAG: &str = "--shutdown-delay-duration=3s";
 
 /// The programs and settings of a [`Testbed`].
 #[derive(Clone, Debug, Default)]

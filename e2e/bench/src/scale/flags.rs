@@ -4,10 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
-use trilby_testbed::{DatabaseSetup, JobStore, Setup, workload::STATE_STORE};
+use trilby_testbed::{DatabaseSetup, JobStore, SHUTDOWN_DELAY_FLAG, Setup, workload::STATE_STORE};
 
-/// The chart's shutdown delay. The chart's other flags for etcd equal the scheduler's defaults.
-const SHUTDOWN_DELAY_FLAG: &str = "--shutdown-delay-duration=3s";
 /// PostgreSQL's settings. The buffers hold the indexes of ten million jobs.
 const DATABASE_SETTINGS: [&str; 2] = ["shared_buffers = 3GB", "wal_keep_size = 0"];
 

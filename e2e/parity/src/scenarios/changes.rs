@@ -22,12 +22,15 @@ const CHURN_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the simulated replica stays. The other replicas need this time to publish the new list.
 const VISIT: Duration = Duration::from_millis(200);
 
-/// Restarts each scheduler twice, one at a time, while workflows keep starting.
+/// Restarts each scheduler eight times, one at a time, while workflows keep starting.
+///
+/// Few of Dapr's restarts delay requests, but then many. Trilby's restarts delay single requests more
+/// often. With a small number of restarts, chance would decide the comparison.
 pub(super) async fn rolling_restart(run: &mut Run) -> Result<Outcome> {
     let batch = json!({
-        "name": "steady", "count": 144, "steps": 2, "width": 2, "submit_seconds": 72,
+        "name": "steady", "count": 576, "steps": 2, "width": 2, "submit_seconds": 288,
     });
-    try_join!(run.submit("workflows", batch), restart(&run.testbed, 2))?;
+    try_join!(run.submit("workflows", batch), restart(&run.testbed, 8))?;
     run.finish().await
 }
 
