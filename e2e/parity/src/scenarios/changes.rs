@@ -91,10 +91,8 @@ pub(super) async fn churn(run: &mut Run) -> Result<Outcome> {
     let workflows = json!({"name": "steady", "count": 60, "submit_seconds": 30});
     let jobs = json!({"name": "job", "count": 150, "due_seconds": 1, "submit_seconds": 30});
     let work = async { try_join!(run.submit("workflows", workflows), run.submit("jobs", jobs)) };
-    select! {
-        submitted = work => submitted?,
-        Err(error) = keep_visiting() => return Err(error),
-    };
+    // A canceled visit would leave its key behind, and the jobs of that replica would never fire.
+    try_join!(work, visit(16))?;
     run.finish().await
 }
 
@@ -128,14 +126,14 @@ fn redis(command: &[&str]) -> Result<()> {
     output(Command::new("redis-cli").arg("-e").args(command)).map(drop)
 }
 
-/// Keeps adding and deleting a leadership key, which both control planes treat as a replica.
-async fn keep_visiting() -> Result<!> {
+/// Repeatedly adds and deletes a leadership key, which both control planes treat as a replica.
+async fn visit(times: usize) -> Result<()> {
     let host = Node::Scheduler(0);
     let mut etcd = KvClient::new(connect_to_etcd(host).await?);
     let visitor = Replica::new("visitor", 1, host.address(port::SCHEDULER));
     let key = visitor.key().to_owned();
     let mut ticks = interval(CHURN_INTERVAL);
-    loop {
+    for _ in 0..times {
         ticks.tick().await;
         etcd.put(PutRequest {
             key: key.clone().into(),
@@ -150,4 +148,5 @@ async fn keep_visiting() -> Result<!> {
         })
         .await?;
     }
+    Ok(())
 }
