@@ -24,8 +24,8 @@ const VISIT: Duration = Duration::from_millis(200);
 
 /// Restarts each scheduler eight times, one at a time, while workflows keep starting.
 ///
-/// Few of Dapr's restarts delay requests, but then many. Trilby's restarts delay single requests more
-/// often. With a small number of restarts, chance would decide the comparison.
+/// Few of Dapr's restarts delay requests, but then many. Trilby's pause can delay single requests.
+/// With a small number of restarts, chance would decide the comparison.
 pub(super) async fn rolling_restart(run: &mut Run) -> Result<Outcome> {
     let batch = json!({
         "name": "steady", "count": 576, "steps": 2, "width": 2, "submit_seconds": 288,
@@ -90,9 +90,12 @@ pub(super) async fn interrupted_timers(run: &mut Run) -> Result<Outcome> {
 pub(super) async fn churn(run: &mut Run) -> Result<Outcome> {
     let workflows = json!({"name": "steady", "count": 60, "submit_seconds": 30});
     let jobs = json!({"name": "job", "count": 150, "due_seconds": 1, "submit_seconds": 30});
-    let work = async { try_join!(run.submit("workflows", workflows), run.submit("jobs", jobs)) };
     // A canceled visit would leave its key behind, and the jobs of that replica would never fire.
-    try_join!(work, visit(16))?;
+    try_join!(
+        run.submit("workflows", workflows),
+        run.submit("jobs", jobs),
+        visit(16)
+    )?;
     run.finish().await
 }
 
