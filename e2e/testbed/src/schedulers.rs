@@ -18,12 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn leader(testbed: &Testbed) -> Result<Node> {
     let mut leaders = Vec::new();
     for &replica in testbed.schedulers() {
-        let url = replica.url(port::METRICS, "/metrics");
-        let metrics = testbed.http.get(&url).await?;
-        if metrics
-            .lines()
-            .any(|line| line == "trilby_scheduler_leader 1")
-        {
+        if testbed.gauge(replica, "trilby_scheduler_leader").await? == 1 {
             leaders.push(replica);
         }
     }

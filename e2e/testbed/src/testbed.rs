@@ -19,7 +19,7 @@ use crate::{
     directories::Directories,
     member::Member,
     network,
-    node::Node,
+    node::{Node, port},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -207,6 +207,16 @@ impl Testbed {
             ready.with_context(|| format!("{node} is not ready"))?;
         }
         Ok(())
+    }
+
+    /// Scrapes the integer gauge `name` from a node. Returns the value of the first series, or 0 if
+    /// the gauge has no series.
+    pub(crate) async fn gauge(&self, node: Node, name: &str) -> Result<usize> {
+        let metrics = self.http.get(&node.url(port::METRICS, "/metrics")).await?;
+        let series = metrics.lines().find(|line| line.starts_with(name));
+        let value = series.and_then(|series| series.rsplit(' ').next());
+        let value = value.unwrap_or("0").parse();
+        value.with_context(|| format!("failed to parse {name} of {node}"))
     }
 
     /// Restarts the processes that have exited, as a kubelet does. Returns their nodes.

@@ -5,8 +5,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::json;
 use tokio::time::sleep;
+use trilby_scheduler_core::{Partition, Quorum};
 use trilby_test_process::{Signal, signal};
-use trilby_testbed::{Node, Testbed, eventually, placements, port};
+use trilby_testbed::{APP_ID, APP_NAMESPACE, Node, Testbed, eventually, placements, schedulers};
 
 use crate::{outcome::Outcome, run::Run};
 
@@ -29,7 +30,7 @@ pub(super) async fn crash_and_rollback(run: &mut Run) -> Result<Outcome> {
     run.finish().await
 }
 
-/// Kills and restarts one scheduler while workflows are running.
+/// Kills and restarts the scheduler that fires the running workflows.
 pub(super) async fn scheduler_crash(run: &mut Run) -> Result<Outcome> {
     let batch = json!({"name": "timed", "count": 100, "steps": 3, "due_seconds": 1});
     run.submit("workflows", batch).await?;
@@ -45,16 +46,24 @@ async fn crash(testbed: &Testbed, node: Node) -> Result<()> {
     testbed.member(node)?.restart()
 }
 
-/// Returns a scheduler that fires jobs. With PostgreSQL, only the leader does.
+/// Returns the scheduler that fires the app's workflows in Trilby. Dapr spreads them over all replicas.
 async fn firing_scheduler(testbed: &Testbed) -> Result<Node> {
-    let Some(databases) = testbed.databases() else {
-        let schedulers = testbed.schedulers();
-        return Ok(schedulers[schedulers.len() / 2]);
-    };
-    let address = databases.query("SELECT address FROM trilby.lease").await?;
-    let is_leader = |node: &Node| node.address(port::SCHEDULER) == address;
-    let leader = Node::SCHEDULERS.into_iter().find(is_leader);
-    leader.with_context(|| format!("no scheduler has the leader's address {address:?}"))
+    if testbed.databases().is_some() {
+        return schedulers::leader(testbed).await;
+    }
+    let step = format!(
+        "actorreminder||{APP_NAMESPACE}||dapr.internal.{APP_NAMESPACE}.{APP_ID}.workflow||any||start"
+    );
+    let count = testbed.schedulers().len() as u64;
+    let owner = (0..).zip(testbed.schedulers()).find(|&(index, _)| {
+        let quorum = Quorum {
+            partition: Partition { index, count },
+            assigns_by_app: true,
+            ..Quorum::default()
+        };
+        quorum.owns(&step, 0)
+    });
+    Ok(*owner.context("no scheduler owns the app's workflows")?.1)
 }
 
 /// Freezes one of two hosts before their reminders are due, and waits until it is held.
