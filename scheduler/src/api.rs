@@ -5,11 +5,12 @@
 
 mod budgets;
 mod caller;
+mod list_changes;
 mod messages;
 mod watch_hosts;
 mod watch_jobs;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{
@@ -37,6 +38,7 @@ use trilby_scheduler_core::{
 use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},
     caller::{Caller, IfExists},
+    list_changes::ListChanges,
     messages::{convert, job, named_job, spec, target, unknown, validate_actor_types},
     watch_hosts::{QUORUM_TIMEOUT, next_hosts},
     watch_jobs::Watcher,
@@ -59,6 +61,7 @@ pub(crate) struct Api {
     store: Store,
     budgets: Arc<Budgets>,
     hosts: Hosts,
+    list_changes: ListChanges,
     has_tls: bool,
     clock: JumpDetector,
     watcher: Watcher,
@@ -104,6 +107,7 @@ impl Api {
             store,
             budgets: Arc::new(budgets),
             hosts: hosts.clone(),
+            list_changes: ListChanges::default(),
             has_tls,
             clock: JumpDetector::default(),
             watcher: Watcher::new(dispatcher, hosts, metrics, stopping, memory),
@@ -113,6 +117,11 @@ impl Api {
     /// Makes the service redirect sidecars to other replicas while `clock` reports a wrong time.
     pub(crate) fn with_clock(self, clock: JumpDetector) -> Self {
         Self { clock, ..self }
+    }
+
+    /// Returns the task that the service needs to create jobs.
+    pub(crate) fn follow_list(&self) -> impl Future<Output = !> + use<> {
+        self.list_changes.clone().follow(self.hosts.clone())
     }
 
     /// Returns the time. Fails like [`Self::ready`] if the clock is in doubt.
@@ -146,20 +155,20 @@ impl Api {
         }
     }
 
-    /// Waits like [`Self::ready`]. If that took a new list of replicas, also gives the sidecar time
-    /// to cancel a request that is not idempotent.
-    ///
-    /// daprd 1.18.12 cancels its calls when it gets that list, and repeats them
-    /// (`pkg/runtime/scheduler/internal/clients`). If the first call had stored the job, the second
-    /// would fail with `ALREADY_EXISTS`.
+    /// Waits like [`Self::ready`]. After a change of the list, also gives the sidecar time to cancel a
+    /// request that is not idempotent.
     async fn ready_to_schedule(&self, request: &ScheduleJobRequest) -> Result<(), Status> {
-        const CANCELLATION_TIME: Duration = Duration::from_millis(200);
-        let awaits_list = self.hosts.borrow().is_none();
         self.ready().await?;
-        if awaits_list && !request.overwrite {
-            sleep(CANCELLATION_TIME).await;
+        if request.overwrite {
+            return Ok(());
         }
-        Ok(())
+        let settled = timeout(QUORUM_TIMEOUT, self.list_changes.settled());
+        match self.watcher.stopping.run_until_cancelled(settled).await {
+            Some(Ok(())) => Ok(()),
+            Some(Err(_)) => Err(Status::cancelled("the scheduler's replicas keep changing")),
+            // This fails with the status of a replica that stops.
+            None => self.ready().await,
+        }
     }
 
     /// Runs a delete request, even if this replica has not joined the other replicas. A full store

@@ -248,7 +248,7 @@ impl Scheduler {
     }
 
     fn api(&self, store: Store, dispatcher: DispatcherHandle, hosts: Hosts) -> Api {
-        Api::new(
+        let api = Api::new(
             store,
             self.budgets(),
             dispatcher,
@@ -256,8 +256,9 @@ impl Scheduler {
             self.security.is_some(),
             self.metrics.clone(),
             self.process.stopping(),
-        )
-        .with_clock(self.clock.clone())
+        );
+        self.spawn("list-changes", api.follow_list());
+        api.with_clock(self.clock.clone())
     }
 
     /// Returns the admission state for requests, and starts to report each namespace's usage.

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use rstest::rstest;
-use tokio::sync::watch;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep_until},
+};
 use tonic::{Code, body::Body, transport::server::TcpIncoming};
 use tower::{Layer, ServiceExt};
 use trilby_k8s::PodEvents;
@@ -70,6 +73,7 @@ fn request(rpc: &str, namespace: String, app_id: String) -> Vec<u8> {
 }
 
 /// Returns an API whose store is unreachable.
+#[expect(clippy::disallowed_methods, reason = "the task stops with the test")]
 fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     let metrics = Metrics::default();
     let (_dispatcher, handle) = Dispatcher::for_tests(Ownership::Partitioned);
@@ -82,7 +86,7 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
     .map(Into::into);
     let flags: Flags = trilby_config::args::parse_from(arguments).unwrap();
     let limits = flags.limits.limits();
-    Api::new(
+    let api = Api::new(
         store::unreachable(),
         Budgets::new(limits, true, Arc::default(), PodEvents::default()),
         handle,
@@ -90,7 +94,9 @@ fn api(hosts: &watch::Sender<Option<Vec<String>>>) -> Api {
         true,
         metrics,
         stopping,
-    )
+    );
+    tokio::spawn(api.follow_list());
+    api
 }
 
 /// Calls `rpc` as a client with the given SPIFFE ID and returns the response status.
@@ -167,28 +173,57 @@ async fn rejects_caller_that_acts_for_another_app(
     }
 }
 
+/// The call arrives at 1000 ms. `lists` has the times at which the list changes.
 #[rstest]
-#[case::usual(true, false, false)]
-#[case::idempotent(false, true, false)]
-#[case::about_to_be_canceled(false, false, true)]
+#[case::usual(&[500], false, 1000)]
+#[case::idempotent(&[990], true, 1000)]
+#[case::waits_for_the_list(&[1050], false, 1250)]
+#[case::arrives_just_after_the_list(&[990], false, 1190)]
+#[case::next_list_follows(&[990, 1180], false, 1380)]
 #[tokio::test(start_paused = true)]
 async fn new_job_is_not_stored_while_daprd_cancels_its_call(
-    #[case] has_quorum: bool,
+    #[case] lists: &[u64],
     #[case] overwrite: bool,
-    #[case] is_delayed: bool,
+    #[case] proceeds_at: u64,
 ) {
-    let hosts = watch::Sender::new(has_quorum.then(Vec::new));
+    let hosts = watch::Sender::new(None);
     let api = api(&hosts);
-    let request = Request::new(ScheduleJobRequest {
-        overwrite,
-        ..Default::default()
+    let start = Instant::now();
+    let at = |milliseconds| start + Duration::from_millis(milliseconds);
+    let call = async {
+        sleep_until(at(1000)).await;
+        let request = Request::new(ScheduleJobRequest {
+            overwrite,
+            ..Default::default()
+        });
+        // The empty request is validated after the wait.
+        let status = api.schedule_job(request).await.unwrap_err();
+        assert_eq!(
+            (status.code(), Instant::now()),
+            (Code::InvalidArgument, at(proceeds_at))
+        );
+    };
+    tokio::join!(call, async {
+        for &time in lists {
+            sleep_until(at(time)).await;
+            hosts.send_replace(Some(vec![time.to_string()]));
+        }
     });
-    let call = tokio::time::timeout(Duration::from_millis(100), api.schedule_job(request));
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_job_is_redirected_if_the_list_does_not_settle() {
+    let hosts = watch::Sender::new(None);
+    let api = api(&hosts);
+    let start = Instant::now();
+    let call = api.schedule_job(Request::new(ScheduleJobRequest::default()));
     let (result, ()) = tokio::join!(call, async {
-        sleep(Duration::from_millis(1)).await;
         hosts.send_replace(Some(Vec::new()));
+        sleep(Duration::from_millis(100)).await;
+        hosts.send_replace(None);
     });
-    assert_eq!(result.is_err(), is_delayed);
+    assert_eq!(result.unwrap_err().code(), Code::Cancelled);
+    assert_eq!(start.elapsed(), QUORUM_TIMEOUT);
 }
 
 #[rstest]
