@@ -37,7 +37,7 @@ use trilby_scheduler_core::{
 
 use self::{
     budgets::{LARGE_LIST_BYTES, Rejection},
-    caller::{Caller, IfExists},
+    caller::{Caller, IfExists, is_idempotent},
     list_changes::ListChanges,
     messages::{convert, job, named_job, spec, target, unknown, validate_actor_types},
     watch_hosts::{QUORUM_TIMEOUT, next_hosts},
@@ -159,13 +159,15 @@ impl Api {
     /// request that is not idempotent.
     async fn ready_to_schedule(&self, request: &ScheduleJobRequest) -> Result<(), Status> {
         self.ready().await?;
-        if request.overwrite {
+        if is_idempotent(request) {
             return Ok(());
         }
         let settled = timeout(QUORUM_TIMEOUT, self.list_changes.settled());
         match self.watcher.stopping.run_until_cancelled(settled).await {
             Some(Ok(())) => Ok(()),
-            Some(Err(_)) => Err(Status::cancelled("the scheduler's replicas keep changing")),
+            Some(Err(_)) => Err(Status::cancelled(
+                "this replica is not ready: it is waiting for a stable list of replicas",
+            )),
             // This fails with the status of a replica that stops.
             None => self.ready().await,
         }

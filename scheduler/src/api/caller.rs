@@ -129,6 +129,13 @@ fn actor_type(metadata: &JobMetadata) -> Option<&str> {
     }
 }
 
+/// Returns true if daprd can repeat the request without an error. It treats `ALREADY_EXISTS` as a
+/// success for an activity's result (`pkg/actors/targets/workflow/common/retry.go`).
+pub(super) fn is_idempotent(request: &ScheduleJobRequest) -> bool {
+    let is_result = |metadata| is_activity_result(metadata, request);
+    request.overwrite || request.metadata.as_ref().is_some_and(is_result)
+}
+
 /// Returns true if the request stores an activity's result for a workflow in the same namespace.
 fn is_activity_result(metadata: &JobMetadata, request: &ScheduleJobRequest) -> bool {
     let prefix = format!("{WORKFLOW_TYPE_PREFIX}{}.", metadata.namespace);

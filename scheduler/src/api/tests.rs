@@ -15,7 +15,7 @@ use trilby_net::{CallLimit, Peer, http2::Windows};
 use trilby_proto::scheduler::v1::{
     ConcurrencyLimit, ConcurrencyLimitActor, DeleteByMetadataRequest, DeleteByNamePrefixRequest,
     DeleteJobRequest, GetJobRequest, Job, JobMetadata, JobTargetMetadata, ListJobsRequest,
-    ScheduleJobRequest, TargetJob, WatchJobsRequest, WatchJobsRequestInitial,
+    ScheduleJobRequest, TargetActorReminder, TargetJob, WatchJobsRequest, WatchJobsRequestInitial,
     concurrency_limit::Target, job_target_metadata::Type, scheduler_server::SchedulerServer,
     watch_jobs_request::WatchJobRequestType,
 };
@@ -173,17 +173,45 @@ async fn rejects_caller_that_acts_for_another_app(
     }
 }
 
+fn create(overwrite: bool) -> ScheduleJobRequest {
+    ScheduleJobRequest {
+        overwrite,
+        ..Default::default()
+    }
+}
+
+fn activity_result() -> ScheduleJobRequest {
+    let actor = TargetActorReminder {
+        r#type: "dapr.internal.default.app.workflow".into(),
+        id: "1".into(),
+    };
+    ScheduleJobRequest {
+        name: "activity-result-1".into(),
+        job: Some(Job::default()),
+        metadata: Some(JobMetadata {
+            namespace: "default".into(),
+            app_id: "app".into(),
+            target: Some(JobTargetMetadata {
+                r#type: Some(Type::Actor(actor)),
+            }),
+            ..Default::default()
+        }),
+        overwrite: false,
+    }
+}
+
 /// The call arrives at 1000 ms. `lists` has the times at which the list changes.
 #[rstest]
-#[case::usual(&[500], false, 1000)]
-#[case::idempotent(&[990], true, 1000)]
-#[case::waits_for_the_list(&[1050], false, 1250)]
-#[case::arrives_just_after_the_list(&[990], false, 1190)]
-#[case::next_list_follows(&[990, 1180], false, 1380)]
+#[case::usual(&[500], create(false), 1000)]
+#[case::idempotent(&[990], create(true), 1000)]
+#[case::result_of_activity(&[990], activity_result(), 1000)]
+#[case::waits_for_the_list(&[1050], create(false), 1250)]
+#[case::arrives_just_after_the_list(&[990], create(false), 1190)]
+#[case::next_list_follows(&[990, 1180], create(false), 1380)]
 #[tokio::test(start_paused = true)]
 async fn new_job_is_not_stored_while_daprd_cancels_its_call(
     #[case] lists: &[u64],
-    #[case] overwrite: bool,
+    #[case] request: ScheduleJobRequest,
     #[case] proceeds_at: u64,
 ) {
     let hosts = watch::Sender::new(None);
@@ -192,16 +220,10 @@ async fn new_job_is_not_stored_while_daprd_cancels_its_call(
     let at = |milliseconds| start + Duration::from_millis(milliseconds);
     let call = async {
         sleep_until(at(1000)).await;
-        let request = Request::new(ScheduleJobRequest {
-            overwrite,
-            ..Default::default()
-        });
-        // The empty request is validated after the wait.
-        let status = api.schedule_job(request).await.unwrap_err();
-        assert_eq!(
-            (status.code(), Instant::now()),
-            (Code::InvalidArgument, at(proceeds_at))
-        );
+        // The request is rejected after the wait, because its caller has no identity.
+        let status = api.schedule_job(Request::new(request)).await.unwrap_err();
+        assert_ne!(status.code(), Code::Cancelled);
+        assert_eq!(Instant::now(), at(proceeds_at));
     };
     tokio::join!(call, async {
         for &time in lists {
@@ -211,19 +233,34 @@ async fn new_job_is_not_stored_while_daprd_cancels_its_call(
     });
 }
 
+#[rstest]
+#[case::list_keeps_changing(false, QUORUM_TIMEOUT)]
+#[case::replica_stops(true, Duration::from_millis(100))]
 #[tokio::test(start_paused = true)]
-async fn new_job_is_redirected_if_the_list_does_not_settle() {
+async fn new_job_is_redirected_if_the_list_does_not_settle(
+    #[case] stops: bool,
+    #[case] expected: Duration,
+) {
     let hosts = watch::Sender::new(None);
     let api = api(&hosts);
     let start = Instant::now();
-    let call = api.schedule_job(Request::new(ScheduleJobRequest::default()));
-    let (result, ()) = tokio::join!(call, async {
-        hosts.send_replace(Some(Vec::new()));
-        sleep(Duration::from_millis(100)).await;
-        hosts.send_replace(None);
-    });
-    assert_eq!(result.unwrap_err().code(), Code::Cancelled);
-    assert_eq!(start.elapsed(), QUORUM_TIMEOUT);
+    let changes = async {
+        loop {
+            hosts.send_replace(Some(Vec::new()));
+            sleep(Duration::from_millis(100)).await;
+            if stops {
+                api.watcher.stopping.cancel();
+            }
+        }
+    };
+    let status = tokio::select! {
+        result = api.schedule_job(Request::new(create(false))) => result.unwrap_err(),
+        () = changes => unreachable!(),
+    };
+    assert_eq!(
+        (status.code(), start.elapsed()),
+        (Code::Cancelled, expected)
+    );
 }
 
 #[rstest]
