@@ -220,7 +220,7 @@ async fn new_job_is_not_stored_while_daprd_cancels_its_call(
     let at = |milliseconds| start + Duration::from_millis(milliseconds);
     let call = async {
         sleep_until(at(1000)).await;
-        // The request is rejected after the wait, because its caller has no identity.
+        // The request is rejected after the wait, before it reaches the store.
         let status = api.schedule_job(Request::new(request)).await.unwrap_err();
         assert_ne!(status.code(), Code::Cancelled);
         assert_eq!(Instant::now(), at(proceeds_at));
